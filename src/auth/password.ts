@@ -1,7 +1,7 @@
 // Holds configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
 // plaintext secrets are compared in constant time.
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { UserOptions } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 

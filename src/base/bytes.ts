@@ -1,12 +1,6 @@
-// Provides small helpers that encode, copy, concatenate, compare and free byte arrays.
-
-import { encodeText } from "./text.ts";
+// Provides small helpers that decode, copy, concatenate, compare and free byte arrays.
 
 const decoder: TextDecoder = new TextDecoder();
-
-export function utf8Bytes(text: string): Uint8Array {
-  return encodeText(text);
-}
 
 /**
  * Decodes a document, such as JSON. Invalid bytes become U+FFFD and a byte order mark is dropped,

@@ -2,7 +2,7 @@
 // cannot change, because earlier releases read and write them. The results must not leave the
 // encoder of such a format, and a new format needs none of this (decision 0007).
 
-import { encodeText, isAscii, textOfBytes, textOfCodePoints } from "./text.ts";
+import { isAscii, textOfBytes, textOfCodePoints, utf8Bytes } from "./text.ts";
 
 const beyondLatin1 = /[^\0-\xff]/;
 /** Starts a configured name that is stored as UTF-8. */
@@ -10,7 +10,7 @@ const utf8Marker = "\0";
 
 /** Returns one Latin-1 character for each byte of the encoded text. */
 export function bytesAsLatin1(text: string): string {
-  return isAscii(text) ? text : textOfCodePoints(encodeText(text));
+  return isAscii(text) ? text : textOfCodePoints(utf8Bytes(text));
 }
 
 /** The inverse of `bytesAsLatin1`. Characters beyond Latin-1 show that the input is already text. */

@@ -1,8 +1,7 @@
 // Holds a subject or message ID as a range of bytes, so that the publish path needs no string for it. The object is reused: it
 // either points into a buffer of its owner or holds a copy, and a receiver must not keep it beyond the call.
 
-import { utf8Bytes } from "./bytes.ts";
-import { textAt, writeAscii } from "./text.ts";
+import { textAt, utf8Bytes, writeAscii } from "./text.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const minCapacity = 32;

@@ -124,7 +124,7 @@ export function utf8Length(text: string): number {
 }
 
 /** The inverse of `textOfBytes`. A lone surrogate that is no escape is encoded as U+FFFD. */
-export function encodeText(text: string): Uint8Array {
+export function utf8Bytes(text: string): Uint8Array {
   if (text.isWellFormed()) {
     return encoder.encode(text);
   }
@@ -165,7 +165,7 @@ export function writeText(text: string, into: Uint8Array, offset: number): numbe
   if (writeAscii(text, into, offset)) {
     return offset + text.length;
   }
-  const bytes = encodeText(text);
+  const bytes = utf8Bytes(text);
   into.set(bytes, offset);
   return offset + bytes.length;
 }
@@ -198,7 +198,7 @@ export function compareText(one: string, other: string): number {
   if (isAscii(one) || isAscii(other)) {
     return one < other ? -1 : 1;
   }
-  const [first, second] = [encodeText(one), encodeText(other)];
+  const [first, second] = [utf8Bytes(one), utf8Bytes(other)];
   const at = first.findIndex((byte, index) => byte !== second[index]);
   return at < 0 ? first.length - second.length : (first[at] ?? 0) - (second[at] ?? -1);
 }

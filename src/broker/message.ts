@@ -1,8 +1,8 @@
 // Represents a message delivered to a receiver inside the server. PassingMessage reads a handoff row in place and is valid only
 // until the delivering call returns. KeptMessage is a copy that may be retained.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
-import { textAt } from "../base/text.ts";
+import { utf8Text } from "../base/bytes.ts";
+import { textAt, utf8Bytes } from "../base/text.ts";
 import { TextCache } from "../base/text-cache.ts";
 import type { HandoffRows, PublishOptions } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "../wasm/fabric-handles.ts";

@@ -1,8 +1,8 @@
 // Implements the `rebalance` command, which shows the moves that would even out the replicas in a cluster, and carries them out.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
 import { type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { requestApi } from "../client/api-request.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";

@@ -1,9 +1,9 @@
 // Implements the `tier` command, which lists, uploads and restores the streams in the bucket of tiered storage, or releases a copy. A
 // running server does the work, for the account that the command logs in to.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
 import { messageOf } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { apiErrorCode, requestApi } from "../client/api-request.ts";
 import { protocolWord } from "../client/client-connection.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";

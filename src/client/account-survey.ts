@@ -1,9 +1,10 @@
 // Reads the streams, messages and consumers of one account from nats-server or Midge, in a form that does not depend on the
 // server's version. It only sends info and get requests: a consumer would remove messages from work queues and interest streams.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Text } from "../base/bytes.ts";
 import { pushAll } from "../base/lists.ts";
 import { ServerError } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";

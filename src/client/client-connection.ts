@@ -1,9 +1,9 @@
 // Implements a small NATS client for the dashboard's sessions and for commands. It connects like any other client, so
 // authentication, permissions, limits and accounts apply to it exactly as to the user's other connections.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { PendingTable } from "../base/pending-table.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
 import type { SocketHandlers } from "../ports/network.ts";

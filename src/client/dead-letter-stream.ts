@@ -1,7 +1,7 @@
 // Lists, resends and discards the dead letters in a stream, through the ordinary JetStream API.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { Fields } from "../formats/json-fields.ts";
 import type { Clock } from "../ports/clock.ts";
 import { headerValue, withOnlyHeader, withoutHeaders } from "../protocol/headers.ts";

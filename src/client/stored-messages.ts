@@ -1,8 +1,8 @@
 // Reads and searches a stream's messages through the JetStream API. The stream's leader does the searching if it can. Long messages
 // are truncated.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { trimEnd } from "../base/trim.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";

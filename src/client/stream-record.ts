@@ -1,9 +1,10 @@
 // Writes a record of the streams of a running server to a file, and compares a running server with such a record. The file has one
 // JSON object per line and is processed line by line, so memory does not grow with the number of messages.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { concatBytes, utf8Text } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
 import { ServerError } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { AppendFile } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import type {

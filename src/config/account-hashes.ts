@@ -1,8 +1,8 @@
 // Replaces `{{account-hash()}}` and its variants with the hash of an account's name. Unlike other mapping functions they are
 // resolved once, so they also work in exports, imports and the deny lists of a leaf node remote.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { digestToken } from "../base/ids.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { looksLikeFunction, mappingRefusal, refusal } from "../subjects/mapping-function.ts";
 import type { AccountOptions, MappingOptions } from "./options/options.ts";

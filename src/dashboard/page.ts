@@ -1,7 +1,7 @@
 // Serves the dashboard's self-contained HTML page, with a content security policy that allows no external resources and only the
 // page's own scripts and styles, and builds the JSON responses that the page fetches.
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { goJson } from "../formats/go-json.ts";
 import { isGradual, jsonPieces } from "../formats/gradual-json.ts";
 import { preferencesIn } from "../monitor/metrics/exposition.ts";

@@ -3,7 +3,7 @@
 //
 //   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { VarintWriter } from "./varint-writer.ts";
 import { toZigzag, writeVarint } from "./wide-varint.ts";
 

@@ -1,6 +1,6 @@
 // Parses, formats and compares the X.509 distinguished names of certificate subjects.
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { trimEnd } from "../base/trim.ts";
 
 /** One attribute: ["CN", "ann"]. */

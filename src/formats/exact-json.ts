@@ -1,7 +1,7 @@
 // Parses and prints JSON without losing digits of large integers. Key order is preserved, and syntax errors use the wording of
 // Go's decoder, which tools show to their users. formats/json-kinds.ts turns the values into typed fields.
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { goQuote, goQuoteCharacter } from "./go-quote.ts";
 
 /** An integer is a number if a double holds it exactly, otherwise a bigint. Keys keep their order from the text. */

@@ -1,8 +1,7 @@
 // Formats and parses times and durations in Go's notation, which the configuration and the JSON of nats-server use.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { textAt } from "../base/text.ts";
+import { textAt, utf8Bytes } from "../base/text.ts";
 import { bigNanosPerSecond } from "../base/time-units.ts";
 import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";

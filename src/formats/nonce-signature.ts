@@ -1,8 +1,8 @@
 // Signs and verifies the nonce of a login with an Ed25519 or ML-DSA nkey. An ML-DSA signature is bound to the kind of connection,
 // and its result is a promise.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { decodeMlDsaNkey, decodeMlDsaSeed, encodeMlDsaNkey } from "./ml-dsa-nkey.ts";
 import { decodeNkeySeed, decodePublicNkey, encodePublicNkey } from "./nkey.ts";

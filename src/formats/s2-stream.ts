@@ -1,7 +1,8 @@
 // Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The reader and writer work
 // incrementally and perform no I/O.
 
-import { concatBytes, copyBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { concatBytes, copyBytes, utf8Text } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
 
 export const chunkKind = { compressed: 0x00, plain: 0x01 } as const;

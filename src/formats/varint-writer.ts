@@ -1,8 +1,8 @@
 // Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
 import type { BufferPool } from "../base/buffer-pool.ts";
-import { type CopyBytes, copyBytes, utf8Bytes } from "../base/bytes.ts";
-import { writeAscii } from "../base/text.ts";
+import { type CopyBytes, copyBytes } from "../base/bytes.ts";
+import { utf8Bytes, writeAscii } from "../base/text.ts";
 import type { TextBytes } from "../base/text-bytes.ts";
 
 const firstCapacity = 256;

@@ -2,9 +2,10 @@
 // for which the server would close it. Every method rejects with HttpFailure.
 
 import { unreachable } from "../base/assert.ts";
-import { concatBytes, utf8Bytes } from "../base/bytes.ts";
+import { concatBytes } from "../base/bytes.ts";
 import { newNuid } from "../base/ids.ts";
 import { PendingTable } from "../base/pending-table.ts";
+import { utf8Bytes } from "../base/text.ts";
 import {
   type Publication,
   protocolWord,

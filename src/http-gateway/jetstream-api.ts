@@ -1,7 +1,8 @@
 // Sends the JetStream requests that several routes share, as the caller. Any subscriber of the account can forge a response, so
 // responses are validated like other input.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Text } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { apiErrorCode } from "../client/api-request.ts";
 import type { Publication } from "../client/client-connection.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";

@@ -1,6 +1,6 @@
 // Converts between HTTP requests, NATS messages and their JSON form.
 
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { ReceivedMessage } from "../client/client-connection.ts";
 import { isHeaderName } from "../formats/http-header.ts";
 import { headerBlock, headerEntries } from "../protocol/headers.ts";

@@ -1,7 +1,8 @@
 // Logs callers in, and keeps their connections. Requests with the same credentials and address share a session, so that they cost
 // one login and have one rate limit. An event stream has a session of its own.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Text } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { Timer } from "../base/timer.ts";
 import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import type { Host } from "../ports/host.ts";

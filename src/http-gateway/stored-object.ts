@@ -2,8 +2,9 @@
 // Only a few chunks are in memory at a time.
 
 import { required } from "../base/assert.ts";
-import { freeBuffer, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { freeBuffer, utf8Text } from "../base/bytes.ts";
 import { newNuid } from "../base/ids.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { goTime } from "../formats/go-time.ts";
 import { wholeSecondsOf } from "../formats/http-date.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields.ts";

@@ -1,7 +1,7 @@
 // Builds the responses that are produced only as fast as the caller reads them: server-sent events and downloads.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { containedError } from "../base/input-guard.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { Host } from "../ports/host.ts";
 import type { Call } from "./call.ts";
 import { HttpFailure } from "./http-failure.ts";

@@ -1,7 +1,7 @@
 // Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node link.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { linkFields } from "../formats/peer-features.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "../protocol/wire-record.ts";

@@ -1,8 +1,7 @@
 // Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { NetworkError } from "../base/server-error.ts";
-import { textAt, utf8Length } from "../base/text.ts";
+import { textAt, utf8Bytes, utf8Length } from "../base/text.ts";
 import { Timer } from "../base/timer.ts";
 import type { LeafnodeProxy } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../formats/address.ts";

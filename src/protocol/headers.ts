@@ -1,8 +1,8 @@
 // Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and `Key: value` lines up to an empty
 // line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
 
-import { concatBytes, utf8Bytes } from "../base/bytes.ts";
-import { textOfBytes } from "../base/text.ts";
+import { concatBytes } from "../base/bytes.ts";
+import { textOfBytes, utf8Bytes } from "../base/text.ts";
 import { trim } from "../base/trim.ts";
 export interface HeaderStatus {
   /** 0 if the block has no status. */

@@ -1,8 +1,8 @@
 // Encodes and decodes INFO, for clients and between servers. The field order and the omission of empty fields match nats-server
 // byte for byte, because clients and their tests depend on them.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import type { Result } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { linkFields } from "../formats/peer-features.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";

@@ -1,8 +1,8 @@
 // Defines the protocol errors that a client can receive: the text of each, whether it closes the connection, and the close
 // reason.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import type { RejectionCause } from "../base/recent-rejections.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { goQuote, goQuoteBytes } from "../formats/go-quote.ts";
 import { type ClosedReason, closedReason } from "./closed-reason.ts";
 

@@ -3,7 +3,7 @@
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { issueTimeOf, previewJwt } from "../auth/jwt/jwt.ts";
-import { utf8Bytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
 import { isNkeyId } from "../formats/ml-dsa-nkey.ts";
 import type { Crypto } from "../ports/crypto.ts";

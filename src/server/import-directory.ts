@@ -1,8 +1,9 @@
 // Reads and writes the files that an import leaves next to the imported streams: the fingerprint of the original, and the state of
 // a cluster's import.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { isJsonObject, parseJsonObject } from "../formats/json-fields.ts";
 import type { Fingerprint, ImportFiles } from "../jetstream/public/nats-import.ts";

@@ -1,7 +1,7 @@
 // Opens stream storage: file stores under the JetStream store directory, and memory stores for memory streams.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
 import type { TieredStorage } from "../jetstream/public/engine.ts";
 import {

@@ -2,8 +2,8 @@
 // ignores case or reserves names. An asset uses its usual directory name unless that name is taken
 // or reserved. It then uses an alternate name, `%_<usual name>_<number>`.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import { failureOf } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { Disk } from "../ports/disk.ts";
 
 /** No usual name contains `%_`, because its percent signs start numeric escapes. */

@@ -2,9 +2,10 @@
 // written without a sync, and startup rewrites any that differ from the journal. When the journal grows too long, its files are
 // synced one by one in the background and a new journal is started.
 
-import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { concatBytes, equalBytes, utf8Text } from "../base/bytes.ts";
 import { trampoline } from "../base/lists.ts";
 import { failureOf } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type OnReplaced, readWhole, replaceFile, replaceUnsynced } from "./file/atomic-file.ts";
 import { directoriesAbove } from "./file/directories.ts";

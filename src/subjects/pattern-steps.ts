@@ -2,8 +2,7 @@
 // matcher state is a single number. Patterns with wildcards at the same positions share one byte trie and one state, so many
 // patterns cost little more than one.
 
-import { utf8Bytes } from "../base/bytes.ts";
-import { byteCharacter, utf8Length } from "../base/text.ts";
+import { byteCharacter, utf8Bytes, utf8Length } from "../base/text.ts";
 import { anyTail, anyToken, separator, tokensOf } from "./tokens.ts";
 
 const dot = separator.charCodeAt(0);

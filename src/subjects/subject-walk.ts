@@ -1,8 +1,7 @@
 // Traverses a subject tree in byte order without modifying it, either completely or only along the branches that may match a set
 // of patterns.
 
-import { utf8Bytes } from "../base/bytes.ts";
-import { textAt } from "../base/text.ts";
+import { textAt, utf8Bytes } from "../base/text.ts";
 import { WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {

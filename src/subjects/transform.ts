@@ -2,10 +2,9 @@
 // Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
-import { utf8Bytes } from "../base/bytes.ts";
 import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { textAt } from "../base/text.ts";
+import { textAt, utf8Bytes } from "../base/text.ts";
 import {
   type CutName,
   looksLikeFunction,

@@ -1,6 +1,7 @@
 // Serves the simple system requests: user info, and the number of subscribers of a subject.
 
-import { utf8Bytes, utf8Text } from "../base/bytes.ts";
+import { utf8Text } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";

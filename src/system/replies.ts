@@ -1,8 +1,8 @@
 // Sends the replies to system requests, with the server stamp and compressed on request. Only gzip is supported; a request that
 // accepts only other encodings gets a reply marked as `identity`.
 
-import { utf8Bytes } from "../base/bytes.ts";
 import type { JobQueue } from "../base/scheduler.ts";
+import { utf8Bytes } from "../base/text.ts";
 import type { InternalPublishOptions } from "../broker/internal-client.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";

@@ -2,9 +2,8 @@
 
 import { assert } from "../base/assert.ts";
 import type { CopyBytes } from "../base/bytes.ts";
-import { utf8Bytes } from "../base/bytes.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
-import { writeAscii } from "../base/text.ts";
+import { utf8Bytes, writeAscii } from "../base/text.ts";
 import type { PendingOp } from "./fabric-ops.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 

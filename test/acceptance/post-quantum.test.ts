@@ -11,7 +11,8 @@ import {
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { decodeJwtOf } from "../../src/auth/jwt/jwt.ts";
-import { utf8Bytes, utf8Text } from "../../src/base/bytes.ts";
+import { utf8Text } from "../../src/base/bytes.ts";
+import { utf8Bytes } from "../../src/base/text.ts";
 import { BunCrypto } from "../../src/host/crypto/bun-crypto.ts";
 import { startLeafnodePair, untilLinked } from "../support/leafnode-pair.ts";
 import { MlDsaKeys, xWingBoxOf } from "../support/ml-dsa-keys.ts";

@@ -1,7 +1,6 @@
 // Converts between bytes and strings with one character per byte, which the twin uses internally.
 
-import { utf8Bytes } from "../../src/base/bytes.ts";
-import { textOfBytes } from "../../src/base/text.ts";
+import { textOfBytes, utf8Bytes } from "../../src/base/text.ts";
 
 export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");

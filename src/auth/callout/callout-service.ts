@@ -1,9 +1,10 @@
 // Performs an auth callout: it sends a signed request to the service in its account and validates the signed response, which
 // contains a user JWT issued for this request only. The caller applies the permissions in that JWT.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { Fields } from "../../formats/json-fields.ts";

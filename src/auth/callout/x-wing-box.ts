@@ -1,7 +1,8 @@
 // Encrypts and decrypts messages between post-quantum xkeys (XPQW...). A message consists of a version marker, an HPKE
 // encapsulation and a ciphertext. The ciphertext contains the sender's ML-DSA-44 signature, followed by the payload.
 
-import { concatBytes, utf8Bytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { decodeXWingNkey, encodeXWingNkey, type XWingNkey } from "../../formats/ml-dsa-nkey.ts";
 import type { Crypto, HpkeContext, XWing } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";

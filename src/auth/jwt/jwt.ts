@@ -1,9 +1,10 @@
 // Decodes and signs NATS JWTs: three base64url parts, signed with the nkey named as the issuer. A decoded JWT has a valid
 // signature. The caller decides whether to trust the issuer and interprets the claims.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import {
   Fields,
   isJsonObject,

@@ -1,9 +1,9 @@
 // Applies the rules of an OpenID Connect issuer to the claims of a token: it finds the first rule that matches, and replaces the
 // placeholders in that rule's permissions.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import {
   type ClaimCondition,
   claimPlaceholder,

@@ -1,8 +1,8 @@
 // Saves the signing keys of one OpenID Connect issuer in a file, for a server that starts while the provider is down. The file is
 // a cache: it is not synced, and one that is damaged or too old is ignored.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/server-error.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { Host } from "../../ports/host.ts";
 

@@ -2,8 +2,8 @@
 // when a request ends.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { newNuid } from "../../base/ids.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";

@@ -2,7 +2,7 @@
 // connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
 import type { Identity } from "../../auth/identity.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";

@@ -2,8 +2,7 @@
 // that applied the import, and the consumer's leader then uses the address to send the client a status.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
-import { textOfBytes } from "../../base/text.ts";
+import { textOfBytes, utf8Bytes } from "../../base/text.ts";
 import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import { type PendingResponse, tokenLength } from "./service-response.ts";

@@ -3,8 +3,7 @@
 
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
-import { textAt } from "../../base/text.ts";
+import { textAt, utf8Bytes } from "../../base/text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectTransform } from "../../subjects/transform.ts";

@@ -3,11 +3,10 @@
 // subscription matches is dropped instead, because that subscription has received the original.
 
 import { assert } from "../../base/assert.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { maxOf } from "../../base/lists.ts";
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { PendingTable } from "../../base/pending-table.ts";
-import { textAt } from "../../base/text.ts";
+import { textAt, utf8Bytes } from "../../base/text.ts";
 import type { Host } from "../../ports/host.ts";
 import { reservedQueue, standbyGroup, standbySubject } from "../../subjects/reserved.ts";
 import type { InterestChange } from "../../wasm/fabric.ts";

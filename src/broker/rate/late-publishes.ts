@@ -2,7 +2,7 @@
 // stay in the backlog, because core NATS has no error that a client would not take for the reply.
 
 import type { Destination } from "../../accounts/destinations.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { type PublishParts, partsOfPublish, publishesIn } from "./client-framing.ts";
 import type { Framing } from "./framing.ts";
 import type { InputBacklog, Lane, Span } from "./input-backlog.ts";

@@ -1,6 +1,6 @@
 // Builds the INFO lines for clients. The common part is encoded once, and only the per-connection fields are inserted.
 
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { infoJson, type ServerInfo } from "../../protocol/server-info.ts";
 
 /** The INFO fields that differ per connection. */

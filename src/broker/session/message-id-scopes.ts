@@ -1,8 +1,8 @@
 // Gives the message ids of a confined user a prefix, so that a stream never takes another user's message for a duplicate of them.
 
 import { type Identity, isUnnamed, userKeyOf } from "../../auth/identity.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Client } from "./client.ts";
 

@@ -2,9 +2,8 @@
 // Clients of every protocol share this code.
 
 import { unreachable } from "../../base/assert.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
-import { textAt, textOfBytes } from "../../base/text.ts";
+import { textAt, textOfBytes, utf8Bytes } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { publishViolation, replyViolation } from "../../protocol/violation.ts";

@@ -2,8 +2,7 @@
 // message is delivered as usual unless it is trace-only. DeliveryTrace records the deliveries.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
-import { textAt } from "../../base/text.ts";
+import { textAt, utf8Bytes } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { headerBlock, withOnlyHeader } from "../../protocol/headers.ts";

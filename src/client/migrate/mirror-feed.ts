@@ -1,7 +1,7 @@
 // Appends messages to a mirror at the target, which needs no link to the origin. The command answers the mirror's requests for a
 // consumer. It restores each batch as a temporary stream, whose consumer delivers the batch to the mirror.
 
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";
 import { headerBlock } from "../../protocol/headers.ts";

@@ -1,9 +1,9 @@
 // Sends JetStream API requests to one side of a migration, the origin or the target, and repeats those that meet an election.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
 import { type Result, refused } from "../../base/result.ts";
 import { ServerError } from "../../base/server-error.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import {
   Fields,

@@ -1,7 +1,7 @@
 // Reads a range of a stream's messages without consuming them. A temporary consumer is fastest, but would remove messages from work
 // queues and interest streams. Those, and the end of every range, are read from the leader with get requests.
 
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMilli, bigNanosPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { parseGoDuration, parseGoTime } from "../../formats/go-time.ts";
 import { headerValue } from "../../protocol/headers.ts";

@@ -1,8 +1,8 @@
 // Computes the configuration digest. It covers only the values, encoded as nats-server encodes them, so that a file has the same
 // digest in both servers.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { goJson } from "../../formats/go-json.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { type ConfigEntries, type ConfigNode, takeText } from "./tree.ts";

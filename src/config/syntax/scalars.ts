@@ -1,7 +1,7 @@
 // Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { Cursor, formatCharacter, isBreak, isDigit, nothing } from "./cursor.ts";
 import type { Token, TokenKind } from "./token.ts";
 

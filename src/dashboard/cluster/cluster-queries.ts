@@ -1,11 +1,11 @@
 // Runs a dashboard query on every reachable server of the cluster, and responds to the queries of the other servers. Queries travel
 // in the system account.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";

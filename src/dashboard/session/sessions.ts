@@ -1,8 +1,8 @@
 // Tracks dashboard sessions, each identified by a secret that only its browser page knows. Limits the number of sessions, their
 // idle time and the rate of login attempts.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { Timer } from "../../base/timer.ts";
 import { ClientConnection, type ClientDeps, type Joined } from "../../client/client-connection.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";

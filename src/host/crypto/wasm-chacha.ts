@@ -2,7 +2,7 @@
 
 import { timingSafeEqual } from "node:crypto";
 import { assert } from "../../base/assert.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { loadNobleChaCha } from "../libraries.ts";
 
 export const tagBytes = 16;

@@ -1,7 +1,8 @@
 // Implements the routes of streams: acknowledged publishes, resumable reads, and fetching and acknowledging for workers.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { expectOnceHeader } from "../../protocol/expectation-scope.ts";
 import { isSubset } from "../../subjects/overlap.ts";

@@ -1,11 +1,11 @@
 // Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { Result } from "../../base/result.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import { parseJsonText } from "../../formats/exact-json.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";

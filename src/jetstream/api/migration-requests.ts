@@ -1,7 +1,7 @@
 // Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions apply to them unchanged.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { isCreationTime, isMigrationCopy, migrationHeader } from "../../protocol/migration-copy.ts";
 import { apiErrors, unreadableNow } from "../api-error.ts";

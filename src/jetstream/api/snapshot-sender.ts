@@ -2,8 +2,8 @@
 // says whether it is complete.
 
 import { backoffMillis } from "../../base/backoff.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/server-error.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { BackupWriter } from "../backup/backup-writer.ts";

@@ -2,7 +2,7 @@
 // stored after the backup began are left out; messages removed meanwhile may be missing.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import {
   type ArchiveHead,
   archiveHead,

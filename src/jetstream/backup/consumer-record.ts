@@ -1,8 +1,9 @@
 // Converts a consumer's configuration and state to and from their backup formats: JSON in version 2 archives, and nats-server's
 // own files in version 1 backups.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { exactInteger, parseJsonText } from "../../formats/exact-json.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";

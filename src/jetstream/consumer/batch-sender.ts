@@ -2,8 +2,8 @@
 // A batch ends before anything that needs a decision, such as a gap in the stream, a byte limit or a missing subscriber, and
 // delivery.ts sends that message alone. Clients receive the same bytes either way.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { DeliveryBatch, maxBatchMessages } from "../../base/delivery-batch.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { ackPrefix } from "./ack/ack-subject.ts";
 import type { ConsumerCore } from "./consumer-core.ts";

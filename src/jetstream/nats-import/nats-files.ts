@@ -1,7 +1,8 @@
 // Gives read-only access to the files of one asset in a nats-server store: a stream, a consumer or a Raft log. It verifies
 // checksums and decrypts. The cipher and key are chosen per file, because nats-server may have been stopped while changing them.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { Ciphers } from "../../ports/crypto.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { checkedContent, type NatsHashOf } from "../backup/message-block.ts";

@@ -2,7 +2,8 @@
 // both ends of each file, where nats-server keeps its checksums and positions. Modification times are not used, because copying a
 // volume changes them.
 
-import { concatBytes, utf8Bytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { type NatsStoreDeps, namesIn } from "./nats-files.ts";
 import { groupsDirectory } from "./nats-store.ts";
 

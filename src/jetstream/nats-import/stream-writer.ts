@@ -1,9 +1,9 @@
 // Writes one imported stream to this server's stores, then opens it again and compares every message with what was written. A
 // failure throws ServerError, and the caller discards the whole import.
 
-import { equalBytes, utf8Bytes } from "../../base/bytes.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
-import { textAt } from "../../base/text.ts";
+import { textAt, utf8Bytes } from "../../base/text.ts";
 import { openStore } from "../assets/stream-host.ts";
 import { BackupError } from "../backup/backup-error.ts";
 import type { BlockRecord } from "../backup/message-block.ts";

@@ -2,8 +2,8 @@
 // granted subjects, and consumer names get the user's prefix, so the server that executes a request needs no knowledge of users.
 
 import type { Grants } from "../../accounts/permissions.ts";
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
-import { compareText, utf8Length } from "../../base/text.ts";
+import { utf8Text } from "../../base/bytes.ts";
+import { compareText, utf8Bytes, utf8Length } from "../../base/text.ts";
 import {
   allowed,
   denied,

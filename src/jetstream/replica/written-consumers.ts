@@ -1,7 +1,7 @@
 // Writes a replica's consumers to disk in the unreplicated format, in which each consumer is recovered from its own files.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { Stores, StreamLocation } from "../store/stores.ts";

@@ -1,6 +1,6 @@
 // Selects the subjects that a reader of a stream wants: all of them, or those that match one of its patterns.
 
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { matches } from "../../subjects/overlap.ts";
 import { PatternSteps } from "../../subjects/pattern-steps.ts";
 import { hasWildcard } from "../../subjects/subject.ts";

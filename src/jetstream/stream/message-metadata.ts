@@ -1,8 +1,7 @@
 // Builds header blocks with a stored message's stream, subject, sequence and timestamp, for direct gets (ADR-31) and republishing
 // (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
 
-import { utf8Bytes } from "../../base/bytes.ts";
-import { utf8Length, writeText } from "../../base/text.ts";
+import { utf8Bytes, utf8Length, writeText } from "../../base/text.ts";
 import { microsPerSecond } from "../../base/time-units.ts";
 import { digitsOf, writeDigits } from "../../formats/digits.ts";
 import { goTime } from "../../formats/go-time.ts";

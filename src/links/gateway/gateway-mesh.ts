@@ -2,8 +2,8 @@
 // that are not configured are discovered through gossip from other clusters and from the servers of this one.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { GatewayOptions } from "../../config/options/gateway-options.ts";
 import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.ts";

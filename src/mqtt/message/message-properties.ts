@@ -1,8 +1,7 @@
 // Translates between the properties of a version 5 message and NATS headers. A user property becomes a header of the same name
 // if a header can hold it unchanged, and otherwise travels in base64.
 
-import { utf8Bytes } from "../../base/bytes.ts";
-import { textOfBytes, utf8Length } from "../../base/text.ts";
+import { textOfBytes, utf8Bytes, utf8Length } from "../../base/text.ts";
 import type { Publication } from "../packet/client-packets.ts";
 import { PacketError, protocolError, reasonCode } from "../packet/codes.ts";
 import { isValidString } from "../packet/packet-reader.ts";

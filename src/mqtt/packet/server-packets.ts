@@ -1,7 +1,6 @@
 // Encodes the packets that the server sends.
 
-import { utf8Bytes } from "../../base/bytes.ts";
-import { byteCharacter, utf8Length } from "../../base/text.ts";
+import { byteCharacter, utf8Bytes, utf8Length } from "../../base/text.ts";
 import { packetType, reasonCode, type Version } from "./codes.ts";
 import { twoBytes, variableInteger } from "./properties.ts";
 

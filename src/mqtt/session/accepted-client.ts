@@ -2,7 +2,7 @@
 // close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
 
 import { userKeyOf } from "../../auth/identity.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { allowed } from "../../broker/session/publish-inspection.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";

@@ -1,7 +1,7 @@
 // Passes QoS 1 and 2 messages on to the MQTT service of a linked nats-server. Its subscriptions with QoS ignore such a message on
 // the published subject, and expect a copy in its stream instead.
 
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { header, type Message } from "../message/message.ts";

@@ -1,8 +1,8 @@
 // Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
 
 import { type Identity, userKeyOf } from "../../auth/identity.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
 import { digestToken } from "../../base/ids.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { Client } from "../../broker/session/client.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { matches } from "../../subjects/overlap.ts";

@@ -2,7 +2,7 @@
 // publish, and is repeated when a stream that has not replied has a leader.
 
 import type { Account } from "../../accounts/account.ts";
-import { utf8Bytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { Timer } from "../../base/timer.ts";
 import type { PendingResponse } from "../../broker/imports/service-response.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";

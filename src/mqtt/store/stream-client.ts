@@ -1,9 +1,8 @@
 // Uses JetStream the way a client does, through its public subjects. The streams may therefore be on this server, elsewhere in the
 // cluster, or behind a leaf node link. No callback is called after the client was disposed of.
 
-import { utf8Bytes } from "../../base/bytes.ts";
 import { PendingTable } from "../../base/pending-table.ts";
-import { textOfBytes } from "../../base/text.ts";
+import { textOfBytes, utf8Bytes } from "../../base/text.ts";
 import { TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";

@@ -1,7 +1,8 @@
 // Defines the names and headers of journal segments. A header holds a magic number, the checksum salt, the segment number and the
 // journal's owner, and is repeated in a second page. Version 2 stores its batches in stamped blocks; version 1 is only read.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { trimEnd } from "../../base/trim.ts";
 import { readUint64, writeUint64 } from "../../storage/log/record.ts";
 import type { HeaderFormat, RecordChecksum } from "../../storage/log/record-checksum.ts";

@@ -5,7 +5,8 @@
 // bound after a power failure. To detect truncation then too, the last segment is kept longer than its content, and that length is
 // synced here in advance. The file holds the record twice, within one sector.
 
-import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { readAll } from "../../storage/file/open-files.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { readUint64, writeUint64 } from "../../storage/log/record.ts";

@@ -1,7 +1,8 @@
 // Generates an asset's data key and wraps it for storage on disk. The wrapping key is derived from the server's key and the
 // asset's name.
 
-import { concatBytes, equalBytes, utf8Bytes } from "../../base/bytes.ts";
+import { concatBytes, equalBytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 

@@ -5,8 +5,9 @@
 //    identity: checksums of the two copies of the file's header (u64 each), length of a copy (u16), path length (u16), path
 
 import { required } from "../../base/assert.ts";
-import { equalBytes, utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { journalHeadBytes, readJournalHead } from "../file/journal-format.ts";
 import { readAll } from "../file/open-files.ts";

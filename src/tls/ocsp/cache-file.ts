@@ -1,7 +1,8 @@
 // Reads and writes the file of cached OCSP responses. It has the format of nats-server, so that known revocations survive a change
 // of server in either direction.
 
-import { concatBytes, utf8Bytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import { S2StreamReader, S2StreamWriter } from "../../formats/s2-stream.ts";

@@ -1,9 +1,8 @@
 // Tests that batches of deliveries and acknowledgements, and the responses to direct gets, match the code that handles one message.
 
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";
-import { textAt, utf8Length } from "../../../src/base/text.ts";
+import { textAt, utf8Bytes, utf8Length } from "../../../src/base/text.ts";
 import { AckNumbers, AckSubject } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";

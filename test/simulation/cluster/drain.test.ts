@@ -1,8 +1,8 @@
 // Tests that the clients and leaf nodes of a stopping server lose nothing in flight, and that the stop takes a bounded time.
 
 import { describe, expect, test } from "bun:test";
-import { utf8Bytes } from "../../../src/base/bytes.ts";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { type Received, SimulatedClient } from "../host/simulated-client.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 

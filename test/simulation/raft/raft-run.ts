@@ -1,7 +1,7 @@
 // Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress. It
 // must then serve during a partial failure, and stay safe when random faults are added to that.
 
-import { utf8Bytes } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import type { Action } from "../../../src/raft/outbox.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";

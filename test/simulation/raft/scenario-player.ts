@@ -22,7 +22,8 @@
 //   break 1                        the disk fails
 //   compact 1                      drop the log entries that the state already covers
 
-import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { decodeMembers, type Entry, entryKind } from "../../../src/raft/entry.ts";
 import { type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import { readMessage } from "../../../src/raft/message-layout.ts";

@@ -1,6 +1,7 @@
 // Implements a minimal replicated state machine: a key-value map, saved in one file that is replaced periodically.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { concatBytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import type {
   CommittedEntry,
   ReplicatedState,

@@ -1,7 +1,8 @@
 // Carries replication frames over simulated sockets. Each server sends on the connections that it dials and reads from those that
 // it accepts. Frames are length-prefixed, and the first in each direction identifies the sender.
 
-import { concatBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { concatBytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import type { PeerListener, PeerTransport } from "../../../src/replication/peer-transport.ts";

@@ -2,8 +2,9 @@
 // the changes since the last sync are applied again, as a Raft log would do.
 
 import { expect } from "bun:test";
-import { copyBytes, utf8Bytes } from "../../../src/base/bytes.ts";
+import { copyBytes } from "../../../src/base/bytes.ts";
 import { SequenceSet } from "../../../src/base/sequence-set.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { defaultTieredStorageOptions } from "../../../src/config/options/tiered-storage-options.ts";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";

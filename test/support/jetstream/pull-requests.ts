@@ -1,6 +1,6 @@
 // Builds the pull requests and tallies of one reply subject, for unit tests of failover.
 
-import { utf8Bytes } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { PullRequest } from "../../../src/jetstream/consumer/receive/pull-request.ts";
 import type { ResumedTally } from "../../../src/jetstream/failover/pulls/resumed-pull.ts";
 import type { PullOrigin } from "../../../src/jetstream/stream/receiver-state.ts";

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { concatBytes, equalBytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 
 test("text and bytes turn into each other", () => {
   expect(utf8Text(utf8Bytes("grüße"))).toBe("grüße");

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
-import { concatBytes, utf8Bytes } from "../../../src/base/bytes.ts";
+import { concatBytes } from "../../../src/base/bytes.ts";
 import {
   bytesAsLatin1,
   nameOfStored,
@@ -13,6 +13,7 @@ import {
   isTextAt,
   textAt,
   textOfBytes,
+  utf8Bytes,
   utf8Length,
   writeText,
 } from "../../../src/base/text.ts";

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Text } from "../../../src/base/bytes.ts";
 import { accepted } from "../../../src/base/result.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import type { Request } from "../../../src/client/client-connection.ts";
 import { defaultQuery, StoredMessages } from "../../../src/client/stored-messages.ts";
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Text } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { WireReader } from "../../../src/client/wire-reader.ts";
 
 const said: Uint8Array = utf8Bytes(

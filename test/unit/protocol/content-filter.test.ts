@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../src/base/text.ts";
 import { ContentFilter } from "../../../src/protocol/content-filter.ts";
 
 function finds(text: string, body: string): boolean {

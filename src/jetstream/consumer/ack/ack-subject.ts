@@ -6,7 +6,7 @@
 //
 // In the long form, "_" means no domain, and more tokens may follow.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
 import { digitsOf, writeDigits, writeThreeDigits } from "../../../formats/digits.ts";
 import type { MessageView } from "../../store/message-view.ts";

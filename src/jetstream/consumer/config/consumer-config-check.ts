@@ -1,9 +1,8 @@
 // Validates a consumer configuration: on its own, against its stream, against the other consumers of a work queue, and as an
 // update. Defaults must be filled in first. Clients match the error texts.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
-import { utf8Length } from "../../../base/text.ts";
+import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goDuration } from "../../../formats/go-time.ts";

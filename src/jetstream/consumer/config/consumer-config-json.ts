@@ -1,8 +1,9 @@
 // Converts a consumer configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
 // fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { goTime } from "../../../formats/go-time.ts";
 import {

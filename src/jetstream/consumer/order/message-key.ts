@@ -2,7 +2,8 @@
 // key costs no more memory than a short one. Two keys with the same hash are ordered as one, which keeps the order of both.
 
 import { unreachable } from "../../../base/assert.ts";
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { utf8Text } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import { lineStop } from "../../stream/publish/nats-headers.ts";

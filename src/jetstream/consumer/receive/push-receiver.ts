@@ -1,9 +1,9 @@
 // Implements the receiver of a push consumer. It is active while the deliver subject has subscribers, and sends them idle
 // heartbeats. With flow control, it limits the bytes in flight until the client responds to a flow control request.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { type DeliveryBatch, maxAllowanceBytes } from "../../../base/delivery-batch.ts";
 import { newToken } from "../../../base/ids.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";

@@ -1,8 +1,7 @@
 // Builds the header blocks that consumers send: status messages, and headers added to a delivered message. Clients match the
 // status texts exactly.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { writeText } from "../../../base/text.ts";
+import { utf8Bytes, writeText } from "../../../base/text.ts";
 import { oneLine } from "../../../protocol/headers.ts";
 import { copyLinesBut } from "../../stream/header-lines.ts";
 import type { OpenPull } from "../../stream/receiver-state.ts";

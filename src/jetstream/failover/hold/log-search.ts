@@ -1,9 +1,9 @@
 // Searches the fabric's traffic log for the requests that failed stream leaders may have lost. Recent acknowledgements are repeated,
 // and publishes without a response are collected for the next leader.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import type { KeptMessage } from "../../../broker/message.ts";
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";

@@ -1,10 +1,9 @@
 // Repeats the direct gets that have no response when a server or a leaf node link fails. Any replica may have been chosen for them, and
 // repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../base/holds.ts";
-import { utf8Length } from "../../../base/text.ts";
+import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { isBatch, readRequest } from "../../stream/read/direct-get-request.ts";
 import { LogReader, stepEntries } from "../publishes/log-reader.ts";

@@ -1,6 +1,6 @@
 // Sends the replies with which a server answers on behalf of a stream that has no leader.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { mqttAckPrefix } from "../../../subjects/reserved.ts";
 import { apiErrors } from "../../api-error.ts";

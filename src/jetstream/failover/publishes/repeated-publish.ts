@@ -2,8 +2,7 @@
 // The header has that leader's server id, the age in milliseconds, the receipt of `lastReply`, `lowestSequence` and `uniqueAfter`. A slash
 // joins the id to a `term`, or else to `byReceipt`, so that the releases which would misread the publish drop it.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { utf8Length } from "../../../base/text.ts";
+import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import type { KeptMessage } from "../../../broker/message.ts";
 import { headerValue, withHeader } from "../../../protocol/headers.ts";
 import { natsHeader, natsHeaderNames } from "../../stream/publish/nats-headers.ts";

@@ -1,7 +1,7 @@
 // Marks an acknowledgement that a server sends again after a stream's leader has failed. It carries its age, so that it does not
 // apply to a consumer that was reset or created after the client had sent it.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import { ackTransitMillis } from "../timing.ts";

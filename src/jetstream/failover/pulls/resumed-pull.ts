@@ -1,8 +1,8 @@
 // Encodes the messages with which a server resumes or repeats an open pull request at a new leader. They are pull requests with headers,
 // so a leader of an earlier release takes them for ordinary ones.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { holdHashOf } from "../../../base/holds.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { headerValue, withHeader } from "../../../protocol/headers.ts";

@@ -1,7 +1,8 @@
 // Encodes a stream's entries as bytes (entry-layout.ts). A standalone server applies its entries without encoding them.
 
 import { unreachable } from "../../../base/assert.ts";
-import { type CopyBytes, copyBytes, utf8Bytes } from "../../../base/bytes.ts";
+import { type CopyBytes, copyBytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";

@@ -1,10 +1,11 @@
 // Manages a server's assets on disk: opens the stores of streams and consumers under one directory, stores their configurations,
 // and finds them at startup. It has no stream or consumer logic.
 
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { utf8Text } from "../../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { Memory } from "../../../ports/memory.ts";
 import { AssetDirectories, directoryProblem } from "../../../storage/asset-directories.ts";
 import {

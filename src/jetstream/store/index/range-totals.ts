@@ -1,8 +1,7 @@
 // Keeps the number of messages per subject for consecutive ranges of a long stream with few subjects, so that a count reads only the
 // records at its ends. A range is forgotten when a message inside it is removed.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { textOfBytes } from "../../../base/text.ts";
+import { textOfBytes, utf8Bytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";

@@ -1,6 +1,6 @@
 // Defines the context and the helpers that the checks of a stream configuration share.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "./stream-config.ts";

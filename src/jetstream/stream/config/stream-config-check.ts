@@ -1,10 +1,9 @@
 // Validates a stream configuration and fills in its defaults. Client tools match the error texts. The result depends only on the
 // configuration and the check context.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
-import { utf8Length } from "../../../base/text.ts";
+import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goDuration } from "../../../formats/go-time.ts";
 import { inUtc } from "../../../formats/json-kinds.ts";

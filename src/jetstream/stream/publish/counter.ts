@@ -2,8 +2,8 @@
 // size. For a sourced message, the origin's total is stored next to the local one, and the increment is the change in the
 // origin's total.
 
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { compareText } from "../../../base/text.ts";
+import { utf8Text } from "../../../base/bytes.ts";
+import { compareText, utf8Bytes } from "../../../base/text.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { Fields, isJsonObject, parseJson, parseJsonObject } from "../../../formats/json-fields.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";

@@ -2,8 +2,7 @@
 // first occurrence of a key wins. Callers interpret the values.
 
 import type { Brand } from "../../../base/brand.ts";
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { textAt } from "../../../base/text.ts";
+import { textAt, utf8Bytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { messageTag } from "../../store/message-store.ts";
 

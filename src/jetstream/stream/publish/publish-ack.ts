@@ -2,8 +2,8 @@
 // and all that are ready are sent together. The account client holds the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { goJson } from "../../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";

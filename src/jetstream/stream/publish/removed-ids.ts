@@ -10,8 +10,8 @@
 // A tiered stream also keeps the ids of its uploaded messages here before it deletes their local copies. A change with version byte 2
 // holds the sequence (f64) and the full id of what was then the last message.
 
-import { concatBytes, utf8Bytes } from "../../../base/bytes.ts";
-import { textAt } from "../../../base/text.ts";
+import { concatBytes } from "../../../base/bytes.ts";
+import { textAt, utf8Bytes } from "../../../base/text.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { Timers } from "../../../ports/timers.ts";

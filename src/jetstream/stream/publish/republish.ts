@@ -1,7 +1,7 @@
 // Republishes stored messages on another subject (ADR-28), with headers that give their position in the stream. Subscribers can
 // detect gaps with Nats-Last-Sequence.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { Log } from "../../../ports/log.ts";
 import { isValidLiteral } from "../../../subjects/subject.ts";
 import type { RandomNumbers } from "../../../subjects/transform.ts";

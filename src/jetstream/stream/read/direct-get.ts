@@ -1,9 +1,8 @@
 // Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
 import { required } from "../../../base/assert.ts";
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { maxStoredReplies, type ReplyTo } from "../../../base/stored-reply.ts";
-import { textAt, utf8Length } from "../../../base/text.ts";
+import { textAt, utf8Bytes, utf8Length } from "../../../base/text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";

@@ -1,8 +1,8 @@
 // Sends the messages and statuses that respond to direct gets. A message that is not durable yet is held until it is.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import { awaitDownload, isInDamagedObject, maxGetWaitMillis } from "../../store/read-waits.ts";
 import { MessageMetadata } from "../message-metadata.ts";

@@ -1,7 +1,8 @@
 // Persists a stream's positions in its mirror or sources as one JSON array that is replaced as a whole. A new state is written only
 // after the messages it accounts for are durable: otherwise a crash could skip messages of the origin.
 
-import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
+import { utf8Text } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";

@@ -1,7 +1,7 @@
 // Finds the owners of an archive without relying on a listing, which may be incomplete. An owner that has a manifest also has a
 // marker under a fixed key, and an archive with several owners has a file with their IDs. A listing can only add to these.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { BucketError, type BucketRequests } from "./bucket-requests.ts";
 import { currentRootKey, type ManifestLocation, manifestsPrefix, ownerPrefix } from "./manifest.ts";
 

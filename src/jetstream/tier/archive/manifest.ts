@@ -5,7 +5,8 @@
 // file: "MDGM" | version | plain fields | sealed fields | CRC-32C. The plain fields are those that sweeping needs, so that it works
 // without the encryption key.
 
-import { concatBytes, equalBytes, utf8Bytes } from "../../../base/bytes.ts";
+import { concatBytes, equalBytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { crc32c } from "../../../formats/s2-stream.ts";
 import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
 import {

@@ -3,8 +3,9 @@
 //
 //   block | block | ... | sealed index | checksum (u64) | "MIDGEOB" | version (u8)
 
-import { concatBytes, equalBytes, utf8Bytes } from "../../../base/bytes.ts";
+import { concatBytes, equalBytes } from "../../../base/bytes.ts";
 import type { RecordRange } from "../../../base/delivery-batch.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { sealedBlockBytes } from "../../../storage/block/block.ts";
 import { openUnencrypted } from "../../../storage/crypto/asset-sealer.ts";
 import { SealError, type Sealer } from "../../../storage/crypto/sealing.ts";

@@ -1,8 +1,8 @@
 // Keeps the index of each remote object in a local file, and reads it through the block cache. A missing or damaged file is fetched
 // again from the end of its object. Until then, the object's messages are unreadable, but not lost.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
+import { utf8Bytes } from "../../../base/text.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { Cached } from "../../../storage/block/block-cache.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";

@@ -1,7 +1,7 @@
 // Tests encryption between X-Wing xkeys. The Go nkeys library generated the key and the message in x-wing-message.json.
 
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { decodeXWingNkey, encodeXWingNkey } from "../../../../src/formats/ml-dsa-nkey.ts";
 import { BunCrypto } from "../../../../src/host/crypto/bun-crypto.ts";
 import { xWingBoxOf } from "../../../support/ml-dsa-keys.ts";

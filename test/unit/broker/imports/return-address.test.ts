@@ -1,7 +1,7 @@
 // Checks that a return address in a reply subject, which a leaf node may have chosen, can name only an inbox.
 
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { importsFrom, returnAddressOf } from "../../../../src/broker/imports/return-address.ts";
 
 const replyWith = (text: string): string =>

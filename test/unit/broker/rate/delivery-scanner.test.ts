@@ -1,7 +1,7 @@
 // Tests the search for acknowledgement subjects in a client's output.
 
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { DeliveryScanner } from "../../../../src/broker/rate/delivery-scanner.ts";
 
 test("finds only reply subjects, in pieces of every size", () => {

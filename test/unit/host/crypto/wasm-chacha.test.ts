@@ -4,7 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { type CipherExports, WasmChaCha } from "../../../../src/host/crypto/wasm-chacha.ts";
 
 const counting = (first: number): Uint8Array =>

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { concatBytes, utf8Bytes } from "../../../../src/base/bytes.ts";
+import { concatBytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { StreamReplay } from "../../../../src/jetstream/nats-import/stream-replay.ts";
 
 const entry = (code: number, json: string): Uint8Array =>

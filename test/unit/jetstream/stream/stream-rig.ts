@@ -1,7 +1,7 @@
 // Provides the test rigs for streams: real streams in one account of the plain fabric, with a client that publishes and collects
 // the responses. The test advances the time.
 
-import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import type { TextBytes } from "../../../../src/base/text-bytes.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";

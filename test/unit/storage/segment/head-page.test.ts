@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { utf8Bytes, utf8Text } from "../../../../src/base/bytes.ts";
+import { utf8Text } from "../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../src/base/text.ts";
 import { HeadPage, RecordHead } from "../../../../src/storage/segment/head-page.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 

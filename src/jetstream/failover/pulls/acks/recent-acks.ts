@@ -1,8 +1,7 @@
 // Remembers the acknowledgements that a replicated consumer has received directly, until they are committed. No other server can repeat
 // them, so a leader that is replaced sends them to its successor.
 
-import { utf8Bytes } from "../../../../base/bytes.ts";
-import { textOfBytes } from "../../../../base/text.ts";
+import { textOfBytes, utf8Bytes } from "../../../../base/text.ts";
 import type { Lease } from "../../../../replication/lease.ts";
 import type { LeaderNotice, LeaderNotices } from "../../../stream/receiver-state.ts";
 import { ackLoggedMillis, recentAckMillis } from "../../timing.ts";

@@ -2,7 +2,7 @@
 // file merges them by reply subject so that the request is served once.
 
 import { unreachable } from "../../../../base/assert.ts";
-import { utf8Bytes } from "../../../../base/bytes.ts";
+import { utf8Bytes } from "../../../../base/text.ts";
 import { hasReturnAddress } from "../../../../broker/imports/return-address.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import type { WaitingPulls } from "../../../consumer/failover-hooks.ts";

@@ -1,8 +1,9 @@
 // Tests ordering per key on one consumer: which messages are delivered, what frees a key, and what the status reports.
 
 import { describe, expect, test } from "bun:test";
-import { utf8Bytes, utf8Text } from "../../../../../src/base/bytes.ts";
+import { utf8Text } from "../../../../../src/base/bytes.ts";
 import { SequenceSet } from "../../../../../src/base/sequence-set.ts";
+import { utf8Bytes } from "../../../../../src/base/text.ts";
 import {
   consumerRecordJson,
   readConsumerRecord,

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../../src/base/text.ts";
 import { resolveRepeated } from "../../../../../src/jetstream/failover/publish-path.ts";
 import { receiptOf } from "../../../../../src/jetstream/failover/publishes/receipt-hashes.ts";
 import { ReceiptReports } from "../../../../../src/jetstream/failover/publishes/receipt-reports.ts";

@@ -1,7 +1,7 @@
 // Checks which forwarded pull requests a server remembers and resumes, and that it does so in steps.
 
 import { expect, test } from "bun:test";
-import { utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../../src/base/text.ts";
 import type { InternalClient } from "../../../../../src/broker/internal-client.ts";
 import type { PassingMessage } from "../../../../../src/broker/message.ts";
 import type { HoldingDeps } from "../../../../../src/jetstream/failover/hold/holding-deps.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../../src/base/text.ts";
 import {
   unsentMessages,
   unsentOf,

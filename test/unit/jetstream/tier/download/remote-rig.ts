@@ -1,6 +1,7 @@
 // Builds remote objects in a simulated bucket, and reads them through a RemoteReader without a file store.
 
-import { copyBytes, utf8Bytes } from "../../../../../src/base/bytes.ts";
+import { copyBytes } from "../../../../../src/base/bytes.ts";
+import { utf8Bytes } from "../../../../../src/base/text.ts";
 import { TextBytes } from "../../../../../src/base/text-bytes.ts";
 import { defaultTieredStorageOptions } from "../../../../../src/config/options/tiered-storage-options.ts";
 import { BunCiphers } from "../../../../../src/host/crypto/bun-ciphers.ts";
