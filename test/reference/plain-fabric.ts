@@ -516,6 +516,11 @@ export class PlainFabric implements Fabric {
   }
 
   deliver(account: AccountIndex, message: OutgoingMessage): number {
+    return this.#deliverParts(account, message, false);
+  }
+
+  /** `isParsed` marks a response to a reply subject from a client's line, which needs no guard. */
+  #deliverParts(account: AccountIndex, message: OutgoingMessage, isParsed: boolean): number {
     const text = (from: Uint8Array, start: number, length: number): string =>
       textOf(from.subarray(start, start + length));
     const subject = text(message.toBytes, message.toStart, message.toLength);
@@ -524,13 +529,16 @@ export class PlainFabric implements Fabric {
     const headers = text(message.headerBytes, message.headerStart, message.headerLength);
     const body = text(message.bodyBytes, message.bodyStart, message.bodyLength);
     const display = displaySubject === "" ? {} : { displaySubject: labelField(displaySubject) };
-    return this.#deliver({ account, origin: noSlot, subject, reply, ...display }, headers, body);
+    const address = { account, origin: noSlot, subject, reply, ...display };
+    return isParsed ? this.#route(address, headers, body) : this.#deliver(address, headers, body);
   }
 
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number {
+    const fields = [batch.ackPrefix, ...batch.targets.slice(0, batch.targetCount)];
+    const isAdmitted = fields.every((field) => this.guard.admits(textOf(field)));
     return deliverBatchPlainly(
       batch,
-      (message) => this.deliver(account, message),
+      (message) => (isAdmitted ? this.deliver(account, message) : 0),
       () => this.#internalStall !== noSlot,
     );
   }
@@ -542,12 +550,12 @@ export class PlainFabric implements Fabric {
   sendStoredReplies(account: AccountIndex): number {
     return this.#storedReplies
       .splice(0)
-      .reduce((sum, reply) => sum + this.deliver(account, reply), 0);
+      .reduce((sum, reply) => sum + this.#deliverParts(account, reply, true), 0);
   }
 
   openAnswers(account: AccountIndex, onLeft: () => void): Answers {
     const answers = new PlainAnswers((message) => {
-      this.deliver(account, message);
+      this.#deliverParts(account, message, true);
     }, onLeft);
     this.#answers.set(answers, account);
     return answers;
@@ -686,10 +694,12 @@ export class PlainFabric implements Fabric {
   }
 
   #deliver(address: Address, headers: string, body: string, from?: Source): number {
+    const isAdmitted = this.guard.admits(address.subject) && this.guard.admits(address.reply);
+    return isAdmitted ? this.#route(address, headers, body, from) : 0;
+  }
+
+  #route(address: Address, headers: string, body: string, from?: Source): number {
     this.#state.account(address.account);
-    if (!(this.guard.admits(address.subject) && this.guard.admits(address.reply))) {
-      return 0;
-    }
     const headerText = `${headers.length}`;
     const sizeText = `${headers.length + body.length}`;
     const message = { ...address, headers, body, headerText, sizeText };
