@@ -26,7 +26,7 @@ export const defaultSystemAccountName = "$SYS";
 /** The effect of a committed update on the accounts. */
 export interface AccountChanges {
   readonly added: readonly Account[];
-  /** These accept no new connections. The caller that opened them must close them. */
+  /** Removed accounts accept no new connections. The caller that opened them must close them. */
   readonly removed: readonly Account[];
   /** Accounts whose definition changed in something other than their users. */
   readonly changed: readonly Account[];

@@ -48,7 +48,10 @@ export function redirectedSubjects({
   };
 }
 
-/** These patterns are wider than the grant. Each request is inspected, and limited to the user's subjects and consumers. */
+/**
+ * Returns the subject patterns that a grant on the stream needs. The patterns are wider than the
+ * grant. Each request is inspected, and limited to the user's subjects and consumers.
+ */
 export function subjectsOfGrant(stream: string): readonly string[] {
   return [
     "$JS.API.INFO",

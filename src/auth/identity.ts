@@ -9,11 +9,14 @@ import type { TokenClaims } from "./oidc/token.ts";
 
 /** How a connection proved its identity. */
 export type Proof =
-  /** It did not have to. Its claim is only what it sent. */
+  /** No proof was required, so the identity that the client claims is unverified. */
   | "none"
-  /** It is the user for connections without credentials: no_auth_user, default_sentinel, or the choice of an auth callout. */
+  /**
+   * The client got the user for connections without credentials: no_auth_user, default_sentinel, or
+   * the choice of an auth callout.
+   */
   | "default"
-  /** It named a user that has no password. */
+  /** The client named a user that has no password. */
   | "name"
   /** A password, a token, a signature or a bearer JWT. */
   | "secret"
@@ -32,7 +35,7 @@ export interface JwtGrant {
 
 /** The limits of a user. -1 is no limit. */
 export interface UserLimits extends Pick<AccountLimits, "maxPayload" | "maxSubscriptions"> {
-  /** These replace the rates that the account and the server set for connections and users. */
+  /** Overrides the rates that the account and the server set for connections and users. */
   readonly rates?: RateLimits;
   /** Connections of one account with the same key share the user's rates. By default, the identity's claim is the key. */
   readonly rateKey?: string;

@@ -20,7 +20,10 @@ export interface ConfiguredUser {
   readonly password: Password;
   readonly permissions: PermissionOptions | null;
   readonly allowedConnectionTypes: readonly ConnectionType[];
-  /** It has no password and some listener maps certificates to it, so its name alone is not accepted on any listener. */
+  /**
+   * The user has no password and some listener maps certificates to it, so its name alone is not
+   * accepted on any listener.
+   */
   readonly needsCertificate: boolean;
   readonly needsProxy: boolean;
   readonly limits: UserLimits | null;

@@ -2,33 +2,49 @@
 
 import { bytesAsLatin1 } from "./latin1-text.ts";
 
-/** The part that a plain internal subscription plays. */
+/** The role of a plain internal subscription in failover. */
 export const holdRole = {
-  /** It belongs to the stream with its key. It skips the messages that a gate has taken, and receives them when they are released. */
+  /**
+   * A subscription of the stream with the given hold key. It skips messages that a gate has held,
+   * and receives them when they are released.
+   */
   stream: 1,
   /**
-   * It takes the messages for the stream with its key, which all other subscribers still receive. With the source `route`, it takes
-   * only those from this server's clients and leaf nodes, and from the server itself.
+   * A subscription that holds messages for the stream with the given hold key. All other
+   * subscribers still receive them. With the source `route`, the gate holds only messages from this
+   * server's clients and leaf nodes, and from the server itself.
    */
   gate: 2,
-  /** It sees the forwarded messages that its key selects (`observed`), and does not count as a receiver. */
+  /**
+   * A subscription that watches forwarded messages without counting as a receiver. Its key is a
+   * value of `observed`, which selects the messages.
+   */
   observer: 3,
 } as const;
 export type HoldRole = (typeof holdRole)[keyof typeof holdRole];
 
 export const observed = {
-  /** Those that enter the cluster at this server and go to a route or gateway. */
+  /** Messages that enter the cluster at this server and go to a route or gateway. */
   entered: 0,
-  /** The same, if they expect no response. The traffic log gets the subject of one a second, and the observer gets nothing. */
+  /**
+   * Like `entered`, for messages that expect no response. The traffic log records one subject per
+   * second, and the observer receives nothing.
+   */
   samples: 1,
-  /** Those for a literal subscription or a domain that cross a leaf node link, or go from a hub to a route. `origin` is the outgoing link. */
+  /**
+   * Messages for a literal subscription or a domain that cross a leaf node link, or go from a hub
+   * to a route. `origin` is the outgoing link.
+   */
   crossings: 2,
 } as const;
 
-/** The keys of streams are whole numbers from 1 to this, so that they have at most nine digits. */
+/** A hold key identifies a stream. Keys range from 1 to this value, which has nine digits. */
 export const maxHoldKey = 999_999_999;
 
-/** Keys from this one on, up to twice as much, are for streams in leaf clusters. They cross a link to a leaf node. */
+/**
+ * Hold keys from this value up to twice this value identify streams in leaf clusters, and cross
+ * links to leaf nodes.
+ */
 export const minLeafHoldKey: number = 2 ** 30;
 
 /** The key of a stream that moves across a leaf node link. It matches the stream's own key, and crosses links that share a JetStream. */
@@ -102,7 +118,10 @@ export interface LoggedMessage {
 /** A tally keeps this much of the end of an acknowledgement subject, which includes its sequences. */
 export const maxTalliedAckBytes = 80;
 
-/** What a consumer on another server owes to a reply subject. The caller adds requests; the fabric subtracts deliveries and final statuses. */
+/**
+ * Counts the messages and bytes that a reply subject still expects from a consumer on another
+ * server. The caller adds requests; the fabric subtracts deliveries and final statuses.
+ */
 export interface Tally {
   messages: number;
   bytes: number;

@@ -11,7 +11,7 @@ const defaultLimit = 256;
 /** Where sockets need no descriptors, the C runtime still has only this many for files. */
 const runtimeFileLimit = 8192;
 
-/** These also serve the monitoring port and outgoing connections. */
+/** Descriptors kept free for other uses, including the monitoring port and outgoing connections. */
 const spareDescriptors = 16;
 /** An operator can raise the limit of a running process, so a limit that was reached is read again after this time. */
 const limitValidMillis = 1000;

@@ -31,7 +31,10 @@ export abstract class MeshSession extends LinkSession {
   connect: LinkConnect | null = null;
   /** The two sides cannot be linked as configured, so redialling soon is pointless. */
   isIncompatible = false;
-  /** It was closed because another connection may serve the same purpose, or because it led back to this server. */
+  /**
+   * The connection was closed because another connection may serve the same purpose, or because it
+   * led back to this server.
+   */
   isSurplus = false;
   protected abstract readonly manager: MeshManager<this>;
 

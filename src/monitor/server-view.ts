@@ -83,7 +83,7 @@ export interface RouteRecord {
   readonly isSilent?: boolean;
   /** The JetStream peer ID that it had when it connected, or "". */
   readonly peer?: string;
-  /** It runs without JetStream, because its store is a copy of another server's. */
+  /** The remote server runs without JetStream, because its store is a copy of another server's. */
   readonly isRefusedCopy?: boolean;
   /** Whether this server dialled the route, or is responsible for redialling it. */
   readonly isDialled: boolean;

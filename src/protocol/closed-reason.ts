@@ -41,7 +41,7 @@ export const closedReason = {
   proxyNotTrusted: "Proxy Not Trusted",
   proxyRequired: "Proxy Required",
   loginUnavailable: "Login Temporarily Unavailable",
-  /** These apply only to MQTT clients. */
+  /** The following reasons apply only to MQTT clients. */
   receiveMaximumExceeded: "Receive Maximum Exceeded",
   quotaExceeded: "Quota Exceeded",
   storageUnavailable: "Session Storage Unavailable",

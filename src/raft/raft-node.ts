@@ -48,7 +48,7 @@ export class RaftNode {
   readonly #pace: ApplyPace | null;
   readonly #silent: Set<MemberId> = new Set();
   #leader: MemberId = noMember;
-  /** It belongs to the current term, in which this member voted for itself. */
+  /** The leader's state for the current term, in which this member voted for itself. */
   #leadership: Leadership | null = null;
   /** At most the commit index and, without write caching, the durable index. It is below the snapshot index only while the node `lacksState`. */
   #applied: number;

@@ -42,7 +42,10 @@ const diskHandicaps: Readonly<Record<DiskState, number>> = {
 const unreachedHandicap = 2;
 /** A leader with a full disk serves only consumers. */
 const fullHandicap = 2 ** 10;
-/** These are below `minDelayingHandicap` even together, because they do not delay replication. */
+/**
+ * The clock and bucket handicaps are below `minDelayingHandicap` even together, because they do not
+ * delay replication.
+ */
 const clockHandicap = 0.25;
 const bucketHandicap = 0.5;
 

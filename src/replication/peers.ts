@@ -32,7 +32,7 @@ interface Peer {
   lastSeenMillis: number;
   lastFrameMillis: number;
   isSilent: boolean;
-  /** It is silent, but not overdue. */
+  /** The peer is silent, but not overdue. */
   mayReturn: boolean;
 }
 

@@ -10,7 +10,7 @@ import { gitCommit, protocolVersion, serverVersion } from "../protocol/version.t
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 
-/** These are read on each use. */
+/** The dependencies are read on each use. */
 export interface ClientInfoDeps extends ServerParts {
   /** The broker needs its first INFO before JetStream has been created. */
   readonly jetStream: JetStreamService | undefined;

@@ -10,7 +10,7 @@ import type { MqttService } from "./mqtt-service.ts";
 import { loadWebsocketListener } from "./on-demand.ts";
 import type { ServerParts, Service, ServiceStatus } from "./service.ts";
 
-/** These are read on each use. */
+/** The dependencies are read on each use. */
 export interface ClientListenerDeps extends ServerParts {
   readonly leafnodes: Pick<LeafnodeService, "accept">;
   readonly mqtt: Pick<MqttService, "broker">;

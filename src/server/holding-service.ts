@@ -24,7 +24,7 @@ import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { ServerParts, Service } from "./service.ts";
 
-/** These are read on each use, because the links and JetStream are created later. */
+/** The dependencies are read on each use, because the links and JetStream are created later. */
 export interface HoldingServiceDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly gateways: Gateways;

@@ -14,7 +14,7 @@ import { hasReplicas } from "./jetstream-settings.ts";
 import type { Links } from "./link-services.ts";
 import type { ServerParts } from "./service.ts";
 
-/** These are read on each use, because the links are created after JetStream. */
+/** The dependencies are read on each use, because the links are created after JetStream. */
 export interface JetStreamPeersDeps extends ServerParts {
   readonly links: Links | null;
   readonly cluster: Cluster;

@@ -19,7 +19,7 @@ const defaultReplicas = 3;
 /** SUBACK waits no longer than this for the other servers of the cluster. */
 export const maxRouteFlushMillis = 500;
 
-/** These are read on each use. */
+/** The dependencies are read on each use. */
 export interface MqttServiceDeps extends ServerParts {
   readonly clusterClock: Clock;
   readonly links: Links | null;

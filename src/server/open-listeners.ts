@@ -24,7 +24,10 @@ export interface OpenListener {
   /** The kind of peer that is admitted, such as "MQTT client". */
   readonly peer: string;
   readonly host: string;
-  /** It may name a user that needs no password, so only readers of the configuration may see it. */
+  /**
+   * The reason may name a user that needs no password, so only readers of the configuration may see
+   * it.
+   */
   readonly reason: string;
 }
 

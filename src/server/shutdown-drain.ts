@@ -29,7 +29,7 @@ const hubSpreadMillis = 100;
 const minRelinkMillis = 200;
 const relinkRoundTrips = 7;
 
-/** These are read on each use. */
+/** The dependencies are read on each use. */
 export interface ShutdownDrainDeps extends ServerParts {
   readonly cluster: Cluster;
   readonly holding: HoldingService;

@@ -122,7 +122,10 @@ export interface PermissionsSpec {
   readonly publishDeny: readonly string[];
   /** Subjects that are not delivered to subscriptions created with `filtersDenied`. */
   readonly subscribeDeny: readonly string[];
-  /** Those subscriptions receive only these subjects. Null or absent allows everything that is not denied. */
+  /**
+   * Subscriptions with `filtersDenied` receive only these subjects. Null or absent allows
+   * everything that is not denied.
+   */
   readonly subscribeAllow?: readonly string[] | null;
   /** allow_responses: how many times, and for how long, the client may publish to a reply subject that it received. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
@@ -440,7 +443,10 @@ export interface Fabric {
   write(slot: SlotIndex, bytes: Uint8Array): boolean;
   /** Pops a slot from the list of those written to since they were last popped; noSlot if the list is empty. */
   takeTouched(): SlotIndex;
-  /** These three give the buffer, offset and length of the outbox's first block. The length is 0 if nothing is pending. */
+  /**
+   * `outboxBytes`, `outboxOffset` and `outboxLength` give the buffer, offset and length of the
+   * outbox's first block. The length is 0 if nothing is pending.
+   */
   outboxBytes(slot: SlotIndex): Uint8Array;
   outboxOffset(slot: SlotIndex): number;
   outboxLength(slot: SlotIndex): number;
@@ -484,7 +490,10 @@ export interface Holds {
   release(message: PublishOptions, key: number, isLocal: boolean): number;
   /** Turns the traffic log, and the observers, on or off for an account. */
   setLogsTraffic(account: AccountIndex, isOn: boolean): void;
-  /** It counts while the account's traffic is logged. With `mutes`, links deliver no status or rejected PubAck to the subject. Null means out of memory. */
+  /**
+   * Opens a tally for the reply subject, which counts while the account's traffic is logged. With
+   * `mutes`, links deliver no status or rejected PubAck to the subject. Null means out of memory.
+   */
   openTally(account: AccountIndex, reply: string, mutes?: boolean): Tally | null;
   /** The position of the next logged message. */
   readonly logPosition: number;

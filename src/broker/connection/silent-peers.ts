@@ -15,7 +15,7 @@ export interface SilenceChange {
 }
 
 export class SilentPeers {
-  /** They are not called when a silent link closes. */
+  /** The listeners are not called when a silent link closes. */
   readonly listeners: Set<(change: SilenceChange) => void> = new Set();
   readonly #fabric: Fabric;
   readonly #log: Log;

@@ -11,7 +11,7 @@ export type OnSpan = (kind: FrameKind, bytes: Uint8Array, messages: number, size
 
 export class FrameSplitter {
   readonly #framing: Framing;
-  /** Its first `#partLength` bytes are the beginning of a frame. */
+  /** Buffers an incomplete frame in its first `#partLength` bytes. */
   #part: Uint8Array = noBytes;
   #partLength = 0;
   /** The length of that frame, or 0 if it is not known. */

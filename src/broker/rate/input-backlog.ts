@@ -30,7 +30,7 @@ export interface BacklogTotal {
 export interface Span {
   readonly kind: FrameKind;
   bytes: Uint8Array;
-  /** Its position in the connection's input. */
+  /** The span's position in the connection's input. */
   offset: number;
   /** The number of publishes, and the sum of their sizes. */
   messages: number;

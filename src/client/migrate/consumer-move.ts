@@ -23,7 +23,10 @@ export interface Consumer {
   readonly config: JsonObject;
   readonly unacknowledged: number;
   readonly info: Fields;
-  /** Its record in a backup. Absent if `info` has the whole state, or if the record cannot move. */
+  /**
+   * The consumer's record in a backup. Absent if `info` has the whole state, or if the record
+   * cannot move.
+   */
   readonly record?: JsonObject;
 }
 

@@ -286,7 +286,10 @@ export async function undoMigration(
   }
 }
 
-/** These copies are not deleted, because they may belong to a migration from another origin. */
+/**
+ * Reports copies at the target whose stream the origin lacks. The copies are not deleted, because
+ * they may belong to a migration from another origin.
+ */
 export async function reportOrphanedCopies({ origin, target, report }: MoveDeps): Promise<void> {
   const known = new Set(await origin.streamNames());
   const others = (await target.streamNames()).filter(

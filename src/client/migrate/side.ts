@@ -37,7 +37,7 @@ const storeCreationError = "error creating store for stream";
 const maxCreationRetries = 5;
 
 const interrupted = "interrupted";
-/** These requests remove temporary assets, also after an interrupt. */
+/** Matches the requests that remove temporary assets, which are sent even after an interrupt. */
 const cleanupRequest = /\.(?:STREAM|CONSUMER)\.DELETE\./;
 
 export interface SideDeps extends Pick<Host, "timers" | "clock" | "random"> {

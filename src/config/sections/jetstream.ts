@@ -51,7 +51,7 @@ const syncInterval: Reader = (options, node, diagnostics) => {
     : durationOf(node, node.key, diagnostics, `always, or ${durationForm}`);
 };
 
-/** These keys are validated as nats-server does it, and otherwise ignored. */
+/** Reads a meta compaction key, which is validated as in nats-server and otherwise ignored. */
 function metaCompaction(validate: (node: ConfigNode) => unknown): Reader {
   return (_, node, diagnostics) => {
     validate(node);

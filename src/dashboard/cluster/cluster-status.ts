@@ -15,7 +15,7 @@ import { noReport, type Reply } from "./cluster-queries.ts";
 
 /** Servers notice a crash at different times, so only a longer disagreement shows a partition. */
 const partitionMillis = 3000;
-/** These findings explain others, so they are listed first. */
+/** The checks whose findings explain other findings, and are therefore listed first. */
 const causes: readonly Finding["check"][] = [
   "disk_space",
   "disk_slow",

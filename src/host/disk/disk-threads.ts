@@ -44,7 +44,10 @@ interface Job {
   readonly onDone: (cause: unknown, result: never) => void;
 }
 
-/** Its first message says that it is ready. A buffer is passed by address, because a copy would lose the alignment of a direct write. */
+/**
+ * The source of a disk thread, whose first message reports that it is ready. A buffer is passed by
+ * address, because a copy would lose the alignment of a direct write.
+ */
 const threadSource = `
   import { dlopen, read, toArrayBuffer } from "bun:ffi";
   const fs = require("node:fs");

@@ -25,7 +25,7 @@ export interface ContainerSource {
 /** The metadata service of an EC2 instance. */
 export interface InstanceSource {
   readonly kind: "instance";
-  /** It has no trailing slash. */
+  /** The service's URL, without a trailing slash. */
   readonly url: string;
 }
 

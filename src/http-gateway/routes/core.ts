@@ -10,7 +10,10 @@ import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../ro
 import { eventReply, eventText } from "../streamed-replies.ts";
 
 const path = "/nats/subjects/{subject}";
-/** These would ask for another login, or claim that the request has reached no service. */
+/**
+ * HTTP statuses that a service's error cannot set, because they would ask for another login or
+ * claim that the request reached no service.
+ */
 const reservedStatuses: ReadonlySet<string> = new Set(["401", "407", "408", "421", "503"]);
 
 export const coreRoutes: readonly Route[] = [

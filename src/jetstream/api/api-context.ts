@@ -174,8 +174,8 @@ export interface ApiConsumer extends ConsumerDescription {
   /** True for the read-only view of a consumer whose leader is another server. */
   readonly isFollower?: boolean;
   /**
-   * Its number of pending messages is only an upper bound while they are being counted. A follower counts them for each call, or
-   * reports 0 if `countsOnFollower` is false.
+   * The status has only an upper bound for the pending messages while they are being counted.
+   * A follower counts them for each call, or reports 0 if `countsOnFollower` is false.
    */
   status(countsOnFollower?: boolean): ConsumerStatus;
   /** Calls back, possibly at once, when the pending messages are counted or the consumer has stopped. Absent unless it runs here. */

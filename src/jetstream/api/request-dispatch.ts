@@ -23,7 +23,10 @@ export interface ApiOperation extends CreationAttempt {
   /** The header block; "" is none. */
   readonly headers: string;
   readonly client: ClientInfo | null;
-  /** It came through the system account, where tools that watch the API have already seen it. */
+  /**
+   * The request came through the system account, where tools that watch the API have already seen
+   * it.
+   */
   readonly isRelayed: boolean;
   /** The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a `Remainder`. */
   readonly purged?: number;
@@ -60,7 +63,10 @@ export interface RoutedRequest<Operation = ApiOperation | CatalogOperation | Lis
   readonly account: string;
   /** "" is none. */
   readonly stream: string;
-  /** It changes nothing, or nothing the second time, so it may be sent again when its executor fails. */
+  /**
+   * The request changes nothing, or nothing the second time, so it may be sent again when its
+   * executor fails.
+   */
   readonly isReadOnly: boolean;
   readonly operation: Operation;
 }

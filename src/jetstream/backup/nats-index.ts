@@ -32,7 +32,7 @@ export interface IndexedBlock {
 }
 
 export interface NatsIndex {
-  /** That of `index.db`; 0 for the index of a single block. */
+  /** The format version of `index.db`, or 0 for the index of a single block. */
   readonly version: number;
   readonly messages: number;
   readonly bytes: number;

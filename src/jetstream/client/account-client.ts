@@ -48,7 +48,10 @@ export interface AccountClient {
   deliver(message: OutgoingMessage): number;
   /** Sends a consumer's batch of stored messages, as `Fabric.deliverBatch` describes. Returns how many were sent. */
   deliverBatch(batch: DeliveryBatch): number;
-  /** These respond to direct gets, as `Fabric.queueStoredReply` describes. */
+  /**
+   * This method and `sendStoredReplies` respond to direct gets, as `Fabric.queueStoredReply`
+   * describes.
+   */
   queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void;
   sendStoredReplies(): number;
   /** Opens a buffer for replies that are held back until what they confirm is certain. */

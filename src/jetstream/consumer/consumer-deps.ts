@@ -47,7 +47,7 @@ export interface ConsumerDeps {
   readonly config: ConsumerConfig;
   readonly name: string;
   readonly createdNanos: bigint;
-  /** It was created earlier, so a missing state means that the state was lost. */
+  /** The consumer was created earlier, so a missing state means that the state was lost. */
   readonly isAdopted?: boolean;
   readonly openStore: OpenConsumerStore;
   readonly clock: Clock;

@@ -49,7 +49,10 @@ export class MetaReplica implements ReplicatedState {
   terms: TermHistory = new TermHistory();
   durableIndex = 0;
   isLeading = false;
-  /** It has led in this process, so it has applied everything that was committed before the process started. */
+  /**
+   * This server has led in this process, so it has applied everything that was committed before the
+   * process started.
+   */
   hasBeenLeader = false;
   readonly #file: ReplacedFile;
   readonly #listener: MetaListener;

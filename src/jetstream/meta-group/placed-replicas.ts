@@ -83,7 +83,7 @@ export class PlacedReplicas {
   #state: MetaState | null = null;
   /** The groups whose assignments are not fully carried out yet. */
   readonly #open: Set<string> = new Set();
-  /** Those of them that the current pass has yet to visit. */
+  /** The groups in `#open` that the current pass has yet to visit. */
   readonly #due: Set<string> = new Set();
   /** The replacement for each replica that may have lost its votes. */
   readonly #successors: Map<ReplicaId, ReplicaId> = new Map();

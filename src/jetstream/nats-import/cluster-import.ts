@@ -60,12 +60,15 @@ interface Placed extends StreamLocation {
 /** What remains to be done once the plan has been applied to this server's files. */
 interface Remainder {
   readonly awaited: readonly StreamLocation[];
-  /** They create the memory streams and their consumers. */
+  /** The API requests that create the memory streams and their consumers. */
   readonly requests: readonly ApiRequest[];
   /** The names of the servers that took part. */
   readonly servers: readonly string[];
   readonly placements: readonly Placed[];
-  /** They are kept permanently, so that a lost server that returns does not bring back old data. */
+  /**
+   * Lost peers are kept permanently, so that a lost server that returns does not bring back old
+   * data.
+   */
   readonly lostPeers: readonly string[];
 }
 

@@ -7,7 +7,7 @@ import { MessageView } from "../store/message-view.ts";
 import { neverExpires, parseTtl } from "./publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 
-/** These values are a part of the object format, which has space for four. */
+/** Flags for a message's headers. They are part of the object format, which has space for four. */
 export const headerTrait = {
   /** The message has `Nats-TTL: never`. */
   neverExpires: 1,

@@ -42,7 +42,7 @@ interface Probation {
   readonly below: number;
   shiftMicros: number;
   untilMillis: number;
-  /** It lasts until a majority has confirmed the clock. */
+  /** The probation lasts until a majority has confirmed the clock. */
   readonly awaitsMajority?: true;
 }
 

@@ -30,7 +30,10 @@ export interface PullOrigin {
   /** What the reply subject is owed beyond that server's tally, because earlier requests took another way. */
   readonly uncounted: number;
   readonly uncountedBytes: number;
-  /** Its number among the requests since the reply subject last had none open, and when the first of them arrived. */
+  /**
+   * This request's number among the requests since the reply subject last had none open, and when
+   * the first of them arrived.
+   */
   readonly ordinal: number;
   readonly sinceAt: number;
 }
@@ -57,7 +60,7 @@ export interface OpenPull {
   readonly expiresAt: number;
   readonly heartbeatMillis: number;
   readonly heartbeatAt: number;
-  /** Its `id` is the pin that the request carried or was assigned. */
+  /** `priority.id` is the pin that the request carried or was assigned. */
   readonly priority: PullPriority | null;
   readonly origin: PullOrigin;
 }

@@ -18,7 +18,9 @@ export class Visibility {
   waitingMessages = 0;
   /** The accounted size of the waiting messages. */
   waitingBytes = 0;
-  /** Its length is a power of two. `#first` is an offset in it, and `#used` is a length. */
+  /**
+   * A ring buffer whose length is a power of two. `#used` elements are in use, from `#first` on.
+   */
   #ring: Float64Array = noRing;
   #first = 0;
   #used = 0;

@@ -571,7 +571,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
   }
 
-  /** These routes are no longer configured: the connections to their servers are closed. */
+  /** Closes the connections to servers whose route URLs were removed from the configuration. */
   forget(urls: readonly LinkUrl[]): void {
     const ids = this.#deps.dials.unconfigure(urls);
     this.#closeAll(closedReason.routeRemoved, ({ id }) => ids.includes(id));

@@ -14,7 +14,7 @@ const stoppingBytes = 64 * 1024 * 1024;
 /** Less set-aside data than this takes no space worth an alert. */
 const minWarnedAsideBytes = 1024 * 1024;
 
-/** These apply even if no other server has a better disk. */
+/** The thresholds for a slow and a hung disk apply even if no other server has a better disk. */
 const slowSyncMillis = 500;
 const hungMillis = 3000;
 

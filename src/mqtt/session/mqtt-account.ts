@@ -55,11 +55,11 @@ export interface ConnectedClient extends Holder {
   readonly stored: StoredSession | null;
   /** The session log has, or will have, a session for this connection. */
   readonly usesLog: boolean;
-  /** Its input is not being read. */
+  /** The client's input is not being read. */
   readonly isHeld: boolean;
   /** Disconnects the client and returns true if its client id belongs to another user. */
   rejectIfForeign(connected?: Holder): boolean;
-  /** It remains only until a rate limit has admitted its backlog. */
+  /** The client has disconnected, and remains only until a rate limit has admitted its backlog. */
   readonly isDisconnected: boolean;
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;

@@ -50,7 +50,10 @@ export class PacketInput implements MeteredDecoder {
   readonly #reader: PacketReader = new PacketReader();
   /** The message in the fabric, or "run" for those of the fast path, which need nothing more. */
   #outgoing: Outgoing | "run" | null = null;
-  /** The input after the next packet that is offered with it. It follows the length of the last run, because it is copied. */
+  /**
+   * How many bytes beyond the next packet are passed to the fabric's fast path. They must be
+   * copied, so the limit is four times what the last call consumed, up to `runBytes`.
+   */
   #lookaheadBytes: number = runBytes;
   #nowMillis = 0;
   #stopsBeforePublish = false;

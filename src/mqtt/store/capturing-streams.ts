@@ -17,11 +17,11 @@ const listMillis = 10_000;
 export interface CapturingStream {
   readonly account: Account;
   readonly name: string;
-  /** Its JetStream domain, or null if that is not known. */
+  /** The stream's JetStream domain, or null if that is not known. */
   readonly domain: string | null;
   /** The message reaches it through a service import. */
   readonly isImported?: boolean;
-  /** It is in a JetStream that this server is not part of. */
+  /** The stream is in a JetStream that this server is not part of. */
   readonly isRemote?: boolean;
 }
 
@@ -29,7 +29,7 @@ export interface CapturingStream {
 interface Copy {
   readonly account: Account;
   readonly subject: string;
-  /** It has passed a service import. */
+  /** The message has passed a service import. */
   readonly isRequest: boolean;
 }
 

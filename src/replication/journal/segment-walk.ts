@@ -18,7 +18,7 @@ export interface FoundBatch {
   start: number;
   /** Null if neither the head nor the tail is readable. */
   head: BatchHead | null;
-  /** Their bytes may be views of the segment's. */
+  /** The entries may share memory with the segment's buffer. */
   readonly entries: BatchEntry[];
   isDamaged: boolean;
   /** True if the batch's tail was found. */

@@ -99,7 +99,7 @@ export interface CheckpointKeeper {
 }
 
 interface Work {
-  /** Its messages are copied even if they have been removed. */
+  /** The messages that this checkpoint lists are copied even if they have been removed. */
   readonly checkpointed: Checkpointed | null;
   /** Finished segments that are adjacent in the list. There is at least one. */
   readonly sources: readonly Segment[];

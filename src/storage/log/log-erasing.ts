@@ -48,7 +48,7 @@ interface Erasure {
 }
 
 interface Waiter {
-  /** It waits for the erasures up to this id. */
+  /** The caller waits for the erasures up to this id. */
   readonly lastId: number;
   /** The failure of an erasure of this message is reported; 0 for none. */
   readonly sequence: number;

@@ -41,7 +41,7 @@ export class Key implements SequenceList {
   /** The held-back messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0 if there are none. */
   overflowFrom = 0;
   overflowTo = 0;
-  /** Their number, including any that the stream has removed since. */
+  /** The number of the key's unlisted messages, including any that the stream has removed since. */
   overflow = 0;
   /** The last refill pass that went past one of the key's messages without listing it. */
   missedPass = 0;

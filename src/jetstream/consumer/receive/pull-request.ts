@@ -26,13 +26,13 @@ const never = Number.POSITIVE_INFINITY;
  *                  ended
  */
 export type PullPhase =
-  /** It is new, or is being moved. No accepted request stays in this phase. */
+  /** The request is new, or is being moved. No accepted request stays in this phase. */
   | "unplaced"
-  /** It waits for messages in `PullQueue`. */
+  /** The request waits for messages in `PullQueue`. */
   | "queued"
-  /** It waits in `ParkedPulls` for its client, or for a correction by its entry server. */
+  /** The request waits in `ParkedPulls` for its client, or for a correction by its entry server. */
   | "parked"
-  /** It is complete or closed. Its deferred deliveries may still be unsent. */
+  /** The request is complete or closed. Its deferred deliveries may still be unsent. */
   | "ended";
 
 /**
@@ -47,15 +47,21 @@ export type PullPhase =
  * | copy     | `onSubscriberMissing`  | interruptedCopy |
  */
 export type PullHistory =
-  /** Its client sent it to this leader, and has stayed connected. */
+  /** The client sent the request to this leader, and has stayed connected. */
   | "ordinary"
-  /** Its client has been absent. */
+  /** The request's client has been absent. */
   | "interrupted"
-  /** It was sent to an earlier leader, and its entry server has sent the rest of it to this one. */
+  /**
+   * The request was sent to an earlier leader, and its entry server has sent the rest of it to this
+   * one.
+   */
   | "resumed"
-  /** It is a leader's view of a request from before a change of leader, which the entry server may correct. */
+  /**
+   * A leader's view of a request from before a change of leader, which the entry server may
+   * correct.
+   */
   | "copy"
-  /** It is a copy whose client has been absent. */
+  /** The request is a copy whose client has been absent. */
   | "interruptedCopy";
 
 /**
@@ -96,7 +102,7 @@ export class PullRequest implements Reportable {
   unsent = 0;
   unsentBytes = 0;
   readonly #limitsBytes: boolean;
-  /** Its neighbours in `PullQueue`. */
+  /** The request's neighbours in `PullQueue`. */
   next: PullRequest | null = null;
   previous: PullRequest | null = null;
   #phase: PullPhase = "unplaced";
@@ -168,7 +174,10 @@ export class PullRequest implements Reportable {
     this.#phase = "unplaced";
   }
 
-  /** It may be called twice, because a complete request is also closed when its deferred deliveries are discarded. */
+  /**
+   * Ends the request. May be called twice, because a complete request is also closed when its
+   * deferred deliveries are discarded.
+   */
   end(): void {
     assert(
       this.#phase === "unplaced" || this.#phase === "ended",

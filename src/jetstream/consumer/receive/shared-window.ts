@@ -59,7 +59,7 @@ export class SharedWindow {
   #sentOffset = 0;
   /** The lowest one-way delay. It includes the difference between the two servers' clocks. */
   #baseMillis = Number.POSITIVE_INFINITY;
-  /** Its previous value, while the first empty part of a measurement is in flight. */
+  /** The previous `#baseMillis`, while the first empty part of a measurement is in flight. */
   #formerBaseMillis: number | null = null;
   /** The wall clock at the last response. */
   #wallMillis = 0;

@@ -35,7 +35,7 @@ interface Handover {
   readonly attempt: number;
   stage: "preparing" | "quiet" | "failed";
   onQuiet: () => void;
-  /** It is not repeated if it is abandoned. */
+  /** An optional handover is not retried after it is abandoned. */
   isOptional: boolean;
 }
 

@@ -51,7 +51,10 @@ export type Standalone = {
   local: AccountStream;
   description: Uint8Array | null;
 };
-/** It may have been deleted or updated while this server was down, so it takes no messages yet. */
+/**
+ * An unreplicated stream recovered from disk. It may have been deleted or updated while this server
+ * was down, so it takes no messages yet.
+ */
 export type Recovered = Omit<Standalone, "kind"> & { kind: "recovered" };
 /** `followed` is the assignment that it last applied as leader. What it proposed in an earlier term may be lost. */
 export type Replicated = {
@@ -63,7 +66,7 @@ type ReplicaState =
   | Standalone
   | Recovered
   | Replicated
-  /** Its configuration or its marker file is being written. */
+  /** The stream's configuration or its marker file is being written. */
   | { kind: "updating"; local: AccountStream; from: Standalone | Recovered }
   | ({ kind: "demoting" } & LocalReplica)
   /** With a `group` it resumes when its account is enabled again; otherwise after a restart. */

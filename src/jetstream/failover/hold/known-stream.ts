@@ -60,7 +60,9 @@ export class KnownStream {
   pulls: ForwardedPulls | null = null;
   readonly #id: string;
   readonly #deps: KnownStreamDeps;
-  /** Its leader's notice "left" may arrive after the next leader's "leading". */
+  /**
+   * Kept because the former leader's "left" notice may arrive after the next leader's "leading".
+   */
   #previousTenure: Tenure | null = null;
   /** The position in the traffic log from which requests went to the present leader. */
   #logFrom: number;

@@ -41,9 +41,11 @@ type Rest = SentPull & ResumedPull;
 
 interface Inbox {
   readonly tally: Tally;
-  /** Oldest first, and never empty. What the tally still expects belongs to the newest ones. */
+  /**
+   * The requests, oldest first; never empty. The tally's outstanding messages belong to the newest.
+   */
   readonly pulls: SentPull[];
-  /** The sum of their batch sizes. */
+  /** The sum of the batch sizes in `pulls`. */
   requested: number;
   /** The ID of the connection that sent the last request, the number of its requests, and the time of the first. */
   connection: number;
@@ -160,7 +162,7 @@ export class ForwardedPulls {
     const send: Send = (subject, message) =>
       client.release(client.messageOf({ subject, ...message }), key, false);
     if (failure !== null) {
-      // A position must arrive before the requests that are served from it.
+      // An ordered consumer must learn its last delivery before it serves the resumed requests.
       yield* this.#each(this.#inboxes, (_, { tally, pulls }, now) => {
         if (tally.lastAck !== "") {
           const subject = pulls.at(-1)?.subject ?? "";
@@ -335,7 +337,7 @@ function append(inbox: Inbox, pull: SentPull): void {
   pulls.push(pull);
 }
 
-/** The rest of each open request, oldest first. */
+/** Returns the unserved remainder of each open request, oldest first. */
 function openPullsOf({ tally, pulls }: Inbox, now: number): readonly Rest[] {
   const open: Rest[] = [];
   let { messages, bytes } = tally;

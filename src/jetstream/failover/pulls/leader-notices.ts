@@ -46,7 +46,7 @@ export function lastDeliveryOf(
   );
 }
 
-/** An entry server reports that it has sent the final status of an imported request. */
+/** Encodes an entry server's notice that it has sent an imported request's final status. */
 export function endedMessage(reply: string): ResumeMessage {
   return { reply: "", headers: headerOf(endedHeader, reply), body: new Uint8Array(0) };
 }
@@ -55,7 +55,9 @@ export function endedReplyOf(headers: Uint8Array): string | null {
   return headerValue(headers, endedHeader);
 }
 
-/** The leader of this term has recorded these deliveries, and stepped down before it could send them. */
+/**
+ * Encodes the deliveries that the leader of `term` recorded but had not sent when it stepped down.
+ */
 export function unsentMessages(
   term: number,
   unsent: readonly UnsentDelivery[],
@@ -69,7 +71,7 @@ export function unsentMessages(
   });
 }
 
-/** Returns none unless they are from the leader of this term. */
+/** Decodes unsent deliveries. Returns none unless the notice is from the leader of `term`. */
 export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDelivery[] {
   const value = termOf(headers) === term ? (headerValue(headers, unsentHeader) ?? "") : "";
   return [...value.matchAll(unsentItem).take(unsentPerMessage)].map(([, sequence, deliveries]) => ({
@@ -78,7 +80,7 @@ export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDeli
   }));
 }
 
-/** Only for a peer without the feature `continuedReplies`. */
+/** Encodes a continued reply subject for a peer that lacks the feature `continuedReplies`. */
 export function continuedMessage(
   { reply, untilMillis }: ContinuedReply,
   now: number,

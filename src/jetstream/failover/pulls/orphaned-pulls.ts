@@ -144,7 +144,10 @@ export class OrphanedPulls implements PullCluster {
     }
   }
 
-  /** After a restart, the account may not be loaded yet. */
+  /**
+   * Sends, expires or keeps the orphaned requests. After a restart, their account may not be loaded
+   * yet.
+   */
   #review(orphans: Orphans, mustWait: boolean): void {
     const { stream, consumer, pulls, entry, untilMillis } = orphans;
     const subject = nextSubject(stream.name, consumer);

@@ -59,7 +59,9 @@ export class PullCheckpoint {
     }
   }
 
-  /** Call it before the replica joins its group. */
+  /**
+   * Loads the replica's saved requests into `copy`. Call this before the replica joins its group.
+   */
   restore(id: ReplicaId, copy: ReceiverCopy | undefined): void {
     for (const part of this.#found.get(`${id}`) ?? []) {
       const streams = decodeSavedStates(part.states, this.#deps.storage.clock, Infinity);
@@ -68,7 +70,9 @@ export class PullCheckpoint {
     this.#found.delete(`${id}`);
   }
 
-  /** Call it once a second for each replica, and then `endRound`. */
+  /**
+   * Collects a replica's long requests. Call this once a second for each replica, then `endRound`.
+   */
   note(id: ReplicaId, stream: NamedStream, copy: ReceiverCopy | undefined): void {
     const pulls = copy?.longPulls(this.#deps.storage.clock.monotonicMillis());
     if (pulls !== undefined && pulls.length > 0) {

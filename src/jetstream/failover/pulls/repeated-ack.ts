@@ -7,7 +7,7 @@ import { headerValue } from "../../../protocol/headers.ts";
 import { ackTransitMillis } from "../timing.ts";
 
 const ageHeader = "Midge-Ack-Age";
-/** It means the same as `+ACK`, but is not applied in ranges, which would skip the header. */
+/** `+OK` means the same as `+ACK`, but is not applied in ranges, which would skip the header. */
 const ok: Uint8Array = utf8Bytes("+OK");
 
 /** `ack` is a `+TERM`, a `+ACK` or empty. */

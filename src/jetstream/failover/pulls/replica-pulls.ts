@@ -28,7 +28,7 @@ export interface FailoverLeadership {
   readonly reporter: ReceiverReporter;
   /** Requests a better copy from the other replicas. Returns false if there is nothing to wait for. */
   readonly fetchCopy: () => boolean;
-  /** Gives out each consumer's part of the best copy so far, once. */
+  /** Returns a consumer's state from the best copy so far. A second call returns no state. */
   readonly inheritanceOf: (consumer: string) => Inheritance;
 }
 

@@ -58,7 +58,10 @@ export function readPull(
     : null;
 }
 
-/** The client of an old `no_wait` request no longer expects messages, but may still wait for a status. */
+/**
+ * Returns when the request expires. The client of an old `no_wait` request no longer expects
+ * messages, but may still wait for a status.
+ */
 export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number {
   if (wanted.expiresMillis !== 0) {
     return sinceMillis + wanted.expiresMillis;
@@ -67,7 +70,10 @@ export function expiryOf({ wanted, sinceMillis }: SentPull, now: number): number
   return isStale ? sinceMillis : Number.POSITIVE_INFINITY;
 }
 
-/** For a request that was lost on a link. Unless that has closed, `silentServer` is the name of its peer. */
+/**
+ * Encodes the repeat of a request that was lost on a link. `silentServer` is the name of the link's
+ * peer, or "" if the link has closed.
+ */
 export function repeatedMessage(pull: SentPull, now: number, silentServer: string): ResumeMessage {
   const { wanted, reply, sinceMillis: sinceAt } = pull;
   const rest = { ...wanted, reply, expiresAt: expiryOf(pull, now) };
@@ -96,7 +102,11 @@ export function isOfHub(request: PassingMessage): boolean {
 }
 
 export interface Resumption {
-  /** An entry server knows what its client has received. The former leader knows only what it has sent. A "late" request reached it after its final report, so there is no other copy. */
+  /**
+   * An entry server knows what its client has received. The former leader knows only what it has
+   * sent. A "late" request reached the former leader after its final report, so there is no other
+   * copy.
+   */
   readonly source: "entry" | "leader" | "late";
   /** The first request for a reply subject replaces those that the leader has. */
   readonly isFirst: boolean;
@@ -105,11 +115,13 @@ export interface Resumption {
   readonly term: number;
   /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
   readonly isIdle: boolean;
-  /** A link has lost the original, or still has it for the former leader. */
+  /**
+   * The request is a repeat: a link lost the original, or still buffers it for the former leader.
+   */
   readonly isRepeated: boolean;
-  /** Not from an entry server. */
+  /** Null if an entry server resumed the request. */
   readonly origin: PullOrigin | null;
-  /** Only from an entry server. Without it, its requests replace all others. */
+  /** Set only by an entry server. Without a tally, that server's requests replace all others. */
   readonly tally: ResumedTally | null;
 }
 
@@ -276,7 +288,10 @@ export function termOf(headers: Uint8Array): number {
   return /^\d{1,15}$/.test(value) ? Number(value) : anyTerm;
 }
 
-/** A larger number may be rounded to more than 64 bits, which makes the request invalid. */
+/**
+ * Clamps a value to a safe integer. A larger number may be rounded to more than 64 bits, which
+ * makes the request invalid.
+ */
 function exact(value = 0): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }

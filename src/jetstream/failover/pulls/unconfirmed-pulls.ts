@@ -27,11 +27,11 @@ const stepPulls = 128;
 interface Pull {
   readonly sent: SentPull;
   readonly client: InternalClient;
-  /** The number of the PING that follows it. */
+  /** The number of the first PING after the request. Its PONG confirms the request. */
   readonly ping: number;
-  /** It was unconfirmed while the peer sent nothing. */
+  /** The request was unconfirmed while the peer sent nothing. */
   mayBeLost: boolean;
-  /** When it is forgotten. */
+  /** When the request is forgotten. */
   untilMillis: number;
 }
 
@@ -53,7 +53,7 @@ export interface PullLink {
   readonly kind: "route" | "gateway" | "leafnode";
   readonly connection: Connection;
   readonly remoteName: string;
-  /** It is being handed over to another server, and keeps its messages for the next link. */
+  /** The link is being handed over to another server, and keeps its messages for the next link. */
   readonly isMoving: boolean;
   /** Sends a PING, and calls back at its PONG. */
   flush(onFlushed: () => void): void;
@@ -71,7 +71,10 @@ export interface UnconfirmedPullsDeps extends Pick<HoldingDeps, "clock" | "timer
   readonly domainQueue: string;
 }
 
-/** Call the result for the account of each leaf node link. */
+/**
+ * Returns a function that watches an account's pull requests. Call it for the account of each leaf
+ * node link.
+ */
 export function watchLinkedPulls(deps: UnconfirmedPullsDeps): (client: InternalClient) => void {
   const byLink: WeakMap<PullLink, UnconfirmedPulls> = new WeakMap();
   const onSent = (client: InternalClient, request: PassingMessage): void => {

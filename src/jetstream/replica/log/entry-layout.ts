@@ -44,7 +44,7 @@ export const entryKind = {
   run: 10,
   /** Requires the feature `changes` of every replica. */
   changes: 11,
-  /** These three require the feature `tier` of every replica. */
+  /** `epoch`, `object` and `adopt` require the feature `tier` of every replica. */
   epoch: 12,
   object: 13,
   adopt: 14,

@@ -56,7 +56,10 @@ export class ProposedView implements StagedView, RetentionView {
   readonly #id: IdHash = new IdHash();
   /** Built on demand: most streams have no limits, and their publishes need only the fields above. */
   #projection: ProjectedMessages | null = null;
-  /** These two are reused, because a stream with little traffic builds a projection for every publish. */
+  /**
+   * `#spare` and `#reader` are reused, because a stream with little traffic builds a projection for
+   * every publish.
+   */
   #spare: ProjectedMessages | null = null;
   #reader: ChangesReader | null = null;
   #appliedSinceBuilt = 0;

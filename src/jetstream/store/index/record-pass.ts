@@ -5,7 +5,10 @@ import { fieldOffset, recordKind } from "../../../storage/log/record.ts";
 import type { MessageView } from "../message-view.ts";
 import { fillView } from "./record-view.ts";
 
-/** Its block is borrowed, so no log may be read between two calls, unless the first has returned false. */
+/**
+ * Reads records from a borrowed block. The caller must not read any log between two calls, unless
+ * the first call returned false.
+ */
 export class RecordPass {
   readonly #borrowBlock: (sequence: number) => Block | null;
   #block: Block | null = null;

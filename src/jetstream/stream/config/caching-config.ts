@@ -36,7 +36,10 @@ export function cachingRefusal(config: StreamConfig): ApiError | null {
   return conflict === null ? null : invalid(`write caching cannot be combined with ${conflict}`);
 }
 
-/** These features promise an origin, a bucket or a reader that a committed entry is permanent. */
+/**
+ * Names a configured feature that rules out write caching, because it promises an origin, a bucket
+ * or a reader that a committed entry is permanent.
+ */
 function conflictOf(config: StreamConfig): string | null {
   if (config.mirror !== null || config.sources.length > 0) {
     return "a mirror or sources";

@@ -32,7 +32,7 @@ export interface ArchiveKeeperDeps {
   readonly tieredStorage: TieredStorage;
   readonly store: MessageStore;
   readonly tier: StoreTier;
-  /** Its epoch is committed and synced, and belongs to this uploader. */
+  /** The archive's epoch is committed and synced, and belongs to this uploader. */
   readonly archive: Archive;
   /** The stream's current configuration, in its on-disk format. */
   readonly description: () => Uint8Array;

@@ -6,7 +6,7 @@ import { ServerError } from "../../../base/server-error.ts";
 import type { ObjectFailure, ObjectListing, ObjectStore } from "../../../ports/object-store.ts";
 import type { Timers } from "../../../ports/timers.ts";
 
-/** Its code is an `ObjectFailure.failure`, "damaged" or "cancelled". */
+/** A failed bucket request. The code is an `ObjectFailure.failure`, "damaged" or "cancelled". */
 export class BucketError extends ServerError {}
 
 /** A task that is repeated as a whole gives up on a request after this many attempts. */

@@ -15,7 +15,7 @@ export interface SavedConsumer {
   readonly name: string;
   /** In nanoseconds, as decimal digits. */
   readonly created: string;
-  /** Its configuration and state, as in a backup. */
+  /** The consumer's configuration and state, as in a backup. */
   readonly record: Uint8Array;
 }
 

@@ -29,7 +29,10 @@ export type ManifestLocation = Pick<Archive, "directory" | "owner">;
 export interface ManifestSummary {
   /** The stream's stored configuration, in its on-disk format. */
   readonly description: Uint8Array;
-  /** Its positions in its mirror or sources at or before `lastSequence`, as in its `origins` journal. May be empty. */
+  /**
+   * The stream's positions in its mirror or sources at or before `lastSequence`, as in its
+   * `origins` journal. May be empty.
+   */
   readonly origins: Uint8Array;
   /** The stream's messages from `firstSequence` to `lastSequence` are in the objects, unless they were removed. */
   readonly firstSequence: number;

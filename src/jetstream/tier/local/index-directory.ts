@@ -22,7 +22,7 @@ const stepBytes = 256 * 1024;
 const minReadBytes = 8 * 1024;
 
 export interface IndexFile {
-  /** It begins with the object's first sequence, and ends in ".index". */
+  /** The file name begins with the object's first sequence, and ends in ".index". */
   readonly name: string;
   readonly index: ObjectIndex;
 }

@@ -31,12 +31,12 @@ export class TierSaving implements RemoteHead {
   savedFirstLocal: number;
   readonly #deps: TierSavingDeps;
   readonly #waiting: TicketQueue<(isSaved: boolean) => void> = new TicketQueue();
-  /** The numbers of the last change, the last durable one, and the last adoption. */
+  /** Changes are numbered: the latest, the latest durable one, and the latest `adopted` call. */
   #changed = 0;
   #saved = 0;
   #adopted = 0;
   #firstSegment: number;
-  /** The catalog lists the absent sequences up to this one, apart from those in `#removed`. */
+  /** The catalog records all removals up to this sequence, except those still in `#removed`. */
   #listedUpTo = 0;
   #removed: SequenceSet = new SequenceSet();
   #forgotten: RemoteObject[] = [];
@@ -61,7 +61,7 @@ export class TierSaving implements RemoteHead {
     return this.#evicted.length === 0 && this.savedFirstLocal === firstLocalSequence;
   }
 
-  /** Schedules a round, and gives the change a ticket of the log. */
+  /** Records a change, takes a log ticket for it, and starts saving unless a round is running. */
   changed(): void {
     const { log } = this.#deps;
     if (log.failure === null) {
@@ -82,7 +82,10 @@ export class TierSaving implements RemoteHead {
     this.#wake();
   }
 
-  /** Starts no round, because the log's tombstone is enough until its segment is deleted. */
+  /**
+   * Notes removed messages for the next catalog entry. No round starts, because the log's tombstone
+   * records the removal until its segment is deleted.
+   */
   removed(first: number, last: number): void {
     if (first <= this.#listedUpTo) {
       this.#removed.addRange(first, Math.min(last, this.#listedUpTo));
@@ -109,7 +112,7 @@ export class TierSaving implements RemoteHead {
     }
   }
 
-  /** Called when the log has failed, or is no longer held. */
+  /** Wakes a waiting round. Call this when the log fails or `log.isHeld` is cleared. */
   wake(): void {
     this.#wake();
   }
@@ -120,7 +123,7 @@ export class TierSaving implements RemoteHead {
 
   async #run(): Promise<void> {
     const { log } = this.#deps;
-    // The caller's change is complete after this.
+    // Yield, so that the caller finishes its change before the round reads the state.
     await Promise.resolve();
     while (log.failure === null && this.#saved < this.#changed) {
       try {
@@ -145,7 +148,7 @@ export class TierSaving implements RemoteHead {
     }
   }
 
-  /** Rejects with DiskError. */
+  /** Saves the changes made so far, then deletes obsolete files. Rejects with DiskError. */
   async #round(): Promise<void> {
     const { deps, log, remote, catalog } = this.#deps;
     const change = this.#changed;
@@ -158,7 +161,7 @@ export class TierSaving implements RemoteHead {
     if (log.failure !== null) {
       return;
     }
-    // Segments may only go once their successor is durable.
+    // Evicted segments may be deleted only after the following segment is durable.
     const deleted = isLogSynced ? evicted : [];
     assert(
       entry.firstLocalSequence >= this.savedFirstLocal,

@@ -40,7 +40,7 @@ export interface ConsumerSaverDeps {
 
 interface Positions {
   readonly consumers: readonly SavedConsumer[];
-  /** They may be saved once a root reaches this sequence. */
+  /** The positions may be saved once a root reaches this sequence. */
   readonly lastSequence: number;
 }
 

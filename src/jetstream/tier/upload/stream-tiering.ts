@@ -24,7 +24,10 @@ const maxErasureWaitMillis = 3000;
 const maxFollowerWaitMillis = 3000;
 /** Whatever its settings say, a stream keeps local copies in at most this share of the space that the storage limits leave to it. */
 const maxLocalShare = 3 / 4;
-/** That space is measured at this interval, because other streams change it too. Smaller changes than `minSpaceChange` are ignored. */
+/**
+ * The space left to a stream is measured at this interval, because other streams change it too.
+ * Smaller changes than `minSpaceChange` are ignored.
+ */
 const spaceCheckMillis = 1000;
 const minSpaceChange = 1 / 16;
 
@@ -64,7 +67,7 @@ export class StreamTiering implements Disposable {
   /** The settings in force. They are lower than the configured ones while space is short. */
   #limits: TierConfig | null = null;
   #uploader: Uploader | null = null;
-  /** These two run as long as the uploader. */
+  /** `#consumers` and `#copies` run as long as the uploader. */
   #consumers: ConsumerSaver | null = null;
   #copies: CopyWatch | null = null;
 

@@ -13,7 +13,10 @@ import { maxObjectBytes, maxObjectIndexBytes, maxObjectMessages } from "../forma
 
 /** An upload starts when this share of `local_bytes` is waiting, so that it ends before the limit is reached. */
 const localShare = 0.25;
-/** It starts at the latest at this share of an object's limits, so that the object has room for what arrives while it is built. */
+/**
+ * An upload starts at the latest at this share of an object's limits, so that the object has room
+ * for what arrives while it is built.
+ */
 const objectShare = 3 / 4;
 /** Less than this is uploaded only after a delay, however small `local_bytes` is. */
 const minEagerBytes = 64 * 1024;

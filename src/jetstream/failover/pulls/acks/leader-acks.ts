@@ -14,11 +14,14 @@ import { RecentAcks } from "./recent-acks.ts";
 
 export class LeaderAcks implements AckFailover {
   readonly #core: ConsumerCore;
-  /** Earlier deliveries were made by other leaders. */
+  /** When this leader started the consumer. Other leaders made any earlier deliveries. */
   readonly #startedAt: number;
   /** When the consumer was created or last reset, or a later time if that is not known. */
   #resetAt: number;
-  /** Until then, an acknowledgement may prove a delivery that the previous leader did not replicate. */
+  /**
+   * Until this time, an acknowledgement may prove a delivery that the previous leader did not
+   * replicate.
+   */
   #restoresUntil = 0;
   #lost: LostDeliveries | null = null;
   #recent: RecentAcks | null = null;
@@ -89,7 +92,8 @@ export class LeaderAcks implements AckFailover {
     if (reporter === undefined) {
       return;
     }
-    // If a record was not committed, this leader or one in between may really have made the same delivery. The term and the time exclude that.
+    // If a delivery's record was not committed, this leader or an intermediate one may have made
+    // the delivery itself. Checking the term and the time prevents sending it twice.
     for (const unsent of unsentOf(headers, reporter.previousTerm)) {
       this.#core.resend(unsent, this.#startedAt);
     }
@@ -139,7 +143,10 @@ export class LeaderAcks implements AckFailover {
     return this.#recent;
   }
 
-  /** Call this before the deferred deliveries are discarded. */
+  /**
+   * Sends the next leader the unsent deliveries and recent acknowledgements. Call this before the
+   * deferred deliveries are discarded.
+   */
   passOn(): void {
     const { deps, sender, ackNames, now } = this.#core;
     const { reporter } = deps;

@@ -65,7 +65,7 @@ export class LostDeliveries {
         return;
       }
       this.#acks.delete(ack.consumerSequence);
-      // The timestamp tells the message from that of a deleted stream with the same name.
+      // The timestamp distinguishes the message from that of a deleted stream with the same name.
       const numbers = `.${view.sequence}.${ack.consumerSequence}.${view.timeMicros}`;
       if (view.sequence === ack.streamSequence && ack.subject.includes(numbers)) {
         cursor.take(view.sequence);

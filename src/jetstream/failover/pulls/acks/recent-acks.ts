@@ -9,7 +9,10 @@ import { repeatedAck } from "../repeated-ack.ts";
 
 /** The acknowledgements of one consumer that a former leader sends to its successor. The messages of earlier ones are delivered again. */
 const maxRecentAcks = 8192;
-/** The time, the first stream sequence, the number of sequences, the consumer sequence, and 1 for a `+TERM`. */
+/**
+ * The fields of a record: the time, the first stream sequence, the number of sequences, the
+ * consumer sequence, and 1 for a `+TERM`.
+ */
 const recordLength = 5;
 const ackBody: Uint8Array = utf8Bytes("+ACK");
 const termBody: Uint8Array = utf8Bytes("+TERM");

@@ -18,11 +18,17 @@ import { maxAnnouncementSeconds } from "../../timing.ts";
 /** Consumers that a follower remembers for one stream until they are logged. It ignores further announcements. */
 const maxAnnouncedConsumers = 4096;
 
-/** The prefix of repair messages and a byte that MessagePack never uses, so that servers which do not know these ignore them. */
+/**
+ * The prefix of repair messages and a byte that MessagePack never uses, so that servers which do
+ * not know announcements ignore them.
+ */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc1);
 
 interface Announcement {
-  /** The whole message: the name, then the stored configuration and the initial state. A withdrawal has only the name. */
+  /**
+   * The encoded announcement: the name, then the stored configuration and the initial state. A
+   * withdrawal has only the name.
+   */
   readonly bytes: Uint8Array;
   readonly term: number;
   ageSeconds: number;
@@ -50,14 +56,14 @@ export class AnnouncedConsumers {
     this.#send(name, [description, snapshotOf(ledger, clock, resume)]);
   }
 
-  /** The consumer was deleted. */
+  /** Notifies the other replicas that the consumer was deleted. */
   withdraw(name: string): void {
     this.#send(name, []);
   }
 
   #send(name: string, parts: readonly Uint8Array[]): void {
     const group = this.#deps.group();
-    // The oldest releases would take the message for a request for lost messages.
+    // The oldest releases would misread an announcement as a repair request.
     if (group === null || !hasFeature(group.commonLevel, "announcedConsumers")) {
       return;
     }
@@ -75,7 +81,7 @@ export class AnnouncedConsumers {
     }
   }
 
-  /** Returns false if the message is of another kind. */
+  /** Returns false if the message is not an announcement or a withdrawal. */
   receive({ bytes }: ReplicaMessage): boolean {
     if (!prefix.every((byte, at) => bytes[at] === byte)) {
       return false;

@@ -56,7 +56,10 @@ export class CopyFetch implements Disposable {
     this.#onDone = onDone;
   }
 
-  /** Returns false, and never calls `onDone`, if there is nothing to wait for. */
+  /**
+   * Requests the other replicas' copies. Returns false, and never calls `onDone`, if there is
+   * nothing to wait for.
+   */
   start(): boolean {
     const { group, clock, copy } = this.#deps;
     const { request } = copy;

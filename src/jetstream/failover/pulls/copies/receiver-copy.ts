@@ -36,7 +36,7 @@ export class ReceiverCopy {
     const isNext = term === this.#term && serial === this.#serial + 1;
     this.#hasReportIds = true;
     if (isFirst || !isNext) {
-      // A lost report may have ended any of these.
+      // A listing replaces all states, and a lost report may have ended any of them.
       this.#states.clear();
     }
     const isComplete = isFirst || (isNext && this.#quality !== "incomplete");
@@ -149,12 +149,15 @@ export class ReceiverCopy {
     }
   }
 
-  /** Whether the leader of this term has all that its predecessor knew. */
+  /** Whether this copy has the final state of the leader just before `term`. */
   isExactIn(term: number): boolean {
     return this.#quality === "final" && term === this.#term + 1;
   }
 
-  /** For a replica that has become the leader. The result gives out the inheritance of each consumer once. */
+  /**
+   * Call this when the replica becomes the leader. Returns a function that yields each consumer's
+   * inherited state once.
+   */
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.isExactIn(term);
     const settleMillis = isExact ? 0 : minPullSettleMillis + 2 * paths.maxAwaitedDelayMillis;

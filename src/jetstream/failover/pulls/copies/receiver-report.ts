@@ -33,7 +33,7 @@ const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 
 export interface ReportedChange {
   readonly id: number;
-  /** Null if it has ended. */
+  /** Null if the pull request or other reported item has ended. */
   readonly state: ReceiverState | null;
 }
 
@@ -65,7 +65,7 @@ export interface CopyPart {
   readonly isFinal: boolean;
   /** The follower's term when the request arrived. */
   readonly leaderTerm: number;
-  /** The states in all parts, or null if the follower's copy is no better. */
+  /** The number of states in all parts, or null if the follower's copy is no better. */
   readonly total: number | null;
   readonly states: readonly ReceiverState[];
 }
@@ -231,7 +231,7 @@ export function encodeSavedStates(streams: readonly StreamStates[], clock: Clock
   });
 }
 
-/** The time since they were saved counts against their deadlines. */
+/** Decodes saved states. The time since they were saved counts against their deadlines. */
 export function decodeSavedStates(
   encoded: Uint8Array,
   clock: Clock,

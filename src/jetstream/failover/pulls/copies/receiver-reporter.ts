@@ -34,7 +34,7 @@ export interface ReceiverReporterDeps {
   /** Requests a call of `turnEnded` before the next flush. */
   readonly wantTurnEnd: () => void;
   readonly pause: LeaderPause;
-  /** This replica may be elected again. */
+  /** The leader's own copy also gets each report, because this replica may be elected again. */
   readonly ownCopy: ReceiverCopy;
   readonly all: () => Iterator<Reportable>;
 }
@@ -43,7 +43,7 @@ export interface ReceiverReporterDeps {
 interface Listing {
   readonly items: Iterator<Reportable>;
   readonly hasBegun: boolean;
-  /** Set in a handover. */
+  /** Called after the last report of a handover. Null for other listings. */
   readonly onSent: (() => void) | null;
 }
 
@@ -51,7 +51,10 @@ export class ReceiverReporter implements Reporter {
   readonly term: number;
   readonly previousTerm: number;
   readonly #deps: ReceiverReporterDeps;
-  /** With `WriteOrder.flushes` at their last change. The followers must not count a delivery that a crash could keep in its outbox. */
+  /**
+   * The items to report soon, each with the value of `WriteOrder.flushes` at their last change. The
+   * followers must not count a delivery that a crash could keep in its outbox.
+   */
   readonly #urgent: Map<Reportable, number> = new Map();
   /** The new items that `reportBefore` wants reported in this turn. */
   readonly #arrived: Reportable[] = [];
@@ -254,13 +257,17 @@ export class ReceiverReporter implements Reporter {
       }
       return { id: item.reportId, state: item.state };
     }
-    // The followers need to know of its end only if they have a copy.
+    // The followers need to know of the item's end only if they have a copy.
     const id = item.reportId;
     item.reportId = 0;
     return id === 0 ? null : { id, state: null };
   }
 
-  /** A request stays in order with the log and the transfer of the leadership. A response does not delay them. */
+  /**
+   * Sends a report to the followers. In a handover it travels as a request, which stays in order
+   * with the log and the leadership transfer. Otherwise it travels as a response, which does not
+   * delay them.
+   */
   #send(report: Report, isOfHandover: boolean): void {
     assert(this.#phase === "reporting", "a report follows the final one");
     const { group, clock, ownCopy } = this.#deps;

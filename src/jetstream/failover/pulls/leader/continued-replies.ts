@@ -34,12 +34,18 @@ export class ContinuedReplies {
     return this.#byReply.get(reply)?.wasRepeated === true;
   }
 
-  /** Outdates the requests of all former leaders. Successors that are elected within `reportedMillis` inherit that. */
+  /**
+   * Marks all former leaders' requests for the reply subject as outdated. Leaders elected within
+   * `reportedMillis` inherit the mark.
+   */
   add(reply: string, reportedMillis: number): void {
     this.#merge(reply, anyTerm, this.#core.now + reportedMillis);
   }
 
-  /** A link has repeated a request. That outdates no term, and is not reported. */
+  /**
+   * Records that a request lost on a link was repeated. No former leader's request becomes
+   * outdated.
+   */
   addRepeated(reply: string): void {
     this.#merge(reply, 0, this.#core.now).wasRepeated = true;
   }
@@ -77,7 +83,7 @@ export class ContinuedReplies {
     );
   }
 
-  /** The term and the time of a known reply subject only grow. */
+  /** Adds or updates a reply subject. Its `outdatedTerm` and `untilMillis` never decrease. */
   #merge(reply: string, outdatedTerm: number, untilMillis: number): Continued {
     const { config, deps, now } = this.#core;
     const known = this.#byReply.get(reply);

@@ -14,13 +14,16 @@ import { continuedMessage } from "../leader-notices.ts";
 
 export class DepartingPulls {
   readonly #core: ConsumerCore;
-  /** The final report has these. */
+  /** Requests that the handover's final report includes. */
   readonly #handedOver: OpenPull[] = [];
-  /** The next leader may have a copy of these. */
+  /** Requests of which the next leader may have a copy. */
   readonly #orphaned: OpenPull[] = [];
-  /** No other server knows these. */
+  /** Requests that no other server knows. */
   readonly #late: OpenPull[] = [];
-  /** These waited for this leader during a pause. By entry server, which normally resumes them. */
+  /**
+   * Requests that arrived while this leader was paused, by the entry server that normally resumes
+   * them.
+   */
   readonly #forwarded: Map<string, OpenPull[]> = new Map();
 
   constructor(core: ConsumerCore) {

@@ -40,7 +40,7 @@ export class InboxRequests {
   readonly #deps: InboxRequestsDeps;
   /** The start of each reply subject's chain, which need not be live. */
   readonly #lastAdded: Map<string, PullRequest> = new Map();
-  /** The requests that the last sweep has left, and those added since. */
+  /** The number of requests that the last sweep left, plus those added since. */
   #size = 0;
   #sweepAt = minSweptPulls;
 
@@ -48,7 +48,7 @@ export class InboxRequests {
     this.#deps = deps;
   }
 
-  /** Oldest first. */
+  /** Returns the reply subject's open requests, oldest first. */
   openOf(reply: string): readonly PullRequest[] {
     const open = liveChainOf(this.#lastAdded.get(reply)).filter(({ isOpen }) => isOpen);
     // Copies were added in the order of the previous leader's queue, which is not that of their arrival.
@@ -81,7 +81,8 @@ export class InboxRequests {
     if (uncounted.messages > 0) {
       request.becomeMixed();
     }
-    // The next leader needs a copy even of a short request, because the earlier ones will not show what it adds to.
+    // Report even a short request, because the next leader cannot derive its origin from the
+    // earlier requests.
     this.#deps.reporter?.changed(request, true);
   }
 
@@ -133,7 +134,11 @@ export class InboxRequests {
   }
 }
 
-/** False in the ordinary case of a client that stays on one server, and behind a gateway, where the leader cannot tell. */
+/**
+ * Whether the entry server's tally may omit earlier requests of the reply subject. False in the
+ * ordinary case of a client that stays on one server, and behind a gateway, where the leader cannot
+ * tell.
+ */
 function mayLackEarlierRequests(entry: string, previous: PullRequest): boolean {
   const continuesExactTally = mayHaveEnteredAt(entry, previous) && previous.origin.uncounted === 0;
   return entry !== unknownEntry && !continuesExactTally;

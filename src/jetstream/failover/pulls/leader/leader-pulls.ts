@@ -31,7 +31,10 @@ export class LeaderPulls implements PullFailover, ParkListener {
   readonly #receiver: WaitingPulls;
   /** Null unless this is an ordered consumer of a replicated stream. */
   readonly #position: OrderedPosition | null;
-  /** These two are created on first use, because most consumers of a standalone server never need them. */
+  /**
+   * `#inboxes` and `#takeover` are created on first use, because most consumers of a standalone
+   * server never need them.
+   */
   #inboxes: InboxRequests | null = null;
   #takeover: PullTakeover | null = null;
 
@@ -240,7 +243,7 @@ export class LeaderPulls implements PullFailover, ParkListener {
   }
 
   detach(): readonly ReceiverState[] {
-    // This instance still sends its deferred deliveries, so the next one does not owe them.
+    // This instance still sends its deferred deliveries, so its successor must not send them.
     for (const request of this.#open) {
       request.unsent = 0;
       request.unsentBytes = 0;

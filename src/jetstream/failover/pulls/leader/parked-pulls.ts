@@ -59,7 +59,7 @@ export class ParkedPulls {
     }
   }
 
-  /** Whether a delivery would reach the subscriber now. */
+  /** Whether a delivery would reach the reply subject's subscriber now. */
   isReachable(reply: string): boolean {
     const client = this.#core.accountClient;
     return (

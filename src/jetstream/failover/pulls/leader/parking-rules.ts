@@ -35,7 +35,10 @@ export class ParkingRules implements PullParking {
     return (this.#parked?.size ?? 0) >= this.#core.config.maxWaiting;
   }
 
-  /** A stopping server would keep the deliveries, but drops them if the client is late, and newer ones can overtake them. */
+  /**
+   * Whether the client is reconnecting from a stopping server. That server would buffer deliveries,
+   * but drops them if the client is late, and newer ones can overtake them.
+   */
   isReconnecting({ reply }: PullRequest, now: number): boolean {
     const { accountClient } = this.#core;
     if (now - this.#standbyCheckedAt >= standbyCheckMillis) {
@@ -72,7 +75,8 @@ export class ParkingRules implements PullParking {
   }
 
   parkOrClose(request: PullRequest): void {
-    // An inherited request gets one chance, because its client may be connected to the former leader, and that may be stopping.
+    // An inherited request is parked once, because its client may be connected to the former
+    // leader, which may be stopping.
     const mayReturn = request.isInherited || this.#wasServerLost;
     request.onSubscriberMissing();
     if (mayReturn && request.phase === "queued" && !this.isFull) {

@@ -30,7 +30,10 @@ import { applyTally } from "./tally-correction.ts";
 export interface PullTakeoverDeps {
   readonly core: ConsumerCore;
   readonly receiver: Pick<WaitingPulls, "enqueue" | "dequeue" | "close">;
-  /** These two are created on first use, because a leader may take over very many idle consumers. */
+  /**
+   * `parked` and `inboxes` are created on first use, because a leader may take over very many idle
+   * consumers.
+   */
   readonly parked: () => ParkedPulls;
   readonly inboxes: () => InboxRequests;
   /** How long a copy is parked so that a better view can replace it. It is 0 after a handover, whose copies are exact. */
@@ -122,14 +125,17 @@ export class PullTakeover {
     this.#place(request, source === "leader" ? this.#correctionMillis : 0);
   }
 
-  /** This leader has begun to serve the reply subject. Its successors need to know that only after a failure. */
+  /**
+   * Records that this leader has begun to serve the reply subject. Its successors need to know that
+   * only after a failure.
+   */
   onContinued(reply: string): void {
     this.continued.add(reply, this.#deps.settleMillis > 0 ? maxOrphanMillis : 0);
   }
 
   /** A stopping entry server has sent the final status of a request that came through a service import. */
   onEndedByEntry(reply: string): void {
-    // Such a subject belongs to one request, which must not get a second status.
+    // The reply subject of an import belongs to one request, which must not get a second status.
     if (hasReturnAddress(reply)) {
       for (const request of this.#deps.inboxes().openOf(reply)) {
         this.#deps.receiver.close(request);
@@ -184,7 +190,8 @@ export class PullTakeover {
     if (tally === null) {
       inboxes.add(request, unknownEntry);
     } else if (tally.hasMoved) {
-      // The entry server drops this tally. After the next failure, the early start shows that the tally of the client's new server is incomplete.
+      // The entry server drops this tally. After the next failure, the earlier `sinceAt` shows that
+      // the tally of the client's new server is incomplete.
       inboxes.add(request, noEntry);
       request.origin = {
         ...request.origin,
@@ -217,7 +224,7 @@ export class PullTakeover {
     return Math.max(this.#deps.settleMillis, resumeBurstMillis);
   }
 
-  /** This leader may have been the request's entry server itself. */
+  /** Returns `ownEntry` if this leader is itself the entry server, and otherwise `entry`. */
   #localNameOf(entry: string): string {
     return entry === this.#deps.core.deps.stream.pullCluster?.serverId ? ownEntry : entry;
   }
@@ -238,7 +245,10 @@ function requestFrom(pull: OpenPull, now: number): PullRequest {
   return request;
 }
 
-/** The sender of a resumed request may not know that a leader has pinned it. */
+/**
+ * Copies the pin ID from an older view, because the server that resumed the request may not know
+ * it.
+ */
 function takeOverPin(request: PullRequest, older: readonly PullRequest[]): void {
   if (request.pinId === "") {
     request.pinId = older.find(({ pinId }) => pinId !== "")?.pinId ?? "";

@@ -20,15 +20,16 @@ export interface TallyEvidence {
 
 /** The requests that the tally does not count are in neither list, and stay unchanged. */
 export interface Correction {
-  /** These have been reduced to what the tally lacks. */
+  /** The copies that stay open, reduced to the amount that the tally does not cover. */
   readonly kept: readonly PullRequest[];
-  /** The caller must close these. */
+  /** The requests that the resumed ones replace. The caller must close them. */
   readonly replaced: readonly PullRequest[];
 }
 
 /**
  * `open` lists the leader's requests of the reply subject, oldest first. `resumed` is the request that carried the tally, and may be
- * reduced too. In doubt a client gets too much, because it may wait forever for too little.
+ * reduced too. If the amount is uncertain, the larger one wins, because a client that gets too few
+ * messages may wait forever.
  */
 export function applyTally(
   open: readonly PullRequest[],
