@@ -25,6 +25,12 @@ export type {
   TlsFiles,
 };
 
+/**
+ * @example
+ * await using server = await createServer({ configFile: "midge.conf" });
+ * // After editing the file:
+ * server.reload();
+ */
 export interface EmbeddedServer extends ServerFacts, AsyncDisposable {
   /** Opens an in-process client connection, which uses no socket. */
   connect(): InProcessConnection;
@@ -36,21 +42,53 @@ export interface EmbeddedServer extends ServerFacts, AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** A client connection that carries the raw NATS protocol, like a socket, within the process. */
+/**
+ * A client connection that carries the raw NATS protocol, like a socket, within the process.
+ *
+ * @example
+ * await using connection = server.connect();
+ * const { value } = await connection.readable.getReader().read();
+ * console.log(new TextDecoder().decode(value)); // INFO {...}
+ */
 export interface InProcessConnection extends AsyncDisposable {
   readonly readable: ReadableStream<Uint8Array>;
   readonly writable: WritableStream<Uint8Array>;
   close(): void;
 }
 
-/** A server operation failed. The message names the operation, its target and the cause. */
+/**
+ * A server operation failed. The message names the operation, its target and the cause.
+ *
+ * @example
+ * try {
+ *   await createServer({ configFile: "missing.conf" });
+ * } catch (error) {
+ *   console.error(error instanceof ServerError ? error.code : error);
+ * }
+ */
 export declare class ServerError extends Error {
   readonly code: string;
   constructor(code: string, message: string, cause?: unknown);
 }
 
-/** Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid. */
+/**
+ * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or
+ * the configuration is invalid.
+ *
+ * @example
+ * const server = await createServer({ jetStream: true });
+ * console.log(server.url);
+ * await server.stop();
+ */
 export declare function createServer(wanted?: CreateServerOptions): Promise<EmbeddedServer>;
 
-/** Starts a cluster in this process, and resolves when it accepts replicated streams. Rejects with ServerError. */
+/**
+ * Starts a cluster in this process, and resolves when it accepts replicated streams. Rejects with
+ * ServerError.
+ *
+ * @example
+ * const cluster = await createCluster();
+ * console.log(cluster.urls);
+ * await cluster.stop();
+ */
 export declare function createCluster(options?: CreateClusterOptions): Promise<LocalCluster>;

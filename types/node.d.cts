@@ -25,6 +25,13 @@ export type {
   TlsFiles,
 };
 
+/**
+ * @example
+ * const server = await startServer({ configFile: "midge.conf" });
+ * // After editing the file:
+ * await server.reload();
+ * await server.stop();
+ */
 export interface ServerProcess extends ServerFacts, AsyncDisposable {
   /** Reloads the configuration file. Rejects with ServerError if it is invalid or cannot be applied; the previous one then stays in effect. */
   reload(): Promise<void>;
@@ -32,17 +39,40 @@ export interface ServerProcess extends ServerFacts, AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** A server operation failed. The message names the operation, its target and the cause. */
+/**
+ * A server operation failed. The message names the operation, its target and the cause.
+ *
+ * @example
+ * try {
+ *   await startServer({ configFile: "missing.conf" });
+ * } catch (error) {
+ *   console.error(error instanceof ServerError ? error.code : error);
+ * }
+ */
 export declare class ServerError extends Error {
   private constructor();
   readonly code: string;
 }
 
 /**
- * Starts a server in a child process and resolves when clients can connect. Rejects with ServerError if it cannot start.
- * The child process exits when this program exits, for any reason, and does not keep this program alive.
+ * Starts a server in a child process and resolves when clients can connect. Rejects with
+ * ServerError if it cannot start. The child process exits when this program exits, for any reason,
+ * and does not keep this program alive.
+ *
+ * @example
+ * const server = await startServer({ jetStream: true });
+ * console.log(server.url);
+ * await server.stop();
  */
 export declare function startServer(options?: CreateServerOptions): Promise<ServerProcess>;
 
-/** Starts a cluster in one child process, and resolves when it accepts replicated streams. Rejects with ServerError. */
+/**
+ * Starts a cluster in one child process, and resolves when it accepts replicated streams. Rejects
+ * with ServerError.
+ *
+ * @example
+ * const cluster = await startCluster();
+ * console.log(cluster.urls);
+ * await cluster.stop();
+ */
 export declare function startCluster(options?: CreateClusterOptions): Promise<LocalCluster>;

@@ -2,7 +2,13 @@
 
 /// <reference lib="esnext.disposable" />
 
-/** All options are optional. By default the server listens on a free port of 127.0.0.1, without authentication or logging. */
+/**
+ * All options are optional. By default the server listens on a free port of 127.0.0.1, without
+ * authentication or logging.
+ *
+ * @example
+ * await startServer({ jetStream: true, httpPort: 0, config: "max_payload: 4MB" });
+ */
 export interface CreateServerOptions {
   /** The address to listen on. Default: the configured address, or "127.0.0.1". */
   readonly host?: string;
@@ -28,7 +34,13 @@ export interface CreateServerOptions {
   readonly log?: "silent" | "stderr";
 }
 
-/** The options apply to every member. By default, three servers with JetStream listen on free ports of 127.0.0.1. */
+/**
+ * The options apply to every member. By default, three servers with JetStream listen on free ports
+ * of 127.0.0.1.
+ *
+ * @example
+ * await startCluster({ size: 5, jetStream: { storeDir: "data" } });
+ */
 export interface CreateClusterOptions extends CreateServerOptions {
   /** The number of servers, from 2 to 9. Default: 3. */
   readonly size?: number;
@@ -42,6 +54,13 @@ export interface CreateClusterOptions extends CreateServerOptions {
   readonly jetStream?: boolean | JetStreamSettings;
 }
 
+/**
+ * @example
+ * const cluster = await startCluster();
+ * const client = await connect({ servers: cluster.urls });
+ * await client.close();
+ * await cluster.stop();
+ */
 export interface LocalCluster extends AsyncDisposable {
   readonly servers: readonly ClusterMember[];
   /** The client URLs of all members, for the `servers` option of a client. */
@@ -54,13 +73,27 @@ export interface LocalCluster extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** The properties have the names of the options of `connect` in the NATS client. */
+/**
+ * The properties have the names of the options of `connect` in the NATS client.
+ *
+ * @example
+ * const admin = await connect({ servers: cluster.urls, ...cluster.systemUser });
+ * const reply = await admin.request("$SYS.REQ.SERVER.PING");
+ */
 export interface SystemUser {
   readonly user: string;
   readonly pass: string;
 }
 
-/** A member keeps its addresses and its data across restarts. If a quorum is running, each method also waits for a meta leader. */
+/**
+ * A member keeps its addresses and its data across restarts. If a quorum is running, each method
+ * also waits for a meta leader.
+ *
+ * @example
+ * for (const member of cluster.servers) {
+ *   await member.restart();
+ * }
+ */
 export interface ClusterMember extends Omit<ServerFacts, "id"> {
   readonly monitorUrl: string;
   readonly isRunning: boolean;
@@ -71,7 +104,12 @@ export interface ClusterMember extends Omit<ServerFacts, "id"> {
   restart(): Promise<void>;
 }
 
-/** TLS settings. The files are given as paths and must be in PEM format. */
+/**
+ * TLS settings. The files are given as paths and must be in PEM format.
+ *
+ * @example
+ * await startServer({ tls: { certFile: "server.pem", keyFile: "server-key.pem" } });
+ */
 export interface TlsFiles {
   readonly certFile: string;
   readonly keyFile: string;
@@ -81,7 +119,12 @@ export interface TlsFiles {
   readonly verify?: boolean;
 }
 
-/** JetStream settings. Omitted settings are taken from the configuration. */
+/**
+ * JetStream settings. Omitted settings are taken from the configuration.
+ *
+ * @example
+ * await startServer({ jetStream: { storeDir: "data", maxStore: 1024 ** 3 } });
+ */
 export interface JetStreamSettings {
   /** The storage directory. Without one, streams are kept in memory and are lost when the server stops. */
   readonly storeDir?: string;
@@ -95,7 +138,13 @@ export interface JetStreamSettings {
   readonly domain?: string;
 }
 
-/** The addresses and identity of a running server. */
+/**
+ * The addresses and identity of a running server.
+ *
+ * @example
+ * const { monitorUrl } = await startServer({ httpPort: 0 });
+ * const health = await fetch(`${monitorUrl}/healthz`);
+ */
 export interface ServerFacts {
   /** The client URL, such as nats://127.0.0.1:PORT. The scheme is tls:// if TLS is required. */
   readonly url: string;
@@ -113,5 +162,10 @@ export interface ServerFacts {
   readonly name: string;
 }
 
-/** The former name of JetStreamSettings. */
+/**
+ * The former name of JetStreamSettings.
+ *
+ * @example
+ * const settings: JetStreamWishes = { storeDir: "data" };
+ */
 export type JetStreamWishes = JetStreamSettings;

@@ -94,7 +94,7 @@ export function isTier(name: string): name is Tier {
 }
 
 export function usesRealProcesses(path: string): boolean {
-  return /^test\/(?:acceptance|compare|faults|manual)\//.test(path);
+  return /^test\/(?:acceptance|compare|examples|faults|manual)\//.test(path);
 }
 
 function isFast(path: string): boolean {

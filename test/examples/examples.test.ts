@@ -1,0 +1,49 @@
+// Runs the JavaScript programs in examples/ and checks their output.
+
+import { describe, expect, test } from "bun:test";
+import { foundNode, node } from "../support/find-node.ts";
+import { assertWorkerOutput, runExample, withChatPage } from "./run-example.ts";
+
+describe.skipIf(!foundNode)("the examples for Node.js", () => {
+  test("the service responds after an instance has drained", async () => {
+    expect(await runExample(node, "service.mjs")).toEqual([
+      expect.stringMatching(/^(?:first|second): hello, Ada$/),
+      expect.stringMatching(/^(?:first|second): hello, Bob$/),
+      "second: hello, Zoë",
+    ]);
+  });
+
+  test("the worker retries in order and leaves dead letters", async () => {
+    assertWorkerOutput(await runExample(node, "worker/demo.mjs"));
+  });
+
+  test("the inbox discards a duplicate and rejects a wrong signature", async () => {
+    expect(await runExample(node, "webhook-inbox.mjs")).toEqual([
+      "accepted: opened",
+      "rejected: invalid signature",
+      "accepted: closed",
+    ]);
+  });
+
+  test("the hub receives the readings from an outage", async () => {
+    expect(await runExample(node, "edge.mjs")).toEqual([
+      "hub received plant.7.temp 21.5",
+      "outage: the hub has 1 of 3 readings",
+      "hub received plant.7.temp 22.0",
+      "hub received plant.7.temp 22.5",
+    ]);
+  });
+
+  test("the test suite passes", async () => {
+    expect(await runExample(node, "--test", "--test-reporter=tap", "test-suite.mjs")).toContain(
+      "# pass 2",
+    );
+  });
+});
+
+test("the chat example serves its bundled page and the WebSocket URL", async () => {
+  await withChatPage(async (url) => {
+    expect(await (await fetch(url)).text()).toMatch(/src="[^"]+\.js"/);
+    expect(await (await fetch(`${url}websocket-url`)).text()).toStartWith("ws://127.0.0.1:");
+  });
+});
