@@ -47,3 +47,7 @@ test("the chat example serves its bundled page and the WebSocket URL", async () 
     expect(await (await fetch(`${url}websocket-url`)).text()).toStartWith("ws://127.0.0.1:");
   });
 });
+
+test("the in-process connection carries a request and its reply", async () => {
+  expect(await runExample(process.execPath, "in-process.ts")).toEqual(["42"]);
+});
