@@ -1,8 +1,7 @@
 // A restart, a snapshot or a leader change between two calls must not change the result of any history, whatever its settings.
 
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { extensionKeys } from "../../../src/formats/extension-keys.ts";
 import {
   consumerConfigJson,
   consumerConfigKind,
@@ -67,12 +66,8 @@ test("the histories use every field of the stream and consumer configurations", 
 
 // The tier's settings need a bucket, so the histories of test/simulation/tier/ use them.
 test("the histories use every midge.* metadata setting", () => {
-  const root = join(import.meta.dir, "../../../src/jetstream");
-  // These files define the keys that only report a status.
-  const isStatus = /(asset-level|order-status)\.ts$/;
-  const keys = [...new Bun.Glob("**/*.ts").scanSync(root)]
-    .filter((path) => !isStatus.test(path))
-    .flatMap((path) => readFileSync(join(root, path), "utf8").match(/"midge\.[\w.]*\w"/g) ?? []);
+  const { stream, consumer } = extensionKeys;
+  const keys = Object.values({ ...stream, ...consumer }).map((key) => `"${key}"`);
   const used = JSON.stringify([streamPatches, consumerPatches, tierSettings]);
   expect(keys).toContain('"midge.reads"');
   expect(keys.filter((key) => !used.includes(key))).toEqual([]);

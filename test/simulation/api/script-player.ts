@@ -1,6 +1,7 @@
 // Plays an API script against a deployment and records every reply. Only times, the server's version and the fields that
 // describe a cluster are taken out of the transcript.
 
+import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { type Json, type RequestStep, type Step, streamNames } from "./api-script.ts";
@@ -224,8 +225,12 @@ export class ScriptPlayer {
 
   /** Scaling reopens a stream, which changes a consumer's stream positions as a restart does. docs/compatibility.md lists this. */
   #comparable(value: unknown): unknown {
+    // Monitoring responses are decoded as UTF-8, but the script has one character for each byte.
     const isReopened = (stream: string | undefined): boolean =>
-      stream !== undefined && (this.#deployment.reopensStreams || this.#scaled.has(stream));
+      stream !== undefined &&
+      (this.#deployment.reopensStreams ||
+        this.#scaled.has(stream) ||
+        this.#scaled.has(bytesAsLatin1(stream)));
     return JSON.parse(JSON.stringify(comparable(value)), (_, member) =>
       isReopened(member?.stream_name) ? withoutStreamPositions(member) : member,
     );
