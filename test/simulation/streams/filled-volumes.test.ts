@@ -23,6 +23,19 @@ async function crash(world: FilledVolumes, at: number, isOccupied: boolean): Pro
   await burst;
 }
 
+/** Stores some messages, and then lets a foreign file fill these volumes during a burst. */
+async function occupyDuringBurst(world: FilledVolumes, full: readonly number[]): Promise<void> {
+  const { cluster } = world;
+  const { random } = cluster.simulation;
+  await world.fill(kinds, () => world.stored.length > 50);
+  const burst = world.burst(kinds, 8);
+  for (const at of full) {
+    await cluster.pause(random.below(20));
+    world.occupy(at);
+  }
+  await burst;
+}
+
 test.each(seeds(8))("clients can free full volumes, and lose nothing, seed %d", (seed) => {
   // Every eight seeds cover each number of full volumes and a standalone server, filled both ways.
   const isForeign = (seed >> 2) % 2 === 1;
@@ -42,13 +55,7 @@ test.each(seeds(8))("clients can free full volumes, and lose nothing, seed %d", 
       world.occupy(at, (7 + random.below(3)) * mebibyte);
     }
     if (isForeign) {
-      await world.fill(kinds, () => world.stored.length > 50);
-      const burst = world.burst(kinds, 8);
-      for (const at of full) {
-        await cluster.pause(random.below(20));
-        world.occupy(at);
-      }
-      await burst;
+      await occupyDuringBurst(world, full);
     }
     if (2 * full.length < servers.length) {
       // That is more than the small volume has room for.
