@@ -19,16 +19,18 @@ import type { DiskBudget } from "./disk-budget.ts";
 export class BudgetedDisk implements Disk {
   readonly syncsReachDisk: boolean;
   readonly maxOpenFiles: number;
-  readonly queue: DiskQueue | undefined;
   readonly #disk: Disk;
   readonly #budgetOf: (path: string) => DiskBudget;
 
   constructor(disk: Disk, budgetOf: (path: string) => DiskBudget) {
     this.syncsReachDisk = disk.syncsReachDisk;
     this.maxOpenFiles = disk.maxOpenFiles;
-    this.queue = disk.queue;
     this.#disk = disk;
     this.#budgetOf = budgetOf;
+  }
+
+  get queue(): DiskQueue | undefined {
+    return this.#disk.queue;
   }
 
   openFile(path: string, access: FileAccess): DiskFile {
