@@ -81,6 +81,7 @@ describe("the package", () => {
         "SECURITY.md",
         "dist",
         "docs",
+        "examples",
         "package.json",
         "src",
         "types",
