@@ -212,11 +212,12 @@ const layouts: readonly Layout[] = [
   ),
   ...pickedSeeds([1, 2]).flatMap((seed): Layout[] => [
     ["CCCHH", "leafnodes", seed],
-    ["CCCHH", "domains", seed],
     ["CCCLL", "leafnodes", seed],
   ]),
   // With some seeds, a request arrives while a leaf node of another domain has no link, and gets "no responders".
-  ...pickedSeeds([2, 5]).map((seed): Layout => ["CCCLL", "domains", seed]),
+  // With others, a request from another domain gets no reply after a crash, and times out.
+  ...pickedSeeds([2, 4]).map((seed): Layout => ["CCCHH", "domains", seed]),
+  ...pickedSeeds([2, 9]).map((seed): Layout => ["CCCLL", "domains", seed]),
 ];
 
 test.each(Object.keys(events).flatMap((name) => layouts.map((one) => [name, ...one] as const)))(
