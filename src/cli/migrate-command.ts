@@ -2,8 +2,10 @@
 
 import { plural } from "../base/plural.ts";
 import { messageOf, messageOrRethrow } from "../base/server-error.ts";
-import { claimAccounts, isClaimed } from "../client/migrate/account-claim.ts";
-import { Interruption } from "../client/migrate/interruption.ts";
+import { nameHash } from "../config/account-hashes.ts";
+import { friendlyBytes } from "../config/syntax/quantity.ts";
+import { claimAccounts, isClaimed } from "../migrate/account-claim.ts";
+import { Interruption } from "../migrate/interruption.ts";
 import {
   closedAdvice,
   copyStreams,
@@ -12,7 +14,7 @@ import {
   reopenStreams,
   reportOrphanedCopies,
   undoMigration,
-} from "../client/migrate/migration.ts";
+} from "../migrate/migration.ts";
 import {
   hasErrors,
   isClosed,
@@ -21,13 +23,11 @@ import {
   type Selection,
   type Stage,
   selectedNames,
-} from "../client/migrate/migration-plan.ts";
-import { rehearsed } from "../client/migrate/rehearsal.ts";
-import { migrationError, Side } from "../client/migrate/side.ts";
-import { replicasOf } from "../client/migrate/stream-configs.ts";
-import type { MoveDeps } from "../client/migrate/stream-move.ts";
-import { nameHash } from "../config/account-hashes.ts";
-import { friendlyBytes } from "../config/syntax/quantity.ts";
+} from "../migrate/migration-plan.ts";
+import { rehearsed } from "../migrate/rehearsal.ts";
+import { migrationError, Side } from "../migrate/side.ts";
+import { replicasOf } from "../migrate/stream-configs.ts";
+import type { MoveDeps } from "../migrate/stream-move.ts";
 import type { Host } from "../ports/host.ts";
 import { logIn } from "./client-login.ts";
 import {

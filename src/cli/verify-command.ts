@@ -3,7 +3,6 @@
 import { plural } from "../base/plural.ts";
 import { messageOf, ServerError } from "../base/server-error.ts";
 import { AccountSurvey, type SurveyedCluster } from "../client/account-survey.ts";
-import { guardName } from "../client/migrate/subject-guard.ts";
 import {
   RecordComparison,
   type RecordDeps,
@@ -12,6 +11,7 @@ import {
   type SurveyedAccount,
   writeRecord,
 } from "../client/stream-record.ts";
+import { guardName } from "../migrate/subject-guard.ts";
 import type { Host } from "../ports/host.ts";
 import { logIn } from "./client-login.ts";
 import {

@@ -65,8 +65,13 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "client",
-    mayImport: ["base", "ports", "formats", "subjects", "protocol"],
+    mayImport: ["base", "ports", "formats", "protocol"],
     holds: "a small NATS client for dashboard sessions and commands",
+  },
+  {
+    name: "migrate",
+    mayImport: ["base", "ports", "formats", "subjects", "protocol", "client"],
+    holds: "moves streams and consumers between running deployments, as a client of both",
   },
   {
     name: "storage",
@@ -284,6 +289,7 @@ export const layers: readonly Layer[] = [
       "formats",
       "protocol",
       "client",
+      "migrate",
       "config",
       "auth",
       "monitor",

@@ -2,7 +2,7 @@
 
 import { spyOn } from "bun:test";
 import { ClientConnection, type Request } from "../../../src/client/client-connection.ts";
-import { Side } from "../../../src/client/migrate/side.ts";
+import { Side } from "../../../src/migrate/side.ts";
 
 export type BeforeRequest = (request: Request, client: ClientConnection) => unknown;
 

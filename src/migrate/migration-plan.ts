@@ -1,11 +1,11 @@
 // Examines both sides, and leaves them unchanged: how far each stream has moved, what prevents its move, and what will differ afterwards.
 
-import { plural } from "../../base/plural.ts";
-import { messageOrRethrow } from "../../base/server-error.ts";
-import { parseGoTime } from "../../formats/go-time.ts";
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { migrationSourcesKey } from "../../protocol/migration-copy.ts";
-import { fieldsIn } from "../account-survey.ts";
+import { plural } from "../base/plural.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { parseGoTime } from "../formats/go-time.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
+import { migrationSourcesKey } from "../protocol/migration-copy.ts";
 import { type Consumer, canPause, consumersWithState, movingConsumers } from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
 import {

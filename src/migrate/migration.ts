@@ -2,9 +2,9 @@
 // reopens only after that record is withdrawn, so the two never accept writes at once. A guard keeps other clients from opening
 // the closed side: the origin's holds the subjects before that record is written, and the target's releases them after it.
 
-import { plural } from "../../base/plural.ts";
-import { messageOrRethrow } from "../../base/server-error.ts";
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { plural } from "../base/plural.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { drainConsumers } from "./consumer-move.ts";
 import {
   isClosed,

@@ -1,10 +1,10 @@
 // Finds out whether the target accepts the final settings, by creating an empty trial stream for each stream, with its consumers.
 // No API reports a server's store limits or placement tags to an account. Reservations are held until all trials exist.
 
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { migrationCopyKey } from "../../protocol/migration-copy.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { apiErrorCode } from "../api-request.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { apiErrorCode } from "../client/api-request.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
+import { migrationCopyKey } from "../protocol/migration-copy.ts";
 import { type Consumer, pausedConfig } from "./consumer-move.ts";
 import { type Difference, settingDifference } from "./differences.ts";
 import {

@@ -1,10 +1,10 @@
 // Fills, verifies and opens the copy of one stream. Every step can be repeated after an interruption.
 
-import { plural } from "../../base/plural.ts";
-import { messageOrRethrow } from "../../base/server-error.ts";
-import { parseGoTime } from "../../formats/go-time.ts";
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { fieldsIn } from "../account-survey.ts";
+import { plural } from "../base/plural.ts";
+import { messageOrRethrow } from "../base/server-error.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { parseGoTime } from "../formats/go-time.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import {
   ConsumerMove,
   consumersWithState,

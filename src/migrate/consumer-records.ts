@@ -1,12 +1,12 @@
 // Reads the delivery state of a stream's consumers. Only a backup has it, before the messages, so the command requests one and
 // abandons it there.
 
-import { utf8Text } from "../../base/bytes.ts";
-import { messageOf } from "../../base/server-error.ts";
-import { type ArchiveEntry, ArchiveReader } from "../../formats/archive-reader.ts";
-import { type JsonObject, parseRelayedObject } from "../../formats/json-fields.ts";
-import { S2StreamReader } from "../../formats/s2-stream.ts";
-import { fieldsIn } from "../account-survey.ts";
+import { utf8Text } from "../base/bytes.ts";
+import { messageOf } from "../base/server-error.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { type ArchiveEntry, ArchiveReader } from "../formats/archive-reader.ts";
+import { type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
+import { S2StreamReader } from "../formats/s2-stream.ts";
 import { migrationError, type Side, type StreamInfo } from "./side.ts";
 
 const consumerPrefix = "consumers/";

@@ -1,11 +1,11 @@
 // Finds how far a stream has read each of its sources. Midge takes these positions over. A server that cannot be given them continues
 // after the newest message of each source that the stream still has, so the messages that it would store again are counted.
 
-import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
-import { headerValue } from "../../protocol/headers.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { apiErrorCode } from "../api-request.ts";
-import { protocolWord } from "../client-connection.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { apiErrorCode } from "../client/api-request.ts";
+import { protocolWord } from "../client/client-connection.ts";
+import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
+import { headerValue } from "../protocol/headers.ts";
 import type { Sides } from "./copy-check.ts";
 import type { Side, StreamInfo } from "./side.ts";
 import { closedMarkerOf, isRestoredWhole, sourcesOf } from "./stream-configs.ts";

@@ -1,7 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
-import { refused } from "../../../../src/base/result.ts";
-import type { ClientConnection } from "../../../../src/client/client-connection.ts";
-import { Side, type SideDeps } from "../../../../src/client/migrate/side.ts";
+import { refused } from "../../../src/base/result.ts";
+import type { ClientConnection } from "../../../src/client/client-connection.ts";
+import { Side, type SideDeps } from "../../../src/migrate/side.ts";
 
 test.each([
   [2, true, 3],

@@ -1,9 +1,9 @@
 // Keeps other clients from opening a closed stream or a copy. One guard stream per account holds subjects that overlap those of the
 // guarded streams, so the server rejects an update that restores them. The functions take the streams' original configurations.
 
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { PatternTrie } from "../../subjects/pattern-trie.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
+import { PatternTrie } from "../subjects/pattern-trie.ts";
+import { hasWildcard } from "../subjects/subject.ts";
 import { migrationError, type Side } from "./side.ts";
 import { ownMetadata, replicasOf, subjectPrefix, temporaryPrefix } from "./stream-configs.ts";
 

@@ -1,13 +1,13 @@
 // Reads a range of a stream's messages without consuming them. A temporary consumer is fastest, but would remove messages from work
 // queues and interest streams. Those, and the end of every range, are read from the leader with get requests.
 
-import { utf8Bytes } from "../../base/text.ts";
-import { bigNanosPerMilli, bigNanosPerSecond, nanosPerSecond } from "../../base/time-units.ts";
-import { parseGoDuration, parseGoTime } from "../../formats/go-time.ts";
-import { headerValue } from "../../protocol/headers.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { apiErrorCode } from "../api-request.ts";
-import type { ReceivedMessage } from "../client-connection.ts";
+import { utf8Bytes } from "../base/text.ts";
+import { bigNanosPerMilli, bigNanosPerSecond, nanosPerSecond } from "../base/time-units.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { apiErrorCode } from "../client/api-request.ts";
+import type { ReceivedMessage } from "../client/client-connection.ts";
+import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
+import { headerValue } from "../protocol/headers.ts";
 import { migrationError, type Side, type StreamInfo } from "./side.ts";
 
 /** A shorter range is not worth creating a consumer. */

@@ -1,28 +1,28 @@
 // Sends JetStream API requests to one side of a migration, the origin or the target, and repeats those that meet an election.
 
-import { pushAll } from "../../base/lists.ts";
-import { type Result, refused } from "../../base/result.ts";
-import { ServerError } from "../../base/server-error.ts";
-import { utf8Bytes } from "../../base/text.ts";
-import { parseGoTime } from "../../formats/go-time.ts";
-import {
-  Fields,
-  type JsonObject,
-  parseJsonObject,
-  parseRelayedObject,
-} from "../../formats/json-fields.ts";
-import type { Host } from "../../ports/host.ts";
-import { headerBlock } from "../../protocol/headers.ts";
-import { migrationHeader } from "../../protocol/migration-copy.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { type ApiFailure, apiErrorCode, requestApi } from "../api-request.ts";
+import { pushAll } from "../base/lists.ts";
+import { type Result, refused } from "../base/result.ts";
+import { ServerError } from "../base/server-error.ts";
+import { utf8Bytes } from "../base/text.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
 import {
   type ClientConnection,
   maxPending,
   noRespondersError,
   type Request,
   timeoutError,
-} from "../client-connection.ts";
+} from "../client/client-connection.ts";
+import { parseGoTime } from "../formats/go-time.ts";
+import {
+  Fields,
+  type JsonObject,
+  parseJsonObject,
+  parseRelayedObject,
+} from "../formats/json-fields.ts";
+import type { Host } from "../ports/host.ts";
+import { headerBlock } from "../protocol/headers.ts";
+import { migrationHeader } from "../protocol/migration-copy.ts";
 import type { Interruption } from "./interruption.ts";
 
 /** The timeout of the first attempt. Each further attempt waits this much longer. */

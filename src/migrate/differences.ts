@@ -1,8 +1,8 @@
 // Lists what will differ after a stream has moved, because the origin does not reveal it or the target cannot be given it.
 
-import { plural } from "../../base/plural.ts";
-import { nanosPerSecond } from "../../base/time-units.ts";
-import { fieldsIn } from "../account-survey.ts";
+import { plural } from "../base/plural.ts";
+import { nanosPerSecond } from "../base/time-units.ts";
+import { fieldsIn } from "../client/account-survey.ts";
 import {
   type Consumer,
   isSettled,

@@ -1,11 +1,11 @@
 // Appends messages to a mirror at the target, which needs no link to the origin. The command answers the mirror's requests for a
 // consumer. It restores each batch as a temporary stream, whose consumer delivers the batch to the mirror.
 
-import { utf8Bytes } from "../../base/text.ts";
-import { nanosPerSecond } from "../../base/time-units.ts";
-import type { JsonObject } from "../../formats/json-fields.ts";
-import { headerBlock } from "../../protocol/headers.ts";
-import { fieldsIn } from "../account-survey.ts";
+import { utf8Bytes } from "../base/text.ts";
+import { nanosPerSecond } from "../base/time-units.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { headerBlock } from "../protocol/headers.ts";
 import { migrationError, type Side } from "./side.ts";
 import { feedConsumer, feedPrefix, subjectPrefix, temporaryPrefix } from "./stream-configs.ts";
 import type { Message } from "./stream-reader.ts";

@@ -1,8 +1,8 @@
 // Closes and reopens a stream at the origin. Closing replaces the stream's subjects, because sealing cannot be undone.
 
-import type { JsonObject } from "../../formats/json-fields.ts";
-import { headerBlock } from "../../protocol/headers.ts";
-import { apiErrorCode } from "../api-request.ts";
+import { apiErrorCode } from "../client/api-request.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { headerBlock } from "../protocol/headers.ts";
 import { movingConsumers, pauseConsumers, pausesOf, resumeConsumers } from "./consumer-move.ts";
 import { migrationError, type Side } from "./side.ts";
 import { sourceKey, sourceStatuses } from "./source-move.ts";

@@ -1,9 +1,9 @@
 // Compares a copy with the origin's stream, and deletes from the copy the messages that the origin has removed.
 
-import { equalBytes } from "../../base/bytes.ts";
-import { headerEntries } from "../../protocol/headers.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { maxPending } from "../client-connection.ts";
+import { equalBytes } from "../base/bytes.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { maxPending } from "../client/client-connection.ts";
+import { headerEntries } from "../protocol/headers.ts";
 import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
 import { isMirror } from "./stream-configs.ts";
 import { expiresBefore, type Message, readMessage, readMessages } from "./stream-reader.ts";

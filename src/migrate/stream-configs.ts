@@ -1,20 +1,20 @@
 // Derives the configurations that a stream has during a migration. All progress is recorded in their metadata, so each step and
 // its record are one atomic update, and the command keeps no state of its own.
 
-import { extensionKeys, isStatusKey } from "../../formats/extension-keys.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { extensionKeys, isStatusKey } from "../formats/extension-keys.ts";
 import {
   Fields,
   isJsonObject,
   type JsonObject,
   parseRelayedObject,
-} from "../../formats/json-fields.ts";
+} from "../formats/json-fields.ts";
 import {
   migrationCopyKey,
   migrationExpiryKey,
   migrationSchedulesKey,
   migrationSourcesKey,
-} from "../../protocol/migration-copy.ts";
-import { fieldsIn } from "../account-survey.ts";
+} from "../protocol/migration-copy.ts";
 
 export const subjectPrefix = "_MIGRATE";
 export const temporaryPrefix = "_MIGRATE_";

@@ -1,11 +1,11 @@
 // Creates a stream from messages by restoring them as a backup, which is the only way for a client to choose sequences and timestamps.
 
-import { concatBytes } from "../../base/bytes.ts";
-import { utf8Bytes } from "../../base/text.ts";
-import { archiveHead, archiveMagic } from "../../formats/archive-head.ts";
-import type { JsonObject } from "../../formats/json-fields.ts";
-import { S2StreamWriter } from "../../formats/s2-stream.ts";
-import { headerValue, withOnlyHeader } from "../../protocol/headers.ts";
+import { concatBytes } from "../base/bytes.ts";
+import { utf8Bytes } from "../base/text.ts";
+import { archiveHead, archiveMagic } from "../formats/archive-head.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import { S2StreamWriter } from "../formats/s2-stream.ts";
+import { headerValue, withOnlyHeader } from "../protocol/headers.ts";
 import { migrationError, type Side } from "./side.ts";
 import type { Message, MessagePages } from "./stream-reader.ts";
 

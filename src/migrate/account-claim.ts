@@ -1,7 +1,7 @@
 // Keeps two migrate commands from working on one account, as its origin or its target. A claim is a subscription, so it ends with
 // the command's connection.
 
-import { equalBytes } from "../../base/bytes.ts";
+import { equalBytes } from "../base/bytes.ts";
 import { migrationError, type Side } from "./side.ts";
 import { subjectPrefix } from "./stream-configs.ts";
 

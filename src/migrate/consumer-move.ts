@@ -1,10 +1,10 @@
 // Moves the consumers of one stream. If the origin reveals a consumer's whole state and the target accepts it, that state moves.
 // Otherwise the consumer continues at its oldest unacknowledged message.
 
-import { parseGoTime } from "../../formats/go-time.ts";
-import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { fieldsIn } from "../account-survey.ts";
-import { apiErrorCode } from "../api-request.ts";
+import { fieldsIn } from "../client/account-survey.ts";
+import { apiErrorCode } from "../client/api-request.ts";
+import { parseGoTime } from "../formats/go-time.ts";
+import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { readConsumerRecords, revealsConsumers } from "./consumer-records.ts";
 import type { Sides } from "./copy-check.ts";
 import { eachConcurrently, migrationError, type Side, type StreamInfo } from "./side.ts";
