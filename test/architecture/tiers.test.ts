@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { filesOfTier, sampleFiles, slowFiles } from "../support/tiers.ts";
 import { filesBelow, root } from "./source-files.ts";
 
@@ -30,8 +30,8 @@ test("the fast tier has tests of every module", () => {
   ).toEqual([]);
 });
 
-test("the fast tier has a file from every directory of unit tests and simulations", () => {
+test("the fast tier has a file from every directory of unit tests and every simulation suite", () => {
   const directoriesOf = (paths: readonly string[]): Set<string> =>
-    new Set(paths.filter((path) => /^test\/(?:unit|simulation)\//.test(path)).map(dirname));
+    new Set(paths.flatMap((path) => /^test\/(?:unit.*|simulation\/[^/]+)\//.exec(path)?.[0] ?? []));
   expect([...directoriesOf(full).difference(directoriesOf(fast))]).toEqual([]);
 });

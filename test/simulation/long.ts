@@ -15,7 +15,7 @@ import { MqttRun } from "./mqtt/mqtt-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
 import type { SeededRun } from "./run-seeds.ts";
-import { runOf } from "./streams/stories.ts";
+import { runOf } from "./streams/runs/stories.ts";
 import { TierRun } from "./tier/tier-run.ts";
 import { TopologyRun } from "./topology/topology-run.ts";
 

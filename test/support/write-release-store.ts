@@ -2,7 +2,7 @@
 //
 //   bun test/support/write-release-store.ts SERVERS COMMAND... > test/support/release-stores/COMMIT.ts
 //
-// SERVERS is 1 or 3. test/simulation/streams/release-stores.test.ts describes what the store must contain.
+// SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store must contain.
 // With "mqtt" for SERVERS, one server stores MQTT sessions instead, for test/simulation/mqtt/release-sessions.test.ts.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";

@@ -13,7 +13,7 @@ import {
 } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import { pickedSeeds } from "../../support/seeds.ts";
 import { drawLine } from "../host/drawn-line.ts";
-import { runWithHistory } from "../streams/stories.ts";
+import { runWithHistory } from "../streams/runs/stories.ts";
 import { tierSettings } from "../tier/tier-workload.ts";
 import type { Json } from "./api-script.ts";
 import { deployments, RestartOracle } from "./restart-oracle.ts";

@@ -4,7 +4,7 @@
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { runSeeds } from "../run-seeds.ts";
-import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
+import { failLastingly, witnessed } from "../streams/support/lasting-failure.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const hub = [0, 1, 2];

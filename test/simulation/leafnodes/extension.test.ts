@@ -4,7 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { emptyAccount, type Options } from "../../../src/config/options/options.ts";
 import type { Received } from "../host/simulated-client.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 
 const regions = ["hub", "hub", "hub", "leaf", "leaf"];
 const all = [...regions.keys()];

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { defaultLeafnodeOptions } from "../../../src/config/options/leafnode-options.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 
 const regions = ["hub", "leaf", "leaf", "leaf"];
 const leaves = [1, 2, 3];

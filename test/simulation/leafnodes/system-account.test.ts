@@ -7,7 +7,7 @@ import {
 } from "../../../src/config/options/leafnode-options.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Received } from "../host/simulated-client.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 
 const leafnodePort = 7422;
 const [hub, leaf] = [0, 1];

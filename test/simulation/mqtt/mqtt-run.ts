@@ -6,7 +6,7 @@ import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";
 import { drawPartialFailure, hasLastingFailure } from "../host/partial-failure.ts";
-import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
+import { failLastingly, witnessed } from "../streams/support/lasting-failure.ts";
 import { ack, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 import { silenceMillis, Workloads } from "./run-workloads.ts";
 

@@ -21,8 +21,8 @@
 //   same                                print what all replicas hold once the cluster is idle
 
 import type { Received } from "../host/simulated-client.ts";
-import { agreedReplica } from "./replica-comparison.ts";
-import type { StreamCluster } from "./stream-cluster.ts";
+import { agreedReplica } from "./support/replica-comparison.ts";
+import type { StreamCluster } from "./support/stream-cluster.ts";
 
 const floodBytes = 32 * 1024;
 const floodCount = 1200;

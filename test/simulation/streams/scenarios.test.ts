@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ScenarioPlayer } from "./scenario-player.ts";
-import { StreamCluster } from "./stream-cluster.ts";
+import { StreamCluster } from "./support/stream-cluster.ts";
 
 const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";

@@ -3,6 +3,6 @@
 //   bun test/simulation/streams/volume-seeds.ts FIRST COUNT
 
 import { runSeeds } from "../run-seeds.ts";
-import { VolumeRun } from "./volume-run.ts";
+import { VolumeRun } from "./runs/volume-run.ts";
 
 process.exit(await runSeeds((seed) => new VolumeRun(seed)));

@@ -2,7 +2,7 @@
 // have limits of their own.
 
 import { describe, expect, test } from "bun:test";
-import { filesOf } from "../streams/stored-files.ts";
+import { filesOf } from "../streams/support/stored-files.ts";
 import { bodyOf, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 const kib = 1024;

@@ -1,7 +1,7 @@
 // The bucket always holds a state that the stream really had, and a clean stop brings that state up to date.
 
 import { describe, expect, test } from "bun:test";
-import { lead } from "../streams/stored-files.ts";
+import { lead } from "../streams/support/stored-files.ts";
 import { copies, loseAll, tier } from "./tier-operator.ts";
 import { bodyOf, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 

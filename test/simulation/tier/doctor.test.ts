@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { defaultJetStreamOptions } from "../../../src/config/options/options.ts";
 import { examineStore } from "../../../src/doctor/store-examination.ts";
-import { filesOf } from "../streams/stored-files.ts";
+import { filesOf } from "../streams/support/stored-files.ts";
 import { TierWorld } from "./tier-world.ts";
 
 test("it reports the bytes, the lag and pending erasures, without a request to the bucket", async () => {

@@ -1,7 +1,7 @@
 // No order in which the servers go through a key rotation locks a tiered stream's messages away.
 
 import { expect, test } from "bun:test";
-import { lead } from "../streams/stored-files.ts";
+import { lead } from "../streams/support/stored-files.ts";
 import { fill, findings, loseAll, monitored, restart, tier } from "./tier-operator.ts";
 import { numbers, TierWorld } from "./tier-world.ts";
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import type { ObjectFault, ObjectRequest } from "../host/simulated-object-store.ts";
-import { lead, succeeded } from "../streams/stored-files.ts";
+import { lead, succeeded } from "../streams/support/stored-files.ts";
 import { copyDirectory } from "./store-copy.ts";
 import { copies, fill, findings, loseAll, restart, tier } from "./tier-operator.ts";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";

@@ -1,7 +1,7 @@
 // The manual's procedures for lost servers, disk snapshots and backups keep a tiered stream's history, or report where it is.
 
 import { describe, expect, test } from "bun:test";
-import { filesOf, overwrite } from "../streams/stored-files.ts";
+import { filesOf, overwrite } from "../streams/support/stored-files.ts";
 import {
   copies,
   fill,

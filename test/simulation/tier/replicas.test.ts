@@ -3,8 +3,8 @@
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
-import { filesOf, filesWith, lead, overwrite, succeeded } from "../streams/stored-files.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { filesOf, filesWith, lead, overwrite, succeeded } from "../streams/support/stored-files.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { bodyOf, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 function expectNoDivergence(world: TierWorld): void {

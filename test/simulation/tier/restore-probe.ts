@@ -2,7 +2,7 @@
 // restored messages. The run under test does not notice it.
 
 import type { Options } from "../../../src/config/options/options.ts";
-import { succeeded } from "../streams/stored-files.ts";
+import { succeeded } from "../streams/support/stored-files.ts";
 import type { StreamHistory } from "./stream-history.ts";
 import { StreamPair } from "./stream-pair.ts";
 import { TierFaults } from "./tier-faults.ts";

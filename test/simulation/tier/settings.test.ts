@@ -4,8 +4,8 @@ import { expect, test } from "bun:test";
 import assert from "node:assert/strict";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Metadata } from "../../../src/jetstream/asset-level.ts";
-import { lead } from "../streams/stored-files.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { lead } from "../streams/support/stored-files.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 const stream = { name: "S", subjects: ["s.>"], metadata: keepNothing };

@@ -2,9 +2,9 @@
 // standalone server that suffers no faults. Requests are repeated until they have a definite answer; "not found" is definite.
 
 import { isStatus, type Received } from "../host/simulated-client.ts";
-import { localReplicas } from "../streams/replica-comparison.ts";
-import { succeeded } from "../streams/stored-files.ts";
-import type { StreamCluster } from "../streams/stream-cluster.ts";
+import { localReplicas } from "../streams/support/replica-comparison.ts";
+import { succeeded } from "../streams/support/stored-files.ts";
+import type { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { StreamHistory } from "./stream-history.ts";
 import type { TierFaults } from "./tier-faults.ts";
 

@@ -10,10 +10,10 @@ import {
   objectFaults,
 } from "../host/simulated-object-store.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
-import { failLastingly } from "../streams/lasting-failure.ts";
-import { localReplicas } from "../streams/replica-comparison.ts";
-import { untilHealthy } from "../streams/server-health.ts";
-import type { StreamCluster } from "../streams/stream-cluster.ts";
+import { failLastingly } from "../streams/support/lasting-failure.ts";
+import { localReplicas } from "../streams/support/replica-comparison.ts";
+import { untilHealthy } from "../streams/support/server-health.ts";
+import type { StreamCluster } from "../streams/support/stream-cluster.ts";
 
 export type Ending = "kill" | "power loss";
 export type Counts = Map<string, number>;

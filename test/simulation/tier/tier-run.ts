@@ -7,8 +7,8 @@ import { ObjectIndex } from "../../../src/jetstream/tier/format/object-index.ts"
 import { lineOfSeed } from "../host/drawn-line.ts";
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
-import { untilHealthy } from "../streams/server-health.ts";
-import type { StreamCluster } from "../streams/stream-cluster.ts";
+import { untilHealthy } from "../streams/support/server-health.ts";
+import type { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { RestoreProbe } from "./restore-probe.ts";
 import { expectSame, oracleServer, StreamPair } from "./stream-pair.ts";
 import { type Counts, type Ending, TierFaults } from "./tier-faults.ts";

@@ -1,7 +1,7 @@
 // Generates the operations of a tiered storage simulation: publishes, removals, edits and reads with random arguments.
 
 import type { SimulatedRandom } from "../host/simulated-random.ts";
-import type { StreamCluster } from "../streams/stream-cluster.ts";
+import type { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { oracleServer, type Publication, type StreamPair } from "./stream-pair.ts";
 import type { TierFaults } from "./tier-faults.ts";
 import { keepNothing } from "./tier-world.ts";

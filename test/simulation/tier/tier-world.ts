@@ -9,9 +9,9 @@ import {
 import type { StoreTier } from "../../../src/jetstream/store/store-tier.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { SimulatedObjectStore } from "../host/simulated-object-store.ts";
-import { localReplicas } from "../streams/replica-comparison.ts";
-import { filesOf, succeeded } from "../streams/stored-files.ts";
-import { StreamCluster } from "../streams/stream-cluster.ts";
+import { localReplicas } from "../streams/support/replica-comparison.ts";
+import { filesOf, succeeded } from "../streams/support/stored-files.ts";
+import { StreamCluster } from "../streams/support/stream-cluster.ts";
 
 type JetStreamOptions = Partial<Options["jetStream"]>;
 

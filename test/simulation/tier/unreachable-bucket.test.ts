@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { ip } from "../cluster/configured-servers.ts";
-import { lead } from "../streams/stored-files.ts";
+import { lead } from "../streams/support/stored-files.ts";
 import { numbers, TierWorld } from "./tier-world.ts";
 
 test.each([

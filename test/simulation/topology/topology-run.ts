@@ -7,7 +7,7 @@ import { partitionLastingly } from "../cluster/lasting-partition.ts";
 import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
-import { failLastingly, witnessed } from "../streams/lasting-failure.ts";
+import { failLastingly, witnessed } from "../streams/support/lasting-failure.ts";
 import {
   checkDeliveries,
   checkNoDuplicates,

@@ -207,22 +207,22 @@ export const pointers: readonly Pointer[] = [
   ],
   [
     "jetstream: write_caching",
-    "simulation/streams/write-caching",
+    "simulation/streams/replica/write-caching",
     "the server default applies to streams that make no choice",
   ],
   [
     "jetstream: status_in_metadata",
-    "simulation/streams/declared-config",
+    "simulation/streams/api/declared-config",
     "the status is reported outside the configuration",
   ],
   [
     "jetstream.required_guarantees: account streams guarantees",
-    "simulation/streams/declared-config",
+    "simulation/streams/api/declared-config",
     "a required guarantee",
   ],
   [
     "jetstream: balance_leaders",
-    "simulation/streams/balance",
+    "simulation/streams/control/balance",
     "balancing can be switched off, and on again by a reload",
   ],
   [

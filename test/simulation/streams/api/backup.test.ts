@@ -1,0 +1,272 @@
+// Tests backup and restore of replicated streams. A failed restore must leave nothing on any server.
+
+import { expect, spyOn, test } from "bun:test";
+import { Origins } from "../../../../src/jetstream/stream/source/source-origins.ts";
+import type { Received } from "../../host/simulated-client.ts";
+import { StreamCluster } from "../support/stream-cluster.ts";
+
+const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, storage: "file" };
+const durable = { ack_policy: "explicit", durable_name: "D" };
+const success = ({ body }: Received): string | null =>
+  body === "" || body.includes('"error"') ? null : body;
+
+interface Backup {
+  readonly request: object;
+  readonly chunks: readonly string[];
+}
+
+async function backUp(cluster: StreamCluster, at: number, name = "S"): Promise<Backup> {
+  const client = cluster.client(at);
+  const chunks: string[] = [];
+  const whole = Promise.withResolvers<void>();
+  using _chunks = client.subscribe("backup", ({ body, reply }) => {
+    if (body === "") {
+      whole.resolve();
+    } else {
+      chunks.push(body);
+      client.publish(reply, "");
+    }
+  });
+  const request = { deliver_subject: "backup", chunk_size: 1024 };
+  const { config, state } = JSON.parse(
+    await cluster.ask(at, `$JS.API.STREAM.SNAPSHOT.${name}`, request, success),
+  );
+  await whole.promise;
+  return { request: { config, state }, chunks };
+}
+
+/** Returns the final response. */
+async function restore(
+  cluster: StreamCluster,
+  at: number,
+  backup: Backup,
+  name = "S",
+): Promise<string> {
+  const client = cluster.client(at);
+  const answer = await cluster.ask(at, `$JS.API.STREAM.RESTORE.${name}`, backup.request, success);
+  const { deliver_subject: to } = JSON.parse(answer);
+  for (const chunk of backup.chunks) {
+    const reply = await client.request(to, chunk);
+    if (reply?.body !== "") {
+      return reply?.body ?? "";
+    }
+  }
+  return (await client.request(to, "", "", 10_000))?.body ?? "";
+}
+
+test("a stream is restored with its replicas and consumers, and survives the loss of the server that received the backup", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+    const consumer = { stream_name: "S", config: durable };
+    await cluster.ask(1, "$JS.API.CONSUMER.CREATE.S.D", consumer, success);
+    for (let next = 0; next < 50; next++) {
+      await cluster.ask(next % 3, "s.a", `${next} ${"x".repeat(100)}`, success);
+    }
+    const backup = await backUp(cluster, 0);
+    await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
+    const restored = JSON.parse(await restore(cluster, 2, backup));
+    expect(restored).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 50 } });
+    // The other replicas must have the complete stream.
+    const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", ({ body }) => {
+      const { cluster: shown } = JSON.parse(body);
+      const others: readonly { current: boolean }[] = shown?.replicas ?? [];
+      return others.length === 2 && others.every(({ current }) => current) ? shown : null;
+    });
+    const leader = cluster.at(info.leader);
+    cluster.kill(leader);
+    const [next = 0] = cluster.alive;
+    const after = JSON.parse(await cluster.ask(next, "s.a", "one more", success));
+    expect(after.seq).toBe(51);
+    const found = await cluster.ask(next, "$JS.API.CONSUMER.INFO.S.D", "", success);
+    expect(JSON.parse(found).num_pending).toBe(51);
+  });
+}, 60_000);
+
+test("a stream is restored in the client's cluster", async () => {
+  const regions = ["east", "east", "west", "west"];
+  const cluster = new StreamCluster(1, [0, 1, 2, 3], {}, regions);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, num_replicas: 2 }, success);
+    await cluster.ask(0, "s.a", "kept", success);
+    const backup = await backUp(cluster, 0);
+    for (const at of [2, 0]) {
+      await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
+      expect(JSON.parse(await restore(cluster, at, backup))).toMatchObject({
+        state: { messages: 1 },
+      });
+      await cluster.ask(1, "$JS.API.STREAM.INFO.S", "", ({ body }) => {
+        const { cluster: shown, config } = JSON.parse(body);
+        const isThere = shown?.name === regions[at] && shown.replicas?.length === 1;
+        return isThere && config.placement === undefined ? true : null;
+      });
+    }
+  });
+}, 60_000);
+
+test("an invalid backup leaves nothing behind and frees the stream name", async () => {
+  const cluster = new StreamCluster(2);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+    await cluster.ask(0, "s.a", "x".repeat(5000), success);
+    const { request, chunks } = await backUp(cluster, 0);
+    const taken = await cluster.ask(1, "$JS.API.STREAM.RESTORE.S", request, ({ body }) => body);
+    expect(taken).toContain("10130");
+    await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
+    const broken = chunks.map((chunk) => "y".repeat(chunk.length));
+    expect(await restore(cluster, 1, { request, chunks: broken })).toContain('"error"');
+    const names = await cluster.ask(2, "$JS.API.STREAM.NAMES", "", success);
+    expect(JSON.parse(names).streams).toBeNull();
+    // Directories are removed in the background.
+    await cluster.pause(1000);
+    for (const at of [0, 1, 2]) {
+      const { disk } = cluster.simulation.machine(`10.0.0.${at + 1}`);
+      const directory = "/data/jetstream/$G/streams";
+      expect(disk.exists(directory) ? disk.list(directory) : []).toEqual([]);
+    }
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+  });
+}, 60_000);
+
+test("a server that dies while receiving a backup keeps none of it after restarting", async () => {
+  const cluster = new StreamCluster(3);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+    const { random } = cluster.simulation;
+    for (let next = 0; next < 5; next++) {
+      const body = Array.from({ length: 2000 }, () => String.fromCharCode(97 + random.below(26)));
+      await cluster.ask(0, "s.a", body.join(""), success);
+    }
+    const { request, chunks } = await backUp(cluster, 0);
+    await cluster.ask(1, "$JS.API.STREAM.DELETE.S", "", success);
+    const answer = await cluster.ask(0, "$JS.API.STREAM.RESTORE.S", request, success);
+    const { deliver_subject: to } = JSON.parse(answer);
+    expect(chunks.length).toBeGreaterThan(3);
+    for (const chunk of chunks.slice(0, 3)) {
+      await cluster.client(0).request(to, chunk);
+    }
+    await cluster.pause(500);
+    for (const at of [0, 1, 2]) {
+      cluster.losePower(at);
+    }
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await cluster.pause(8000);
+    const names = await cluster.ask(2, "$JS.API.STREAM.NAMES", "", success);
+    expect(JSON.parse(names).streams).toBeNull();
+    const restored = JSON.parse(await restore(cluster, 2, { request, chunks }));
+    expect(restored).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 5 } });
+  });
+}, 60_000);
+
+test.each([
+  ["unchanged", 1],
+  ["unchanged", 3],
+  ["restored", 1],
+  ["restored", 3],
+  ["recreated", 3],
+])(
+  "a restored stream takes only the new messages of a source that is %s (R%d)",
+  async (fate, replicas) => {
+    const cluster = new StreamCluster(3);
+    await cluster.play(async () => {
+      const api = (subject: string, body: object | string = ""): Promise<string> =>
+        cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success);
+      const origin = { name: "O", subjects: ["o.*"] };
+      const sources = [
+        { name: "O", subject_transforms: [{ src: "o.*", dest: "s.{{wildcard(1)}}" }] },
+      ];
+      await api("CREATE.O", origin);
+      await api("CREATE.S", {
+        ...stream,
+        num_replicas: replicas,
+        max_msgs_per_subject: 1,
+        sources,
+      });
+      await cluster.ask(0, "o.limit", "10", success);
+      await cluster.pause(3000);
+      await cluster.ask(0, "s.limit", "500", success);
+      const [backup, originBackup] = [await backUp(cluster, 0), await backUp(cluster, 0, "O")];
+      await api("DELETE.S");
+      if (fate !== "unchanged") {
+        await api("DELETE.O");
+        await (fate === "restored"
+          ? restore(cluster, 0, originBackup, "O")
+          : api("CREATE.O", origin));
+      }
+      await cluster.ask(0, "o.a", "new", success);
+      await cluster.ask(0, "o.b", "new", success);
+      await restore(cluster, 1, backup);
+      for (const at of cluster.alive) {
+        cluster.losePower(at);
+        cluster.start(at);
+      }
+      await cluster.pause(20_000);
+      expect(JSON.parse(await api("INFO.S")).state).toMatchObject({
+        messages: 3,
+        first_seq: 2,
+        last_seq: 4,
+      });
+    });
+  },
+  60_000,
+);
+
+/** Like a backup by nats-server or by Midge before 1.5. */
+async function backUpWithoutPositions(cluster: StreamCluster): Promise<Backup> {
+  using _omitted = spyOn(Origins.prototype, "backedUp").mockReturnValue(undefined);
+  return await backUp(cluster, 0);
+}
+
+test.each([0, 1, 3])(
+  "without positions in the backup or in headers, a source starts at the last message (%d replicas in a cluster)",
+  async (replicas) => {
+    const cluster = replicas === 0 ? StreamCluster.standalone(3) : new StreamCluster(3);
+    await cluster.play(async () => {
+      const api = (subject: string, body: object | string = ""): Promise<string> =>
+        cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success);
+      const sourceOf = (name: string): object => ({
+        name,
+        subject_transforms: [{ src: `${name}.*`, dest: "s.{{wildcard(1)}}" }],
+      });
+      const expectLast = async (sequence: number): Promise<void> => {
+        await cluster.pause(20_000);
+        const { message } = JSON.parse(await api("MSG.GET.S", { last_by_subj: "s.limit" }));
+        expect(atob(message.data)).toBe("500");
+        expect(JSON.parse(await api("INFO.S")).state.last_seq).toBe(sequence);
+      };
+      const replaceWith = async (saved: Backup): Promise<void> => {
+        await api("DELETE.S");
+        await restore(cluster, 0, saved);
+      };
+      for (const name of ["replaced", "kept", "added"]) {
+        await api(`CREATE.${name}`, { name, subjects: [`${name}.*`] });
+      }
+      const sources = ["replaced", "kept"].map(sourceOf);
+      const config = { ...stream, num_replicas: replicas, max_msgs_per_subject: 1, sources };
+      await api("CREATE.S", config);
+      for (const subject of ["added.a", "replaced.limit", "kept.b"]) {
+        await cluster.ask(0, subject, "10", success);
+        await cluster.pause(3000);
+      }
+      await cluster.ask(0, "s.limit", "500", success);
+      const backup = await backUpWithoutPositions(cluster);
+      await replaceWith(backup);
+      for (const at of cluster.alive) {
+        cluster.losePower(at);
+        cluster.start(at);
+      }
+      await expectLast(3);
+      expect(JSON.parse(await api("INFO.S")).sources).toMatchObject([{ seq: 1 }, { seq: 1 }]);
+      await replaceWith(await backUp(cluster, 0));
+      await expectLast(3);
+      await cluster.ask(0, "replaced.c", "after the backup", success);
+      await replaceWith(backup);
+      await expectLast(4);
+      await api("UPDATE.S", { ...config, sources: [...sources, sourceOf("added")] });
+      await expectLast(5);
+    });
+  },
+  60_000,
+);

@@ -1,0 +1,255 @@
+// Sends pull requests with random options through random changes of leader. Each request must be served in full or end with one status
+// that has a cause in its own options. Its client never repeats it.
+
+import { expect, test } from "bun:test";
+import { maxNoWaitMillis } from "../../../../src/jetstream/failover/timing.ts";
+import { pickedSeeds } from "../../../support/seeds.ts";
+import { isStatus, type Received } from "../../host/simulated-client.ts";
+import { clientsAt, leaderOf, prepare, stream } from "../support/maintained-stream.ts";
+import { untilHealthy } from "../support/server-health.ts";
+import { succeeded } from "../support/stored-files.ts";
+import { type Joint, StreamCluster } from "../support/stream-cluster.ts";
+
+interface Pull {
+  readonly at: number;
+  readonly sentMillis: number;
+  readonly options: {
+    readonly batch: number;
+    readonly expires: number;
+    readonly max_bytes: number;
+    readonly idle_heartbeat: number;
+    readonly no_wait: boolean;
+  };
+  messages: number;
+  readonly statuses: { readonly text: string; readonly afterMillis: number }[];
+}
+
+class PullRun {
+  readonly cluster: StreamCluster;
+  readonly addresses: readonly object[];
+  readonly #pulls: Pull[] = [];
+  readonly #jobs: string[] = [];
+  /** The clients that send requests. Each one that is sent must arrive. */
+  senders: readonly number[];
+  outageMillis: readonly number[] = [800, 1600, 2400, 3200, 4500];
+  #published = 0;
+
+  readonly #prefixes: readonly string[];
+
+  constructor(cluster: StreamCluster, prefixes: readonly string[]) {
+    this.#prefixes = prefixes;
+    this.cluster = cluster;
+    this.addresses = cluster.alive.map((at) => cluster.client(at).server);
+    this.senders = cluster.alive;
+  }
+
+  get #now(): number {
+    return this.cluster.simulation.time.monotonicMillis();
+  }
+
+  /** There are fewer jobs than requested, so most requests wait, and many are partly served. */
+  async trafficDuring(event: Promise<unknown>): Promise<void> {
+    const { random } = this.cluster.simulation;
+    const outcome = { isOver: false };
+    const ended = event.finally(() => Object.assign(outcome, { isOver: true }));
+    while (!outcome.isOver) {
+      if (this.senders.length > 0) {
+        const at = random.pick(this.senders);
+        if (random.below(2) === 0) {
+          this.#pull(at);
+        } else {
+          this.#publish(at);
+        }
+      }
+      await this.cluster.pause(random.pick([1, 3, 20, 90]));
+    }
+    await ended;
+  }
+
+  #publish(at: number): void {
+    this.cluster.client(at).publish("s.job", `job ${++this.#published}`);
+  }
+
+  #pull(at: number): void {
+    const { random } = this.cluster.simulation;
+    const client = this.cluster.client(at);
+    const expires = random.pick([0, 0, 0.4e9, 1.5e9, 60e9]);
+    const options = {
+      batch: random.pick([1, 1, 2, 9]),
+      expires,
+      max_bytes: random.pick([0, 0, 0, 250]),
+      idle_heartbeat: random.pick([0, expires / 4]),
+      no_wait: random.below(6) === 0,
+    };
+    const pull: Pull = { at, sentMillis: this.#now, options, messages: 0, statuses: [] };
+    const reply = `${random.pick(this.#prefixes)}r${this.#pulls.push(pull)}`;
+    client.subscribe(reply, (message) => this.#receive(pull, message));
+    const root = this.cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
+    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, JSON.stringify(options), reply);
+  }
+
+  #receive(pull: Pull, message: Received): void {
+    const text = message.headers.slice("NATS/1.0 ".length);
+    if (!isStatus(message)) {
+      pull.messages++;
+      this.#jobs.push(message.body);
+      this.cluster.client(pull.at).publish(message.reply, "+ACK");
+    } else if (!text.startsWith("100")) {
+      pull.statuses.push({ text, afterMillis: this.#now - pull.sentMillis });
+    }
+  }
+
+  /** Publishes more jobs than all requests can take. */
+  async check(event: string): Promise<void> {
+    for (let left = 9 * this.#pulls.length; left > 0; left--) {
+      this.#publish(0);
+    }
+    await this.cluster.pause(4000);
+    expect(this.#pulls.length).toBeGreaterThan(10);
+    expect(this.#pulls.filter((pull) => !hasEndedWell(pull, event))).toEqual([]);
+    if (!event.endsWith("crashes")) {
+      expect(new Set(this.#jobs).size).toBe(this.#jobs.length);
+    }
+  }
+}
+
+function hasEndedWell({ options, messages, statuses }: Pull, event: string): boolean {
+  const [status, ...further] = statuses;
+  if (status === undefined) {
+    return messages === options.batch;
+  }
+  const { text, afterMillis } = status;
+  const pending = /Pending-Messages: (\d+)/.exec(text)?.[1];
+  const hasCause =
+    (text.startsWith("408") && options.expires > 0 && afterMillis >= options.expires / 1e6 - 2) ||
+    (text.startsWith("408") &&
+      options.no_wait &&
+      (messages > 0 || afterMillis >= maxNoWaitMillis)) ||
+    (/^(404|408 Requests Pending)/.test(text) && options.no_wait) ||
+    (/^409 (Message Size|Batch Completed)/.test(text) && options.max_bytes > 0);
+  const isCounted = pending === undefined || messages + Number(pending) === options.batch;
+  // A leader that is cut off also ends the requests that expire before it steps down.
+  const hasExpiredTwice =
+    event === "partitions" && options.expires > 0 && further[0]?.text === text;
+  return hasCause && isCounted && further.length === (hasExpiredTwice ? 1 : 0);
+}
+
+type Step = (cluster: StreamCluster, leader: number) => unknown;
+type Event = (run: PullRun, leader: number) => Promise<unknown>;
+
+/** The leader's clients have open requests, but send none that could be lost with their connection. */
+const restart =
+  (before?: Step): Event =>
+  async (run, leader) => {
+    const { cluster } = run;
+    run.senders = [];
+    await cluster.pause(150);
+    const [address, next] = [run.addresses[leader], run.addresses[(leader + 1) % 3]];
+    run.senders = cluster.alive.filter((at) => cluster.client(at).server !== address);
+    for (const at of cluster.alive.filter((one) => !run.senders.includes(one))) {
+      Object.assign(cluster.client(at), { server: next });
+    }
+    await before?.(cluster, leader);
+    cluster.kill(leader);
+    await cluster.pause(cluster.simulation.random.pick([100, 1500]));
+    cluster.start(leader);
+    await untilHealthy(cluster);
+    await cluster.pause(2000);
+    run.senders = cluster.alive;
+  };
+
+/** A delivery that is under way would arrive after the outage, in addition to those of the successor. */
+const outage =
+  (begin: Step, end: Step): Event =>
+  async (run, leader) => {
+    const { cluster } = run;
+    run.senders = [];
+    await cluster.pause(150);
+    run.senders = cluster.alive;
+    begin(cluster, leader);
+    await cluster.pause(cluster.simulation.random.pick(run.outageMillis));
+    end(cluster, leader);
+    await untilHealthy(cluster);
+    await cluster.pause(2000);
+  };
+
+const events: Record<string, Event> = {
+  "step-downs": ({ cluster }) => cluster.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded),
+  scaling: async ({ cluster }) => {
+    for (const replicas of [1, 3]) {
+      await cluster.ask(
+        0,
+        "$JS.API.STREAM.UPDATE.S",
+        { ...stream, num_replicas: replicas },
+        succeeded,
+      );
+      await cluster.pause(2500);
+    }
+  },
+  restarts: restart((cluster, leader) => cluster.stop(leader)),
+  crashes: restart(),
+  "freezes that end in crashes": restart((cluster, leader) => {
+    cluster.machine(leader).freeze("running");
+    return cluster.pause(cluster.simulation.random.pick([1000, 1900, 3000, 4100, 7000]));
+  }),
+  freezes: outage(
+    (cluster, leader) => cluster.machine(leader).freeze("running"),
+    (cluster, leader) => cluster.machine(leader).thaw(),
+  ),
+  partitions: outage(
+    (cluster, leader) => cluster.cutOff(leader),
+    (cluster) => cluster.simulation.network.healAll(),
+  ),
+};
+
+/** Each letter is the cluster of one server. C has the stream, H is its hub, and L is its leaf cluster. */
+type Layout = readonly [regions: string, joint: Joint, seed: number];
+
+const layouts: readonly Layout[] = [
+  // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.
+  ...pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map(
+    (seed): Layout => [seed % 2 === 0 ? "CCCD" : "CCC", "gateways", seed],
+  ),
+  ...pickedSeeds([1, 2]).flatMap((seed): Layout[] => [
+    ["CCCHH", "leafnodes", seed],
+    ["CCCLL", "leafnodes", seed],
+  ]),
+  // With some seeds, a request arrives while a leaf node of another domain has no link, and gets "no responders".
+  // With others, a request from another domain gets no reply after a crash, and times out.
+  ...pickedSeeds([2, 4]).map((seed): Layout => ["CCCHH", "domains", seed]),
+  ...pickedSeeds([2, 9]).map((seed): Layout => ["CCCLL", "domains", seed]),
+];
+
+test.each(Object.keys(events).flatMap((name) => layouts.map((one) => [name, ...one] as const)))(
+  "pull requests are served or ended through %s, in %s with %s: seed %d",
+  async (name, [...regions], joint, seed) => {
+    const cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, joint);
+    const { random } = cluster.simulation;
+    await cluster.play(async () => {
+      clientsAt(cluster, cluster.alive);
+      cluster.delayAll(random.pick([0, 1, 8]));
+      await prepare(cluster, {}, { ack_wait: 60e9, max_ack_pending: -1 });
+      if (seed % 4 < 2 && name !== "restarts") {
+        cluster
+          .roamingClient(random.pick(cluster.alive))
+          .subscribe(random.pick([">", "$JS.>"]), () => undefined);
+      }
+      // A stopping server keeps the messages in flight only for inboxes.
+      const run = new PullRun(
+        cluster,
+        name === "restarts" ? ["_INBOX."] : ["_INBOX.", "", "till.a.b."],
+      );
+      if (regions.includes("H") && name === "freezes") {
+        // A longer freeze can serve a hub's request twice. leaf-pulls.test.ts covers it.
+        run.outageMillis = [800, 1600, 2400, 3200, 3700];
+      }
+      for (let round = 0; round < 2; round++) {
+        await run.trafficDuring(cluster.pause(600 + random.below(900)));
+        await run.trafficDuring(leaderOf(cluster).then((leader) => events[name]?.(run, leader)));
+      }
+      await run.trafficDuring(cluster.pause(500));
+      await run.check(name);
+    });
+  },
+  120_000,
+);

@@ -1,0 +1,101 @@
+// Stores that earlier releases wrote open with all their messages, consumer state, message ids and buckets, and accept new writes.
+// test/support/write-release-store.ts generated them.
+
+import { expect, test } from "bun:test";
+import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
+import { store as edited } from "../../../support/release-stores/8ef10403.ts";
+import { store as unstamped } from "../../../support/release-stores/13f6a981.ts";
+import { store as checkpointed } from "../../../support/release-stores/635b3c41.ts";
+import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
+import type { Received } from "../../host/simulated-client.ts";
+import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
+import { untilHealthy } from "../support/server-health.ts";
+import { lead } from "../support/stored-files.ts";
+import { StreamCluster } from "../support/stream-cluster.ts";
+import { idOf, sequenceOf, success } from "../support/workload.ts";
+
+const all = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
+/** Six messages were delivered, and all but 3 and 6 were acknowledged. */
+const unacknowledged = [3, 6, 7, 8, 9, 10, 11, 12];
+
+async function unpack(cluster: StreamCluster, store: typeof clustered): Promise<void> {
+  const files = await new Bun.Archive(Buffer.from(store.archive, "base64")).files();
+  for (const [name, file] of files) {
+    const [server = "", ...parts] = name.split("/");
+    const machine = cluster.machine(cluster.at(server));
+    const bytes = await file.bytes();
+    machine.wallOffsetMillis = store.writtenMillis + 60_000 - cluster.simulation.time.wallMillis();
+    machine.disk.makeDirectory(["/data", ...parts.slice(0, -1)].join("/"));
+    machine.disk.openFile(["/data", ...parts].join("/"), "create").write(bytes, 0, bytes.length, 0);
+  }
+}
+
+async function checkStream(cluster: StreamCluster, name: string, replicas: number): Promise<void> {
+  const info = JSON.parse(await cluster.ask(0, `$JS.API.CONSUMER.INFO.${name}.C`, "", success));
+  expect(info).toMatchObject({ num_ack_pending: 2, num_pending: 6, ack_floor: { stream_seq: 2 } });
+  const messages = await untilReplicasAgree(cluster, name);
+  expect(localReplicas(cluster, name).size).toBe(replicas);
+  expect(messages.map(({ sequence, body }) => [sequence, body])).toEqual(
+    (name === "WORK" ? unacknowledged : all).map((at) => [at, `m${at}|${"x".repeat(2000)}`]),
+  );
+  const client = cluster.client(0);
+  // Commit fae3a15 did not store the ids of consumed messages.
+  const known = name === "WORK" && replicas === 1 ? unacknowledged : all;
+  for (const sequence of [...known, 13]) {
+    const reply = await client.request(name, `m${sequence}`, `Nats-Msg-Id: m${sequence}\r\n`);
+    expect(sequenceOf(reply)).toBe(sequence);
+  }
+  const taken: Received[] = [];
+  await client.pull(`$JS.API.CONSUMER.MSG.NEXT.${name}.C`, "9", (one) => taken.push(one) === 9);
+  expect(taken.map(({ body }) => idOf(body))).toEqual(
+    [...unacknowledged, 13].map((at) => `m${at}`),
+  );
+}
+
+test.each([
+  ["a cluster of commit 13f6a981", unstamped, 3],
+  ["a cluster of commit 635b3c41, with MIX2 checkpoints,", checkpointed, 3],
+  ["a cluster of commit 8ef10403", edited, 3],
+  ["a cluster of commit 6f5ed1f", clustered, 3],
+  ["a standalone server of commit fae3a15", standalone, 1],
+])("the store of %s opens with all its data", async (_, store, size) => {
+  const cluster = new StreamCluster(1, []);
+  await unpack(cluster, store);
+  for (let at = 0; at < size; at++) {
+    cluster.start(at, size === 1 ? { cluster: null } : {});
+  }
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    await checkStream(cluster, "LOG", size);
+    await checkStream(cluster, "ONE", 1);
+    await checkStream(cluster, "WORK", size);
+    const history = await untilReplicasAgree(cluster, "KV_B");
+    expect(localReplicas(cluster, "KV_B").size).toBe(size);
+    expect(history.map(({ body }) => body)).toEqual(["first", "value", "second", ""]);
+    const get = (key: string): Promise<Received | null> =>
+      cluster.client(0).request(`$JS.API.DIRECT.GET.KV_B.$KV.B.${key}`);
+    expect((await get("kept"))?.body).toBe("second");
+    expect((await get("deleted"))?.headers).toContain("KV-Operation: DEL");
+    const logged = cluster.alive.flatMap((at) => cluster.complaintsOf(at));
+    expect(logged.filter((line) => /JetStream|Replication/.test(line))).toEqual([]);
+  });
+});
+
+test.each([1, 2, 3])(
+  "replicas of commit 8ef10403 whose log has dropped an update open with the new limit (seed %d)",
+  async (seed) => {
+    const cluster = new StreamCluster(seed, []);
+    await unpack(cluster, edited);
+    for (const at of [0, 1, 2]) {
+      cluster.start(at);
+    }
+    await cluster.play(async () => {
+      await untilHealthy(cluster);
+      for (const at of [0, 1, 2]) {
+        await lead(cluster, at, "EDITED");
+        const messages = await untilReplicasAgree(cluster, "EDITED");
+        expect(messages.map(({ sequence }) => sequence)).toEqual(all);
+      }
+    });
+  },
+);
