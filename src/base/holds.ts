@@ -1,5 +1,6 @@
 // Defines the terms that the fabric and JetStream share for holding a stream's messages while it has no leader.
 
+import { fnvOfCodeUnits } from "./fnv.ts";
 import { bytesAsLatin1 } from "./latin1-text.ts";
 
 /** The role of a plain internal subscription in failover. */
@@ -52,21 +53,12 @@ export function moveHoldKey(key: number): number {
   return key + 2 * minLeafHoldKey;
 }
 
-/** The FNV-1a hash. */
-export function holdHashOf(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let at = 0; at < text.length; at++) {
-    hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
-  }
-  return hash >>> 0;
-}
-
 /**
  * Converts between a stream's key in its leaf cluster and its key at the hub, in either direction. Streams of the hub, and streams with
  * the same name in other leaf clusters, are therefore not affected.
  */
 export function leafHoldKey(key: number, cluster: string): number {
-  return key ^ minLeafHoldKey ^ (holdHashOf(bytesAsLatin1(cluster)) % minLeafHoldKey);
+  return key ^ minLeafHoldKey ^ (fnvOfCodeUnits(bytesAsLatin1(cluster)) % minLeafHoldKey);
 }
 
 /** Under load, the traffic log keeps between one and two times this many bytes of the latest messages. */

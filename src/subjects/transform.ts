@@ -2,6 +2,7 @@
 // Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
+import { fnvOfBytes } from "../base/fnv.ts";
 import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { textAt, utf8Bytes } from "../base/text.ts";
@@ -208,11 +209,8 @@ export function partitionOf(key: string, buckets: number): number {
   if (buckets === 0) {
     return 0;
   }
-  let hash = 0x811c9dc5;
-  for (const byte of utf8Bytes(key)) {
-    hash = Math.imul(hash ^ byte, 0x01000193);
-  }
-  return (hash >>> 0) % (buckets >>> 0);
+  const bytes = utf8Bytes(key);
+  return (fnvOfBytes(bytes, 0, bytes.length) >>> 0) % (buckets >>> 0);
 }
 
 function shapeOf(subject: string): SubjectShape | null {

@@ -1,6 +1,7 @@
 // Names a stream across domains and accounts, and derives the key by which the fabric holds its messages.
 
-import { holdHashOf, holdRole, maxHoldKey } from "../../base/holds.ts";
+import { fnvOfCodeUnits } from "../../base/fnv.ts";
+import { holdRole, maxHoldKey } from "../../base/holds.ts";
 import { bytesAsLatin1, storedName } from "../../base/latin1-text.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 
@@ -29,7 +30,7 @@ export function idOf({ domain, account, name }: StreamName): string {
 
 /** A hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
 export function holdKeyOf(stream: StreamName): number {
-  return 1 + (holdHashOf(bytesAsLatin1(idOf(stream))) % maxHoldKey);
+  return 1 + (fnvOfCodeUnits(bytesAsLatin1(idOf(stream))) % maxHoldKey);
 }
 
 /** Marks a subscriber as the stream's own, so that it skips what a gate holds for the stream. */

@@ -1,6 +1,7 @@
 // Assembles the storage of one account on one server: the session log with its reader, writer and compaction, and the retained
 // messages. It also captures QoS 1 and 2 messages for persistent sessions from publishers that do not write to the log themselves.
 
+import { fnvOfCodeUnits } from "../../base/fnv.ts";
 import { bytesAsLatin1 } from "../../base/latin1-text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -190,12 +191,8 @@ export class SessionStore implements StateListener, Disposable {
   /** Returns the value for the header that tells other servers not to capture a message. Null binds it to no subject. */
   markOf(subject: string | null): string {
     // The hash makes the mark void if a service passes the headers on under another subject.
-    const bytes = bytesAsLatin1(subject ?? "");
-    let hash = 0;
-    for (let at = 0; at < bytes.length; at++) {
-      hash = Math.imul(hash ^ bytes.charCodeAt(at), 0x01000193);
-    }
-    return subject === null ? this.#deps.logId : `${this.#deps.logId}.${(hash >>> 0).toString(36)}`;
+    const hash = fnvOfCodeUnits(bytesAsLatin1(subject ?? ""), 0);
+    return subject === null ? this.#deps.logId : `${this.#deps.logId}.${hash.toString(36)}`;
   }
 
   /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */

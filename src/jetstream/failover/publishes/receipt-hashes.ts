@@ -1,6 +1,6 @@
 // Computes the two hashes that identify a publish: its receipt and its sender. Servers compare them, so they must not change.
 
-import { holdHashOf } from "../../../base/holds.ts";
+import { fnvOfCodeUnits } from "../../../base/fnv.ts";
 
 /** The server ids whose hashes are cached. */
 const cachedSenders = 256;
@@ -13,7 +13,7 @@ export function senderOf(serverId: string): number {
     if (sendersById.size >= cachedSenders) {
       sendersById.clear();
     }
-    sender = Math.max(1, holdHashOf(serverId) >>> 1);
+    sender = Math.max(1, fnvOfCodeUnits(serverId) >>> 1);
     sendersById.set(serverId, sender);
   }
   return sender;

@@ -1,7 +1,7 @@
 // Encodes the messages with which a server resumes or repeats an open pull request at a new leader. They are pull requests with headers,
 // so a leader of an earlier release takes them for ordinary ones.
 
-import { holdHashOf } from "../../../base/holds.ts";
+import { fnvOfCodeUnits } from "../../../base/fnv.ts";
 import { utf8Bytes } from "../../../base/text.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -79,7 +79,7 @@ export function repeatedMessage(pull: SentPull, now: number, silentServer: strin
   const rest = { ...wanted, reply, expiresAt: expiryOf(pull, now) };
   const origin = { ...unknownOrigin, entry: noEntry, sinceAt };
   const message = resumeMessage(rest, "late", false, now, { origin });
-  const value = silentServer === "" ? "closed" : `${holdHashOf(silentServer)}`;
+  const value = silentServer === "" ? "closed" : `${fnvOfCodeUnits(silentServer)}`;
   return { ...message, headers: withHeader(message.headers, repeatedHeader, value) };
 }
 
@@ -89,7 +89,7 @@ export function isOnlyDelayed(
   liveServers: () => readonly string[],
 ): boolean {
   const value = request.headerLength > 0 ? headerValue(request.headers, repeatedHeader) : null;
-  return value !== null && liveServers().some((name) => `${holdHashOf(name)}` === value);
+  return value !== null && liveServers().some((name) => `${fnvOfCodeUnits(name)}` === value);
 }
 
 /** Marks a hub's request that a server of a leaf cluster passes on. That server does not see the deliveries, so it keeps no tally. */

@@ -1,5 +1,6 @@
 // Lists what a replica has in a range of sequences, and decides which side is right where replicas differ.
 
+import { fnvOffsetBasis, fnvPrime } from "../../../base/fnv.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { runAt, type SequenceState, type StoreIntegrity } from "../../store/store-integrity.ts";
 import { addRun, eachRun, type Inventory, type Runs } from "./repair-message.ts";
@@ -56,11 +57,11 @@ export function takeInventory(
 
 /** A 52-bit digest, from two multiplicative hashes. It guards against accidents, not against attackers. */
 export function digestOf({ below, present, lost, hashes }: Inventory): number {
-  let [one, two] = [0x811c9dc5, 0x9e3779b9];
+  let [one, two] = [fnvOffsetBasis, 0x9e3779b9];
   for (const list of [[below, present.length, lost.length], present, lost, hashes]) {
     for (const value of list) {
       const word = value ^ Math.imul(value / 2 ** 32, 0x27d4eb2f);
-      one = Math.imul(one ^ word, 0x01000193);
+      one = Math.imul(one ^ word, fnvPrime);
       one ^= one >>> 15;
       two = Math.imul(two + word, 0x85ebca6b);
       two ^= two >>> 13;

@@ -1,12 +1,11 @@
 // Hashes message IDs to 96 bits, as three integers, in one pass. The objects are reused, so callers copy the values to keep them.
 
+import { fnvOffsetBasis, fnvPrime } from "../../../base/fnv.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 
-const primeOne = 0x01000193;
 // The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
 const primeTwo: number = 0x85ebca6b | 0;
 const primeThree: number = 0xc2b2ae35 | 0;
-const seedOne: number = 0x811c9dc5 | 0;
 const seedTwo: number = 0x9e3779b9 | 0;
 
 export class IdHash {
@@ -21,12 +20,12 @@ export class IdHash {
   }
 
   ofBytes(bytes: Uint8Array, start: number, length: number): void {
-    let one = seedOne ^ length;
+    let one = fnvOffsetBasis ^ length;
     let two = seedTwo;
     let three = 0x27d4eb2f;
     for (let at = start; at < start + length; at++) {
       const byte = bytes[at] ?? 0;
-      one = Math.imul(one ^ byte, primeOne);
+      one = Math.imul(one ^ byte, fnvPrime);
       two = Math.imul((two << 13) ^ (two >> 19) ^ byte, primeTwo);
       three = Math.imul((three << 7) ^ (three >> 25) ^ (byte * 0x9f), primeThree);
     }

@@ -1,5 +1,6 @@
 // Numbers the subjects of an object in the order of their first message, and sums up each one's messages. It creates no strings.
 
+import { fnvOfBytes } from "../../../base/fnv.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { MessageView } from "../../store/message-view.ts";
 
@@ -124,9 +125,6 @@ export class SubjectDictionary {
 
 /** FNV-1a, whose high bits are then mixed into the low ones. */
 export function hashOf(bytes: Uint8Array, start: number, length: number): number {
-  let hash = 0x811c_9dc5 | 0;
-  for (let at = start; at < start + length; at++) {
-    hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x0100_0193);
-  }
+  const hash = fnvOfBytes(bytes, start, length);
   return hash ^ (hash >>> 15);
 }
