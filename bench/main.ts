@@ -1,57 +1,44 @@
-// Implements `bun run bench`: microbenchmarks, then the core NATS rows of bursts.ts against Midge and optionally nats-server. Progress
-// goes to stderr, and the tables go to stdout.
+// Implements `bun run bench [NAME] [ARGUMENTS]`, which starts a benchmark. Without arguments it
+// lists the benchmarks, and options without a name go to the benchmark "core".
 
-import { cpus } from "node:os";
-import { readArguments } from "./arguments.ts";
-import { burstRows } from "./bursts.ts";
-import { runChecksum } from "./checksum.ts";
-import { deliverCases } from "./deliver.ts";
-import { compare } from "./harness.ts";
-import { linkCases } from "./links.ts";
-import { matchCases } from "./match.ts";
-import { runMicro } from "./micro.ts";
-import { parseCases } from "./parse.ts";
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { type Benchmark, benchmarks } from "./catalog.ts";
+import { exitWith, root, usage } from "./support/arguments.ts";
+import { generator, isGenerator } from "./support/generators.ts";
 
-const read = readArguments();
-
-function print(text: string): void {
-  process.stdout.write(`${text}\n`);
+function help(): string {
+  const list = benchmarks.map((one) => `  ${one.name} ${one.usage}\n      ${one.summary}`);
+  return `usage: bun run bench NAME [ARGUMENTS]\n\n${list.join("\n")}\n\n${usage}\n`;
 }
 
-function progress(text: string): void {
-  process.stderr.write(process.stderr.isTTY ? `\r\x1b[K${text}` : `${text}\n`);
-}
-
-function endProgress(): void {
-  if (process.stderr.isTTY) {
-    process.stderr.write("\r\x1b[K");
+function start({ name, path }: Benchmark, args: readonly string[]): Bun.Subprocess {
+  const output = { stdout: "inherit", stderr: "inherit" } as const;
+  if (path.endsWith(".ts")) {
+    return Bun.spawn([process.execPath, join(root, path), ...args], output);
   }
+  const program = isGenerator(name) ? generator(name) : exitWith(`cannot build ${name}`);
+  // A Go program runs in its own directory, so it needs absolute paths.
+  const absolute = args.map((arg) => (arg.includes("/") && existsSync(arg) ? resolve(arg) : arg));
+  return Bun.spawn([program, ...absolute], { ...output, cwd: join(root, path) });
 }
 
-const { isQuick } = read;
-const processor = cpus()[0]?.model ?? "unknown processor";
-print(`machine: ${cpus().length} x ${processor}, ${process.platform}; bun ${Bun.version}`);
-
-if (read.hasMicro) {
-  for (const [title, cases] of [
-    ["parse", parseCases],
-    ["match", matchCases],
-    ["deliver", deliverCases],
-    ["links", linkCases],
-  ] as const) {
-    const text = await runMicro(title, cases, isQuick, progress);
-    endProgress();
-    print(`\n${text}`);
+function run(name: string, args: readonly string[]): Promise<number> {
+  const benchmark =
+    benchmarks.find((one) => one.name === name) ??
+    exitWith(`there is no benchmark "${name}"; \`bun run bench\` lists them`);
+  const child = start(benchmark, args);
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    process.on(signal, () => child.kill(signal));
   }
-  const checksums = await runChecksum(isQuick, progress);
-  endProgress();
-  print(`\n${checksums}`);
-  print("\nMedians, nanoseconds for each message (deliver: for each delivery).");
+  return child.exited;
 }
 
-if (read.hasServer) {
-  const rows = burstRows(read.scale).filter(
-    ({ name }) => name.startsWith("core ") && read.isSelected(name),
-  );
-  await compare(rows, read.contestants, read.runs);
+const [first = "--help", ...rest] = process.argv.slice(2);
+if (first === "--help" || first === "-h") {
+  process.stdout.write(help());
+} else {
+  process.exitCode = await (first.startsWith("-")
+    ? run("core", [first, ...rest])
+    : run(first, rest));
 }

@@ -1,17 +1,17 @@
 // Measures one build beside nats-server, and rewrites the chart and all figures in README.md and docs/BENCHMARKS.md.
 //
-//   bun bench/report.ts --server MIDGE --reference NATS_SERVER [--only ROW,...] [--quick]
+//   bun run bench report --server MIDGE --reference NATS_SERVER [--only ROW,...] [--quick]
 //
 // `--only` measures those rows again and keeps the others. `--quick` writes to a preview directory instead of the documents.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, totalmem } from "node:os";
 import { join } from "node:path";
-import { exitWith, readArguments, root } from "./arguments.ts";
-import { executableOf, generator, outputDirectory, outputOf } from "./generators.ts";
-import { type Contestant, runOnce } from "./harness.ts";
 import { type Results, writeDocuments } from "./report/documents.ts";
 import { type PlannedRow, plannedRows } from "./report/rows.ts";
+import { exitWith, readArguments, root } from "./support/arguments.ts";
+import { executableOf, generator, outputDirectory, outputOf } from "./support/generators.ts";
+import { type Contestant, runOnce } from "./support/harness.ts";
 
 /** No row starts unless it is expected to end within this time. */
 const maxSeconds = 690;

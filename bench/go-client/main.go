@@ -1,4 +1,4 @@
-// This program starts one or three servers and runs a workload against them with the official Go client. bench/everyday.ts builds
+// This program starts one or three servers and runs a workload against them with the official Go client. bench/workloads/everyday.ts builds
 // and runs it. CPU time, memory and disk space are the totals of all servers. bench/launcher lists the environment variables.
 package main
 

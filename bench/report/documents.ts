@@ -3,9 +3,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { required } from "../../src/base/assert.ts";
-import { root } from "../arguments.ts";
-import { type Run, samplesOf } from "../harness.ts";
-import { amount, median, ratio, table } from "../table.ts";
+import { root } from "../support/arguments.ts";
+import { type Run, samplesOf } from "../support/harness.ts";
+import { amount, median, ratio, table } from "../support/table.ts";
 import { type ChartLine, chart } from "./chart.ts";
 import {
   applications,

@@ -2,12 +2,12 @@
 
 import { freePorts } from "../../test/support/held-ports.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";
-import { burstRows } from "../bursts.ts";
-import { deviceRows } from "../device.ts";
-import { withOtherDurability } from "../everyday.ts";
-import { failoverRow } from "../failover.ts";
-import { type GoWorkload, goClient, natsload } from "../generators.ts";
-import type { Contestant, Figures, Row } from "../harness.ts";
+import { type GoWorkload, goClient, natsload } from "../support/generators.ts";
+import type { Contestant, Figures, Row } from "../support/harness.ts";
+import { burstRows } from "../workloads/bursts.ts";
+import { deviceRows } from "../workloads/device.ts";
+import { withOtherDurability } from "../workloads/everyday.ts";
+import { failoverRow } from "../workloads/failover.ts";
 
 export interface PlannedRow extends Row {
   readonly contestants: readonly Contestant[];

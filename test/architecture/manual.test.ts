@@ -13,6 +13,7 @@ const documents: readonly SourceFile[] = [
     .filter((name) => name.endsWith(".md"))
     .map((path) => ({ path, text: read(path) })),
   ...filesBelow("docs", ".md"),
+  ...filesBelow("bench", "README.md"),
 ];
 
 const withoutCodeBlocks = (text: string): string => text.replace(/^ *```[\s\S]*?^ *```/gm, "");
