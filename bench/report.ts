@@ -1,4 +1,5 @@
-// Measures one build beside nats-server, and rewrites the chart and all figures in README.md and docs/BENCHMARKS.md.
+// Measures one build beside nats-server, and rewrites the chart, the tables in docs/BENCHMARKS.md
+// and the headline figures in README.md.
 //
 //   bun run bench report --server MIDGE --reference NATS_SERVER [--only ROW,...] [--quick]
 //

@@ -1,4 +1,5 @@
-// Turns the results of bench/report.ts into the chart and into tables, which replace the marked regions of the documents.
+// Turns the results of bench/report.ts into the chart, the tables and the README's headline
+// figures. The texts replace the marked regions of the documents.
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +11,9 @@ import { type ChartLine, chart } from "./chart.ts";
 import {
   applications,
   cloudWrites,
+  connectionMemory,
   coreBursts,
+  idleMemory,
   reads,
   streamBursts,
   type Titles,
@@ -69,6 +72,7 @@ function both(
 
 const middle = (values: number[]): string => amount(median(values));
 const millis = (micros: number[]): string => amount(median(micros) / 1000);
+const millions = (values: number[]): string => amount(median(values) / 1e6);
 const longest = (values: number[]): string => Math.max(...values).toFixed(2);
 const total = (values: number[]): string => `${values.reduce((sum, one) => sum + one)}`;
 
@@ -128,6 +132,24 @@ function methodOf(
   ].join("\n");
 }
 
+function headlinesOf({ rows, builds }: Results): string {
+  const pairOf = (row: string, figure: string, format: (values: number[]) => string): string[] =>
+    both("", figure, format).map(([, cell]) =>
+      cell({ title: row, runs: rows[row] ?? [], prefix: "" }),
+    );
+  const routed = pairOf("core 1x1, 16 B", rate, millions);
+  const pause = pairOf(kill, "publish stayed pause, s", longest);
+  const idle = pairOf("footprint", idleMemory, middle);
+  const connection = pairOf("footprint", connectionMemory, middle);
+  return [
+    `- **Routing:** ${routed[0]} million messages of 16 bytes per second to one subscriber, against ${routed[1]} million for nats-server.`,
+    `- **Failover:** after \`kill -9\` of a stream's leader, a Go publisher on another server pauses for ${pause[0]} s, against ${pause[1]} s. Other clients [can wait longer](docs/BENCHMARKS.md#failover).`,
+    `- **Memory:** an idle server needs ${idle[0]} MiB, against ${idle[1]} MiB. Each connection adds ${connection[0]} KiB, against ${connection[1]} KiB.`,
+    "",
+    `These figures compare the Linux executables of ${builds}.`,
+  ].join("\n");
+}
+
 function tablesOf(results: Results): Record<string, string> {
   const lines = (row: string, titles: Titles): Line[] =>
     forBothSizes((size) => linesIn(results, `${size} ${row}`, titles));
@@ -142,12 +164,15 @@ function tablesOf(results: Results): Record<string, string> {
       ...both(" wrong results", `${side} wrong results`, total),
       countOf("Kills", `${side} errors`),
     ]);
-  const runs = results.rows["footprint"] ?? [];
-  const footprint = Object.keys(runs[0]?.["Midge"] ?? {}).map((title) => ({
-    title,
-    runs,
-    prefix: title,
-  }));
+  const allFigures = (row: string): string => {
+    const runs = results.rows[row] ?? [];
+    const figures = Object.keys(runs[0]?.["Midge"] ?? {}).map((title) => ({
+      title,
+      runs,
+      prefix: title,
+    }));
+    return tableOf("Measurement", figures, both("", "", middle));
+  };
   const device = lines("device bytes per payload byte", {
     ingest: "Bulk load of 4 KiB messages",
     batches: "Batches of 50 × 1 KiB",
@@ -175,13 +200,10 @@ function tablesOf(results: Results): Record<string, string> {
       forBothSizes((size) => burstLines(results, streamBursts, size)),
       rateColumns(defaults),
     ),
-    footprint: tableOf("Measurement", footprint, both("", "", middle)),
+    footprint: allFigures("footprint"),
+    "light-use": allFigures("light use"),
     "failover-stayed": failover("stayed"),
     "failover-went": failover("went"),
-    pauses: tableOf("Longest pause", apps, [
-      ...both(", s", "stayed pause, s", longest),
-      countOf("Kills of each", "stayed errors"),
-    ]),
   };
 }
 
@@ -225,7 +247,11 @@ export function writeDocuments(
   directory: string,
 ): string {
   const method = methodOf(results, incomplete);
-  const regions: Record<string, string> = { ...tablesOf(results), method };
+  const regions: Record<string, string> = {
+    ...tablesOf(results),
+    method,
+    headlines: headlinesOf(results),
+  };
   mkdirSync(join(directory, "docs"), { recursive: true });
   writeFileSync(join(directory, "docs", "benchmarks.svg"), chartOf(results));
   for (const path of ["README.md", "docs/BENCHMARKS.md"]) {

@@ -8,6 +8,7 @@ import { burstRows } from "../workloads/bursts.ts";
 import { deviceRows } from "../workloads/device.ts";
 import { withOtherDurability } from "../workloads/everyday.ts";
 import { failoverRow } from "../workloads/failover.ts";
+import { lightlyUsedCluster } from "../workloads/idle.ts";
 
 export interface PlannedRow extends Row {
   readonly contestants: readonly Contestant[];
@@ -59,6 +60,9 @@ export const applications: Titles = {
   "js-watch": "JavaScript: watch",
 };
 
+export const idleMemory = "Memory of an idle server, MiB";
+export const connectionMemory = "Memory per connection, with 9,000 idle ones, KiB";
+
 async function footprint({ command }: Contestant, scale: number): Promise<Figures> {
   const port = `${freePorts(1)}`;
   const start = natsload(`startup --port ${port}`, [...command, "-a", "127.0.0.1", "-p", port]);
@@ -67,12 +71,9 @@ async function footprint({ command }: Contestant, scale: number): Promise<Figure
     return natsload(`${line} --port ${server.port} --pid ${server.pid}`)(figure);
   };
   return {
-    "Memory of an idle server, MiB": start("rss_5s_mb"),
+    [idleMemory]: start("rss_5s_mb"),
     "Time from start to the first INFO, ms": start("startup_ms"),
-    "Memory per connection, with 9,000 idle ones, KiB": await measure(
-      `conns --conns ${9000 * scale}`,
-      "rss_conn_kb",
-    ),
+    [connectionMemory]: await measure(`conns --conns ${9000 * scale}`, "rss_conn_kb"),
     "Memory per subscription, with 500,000, bytes": await measure(
       `interest --msgs 1000 --subs ${500_000 * scale}`,
       "rss_sub_bytes",
@@ -85,7 +86,7 @@ export function plannedRows(defaults: readonly Contestant[], scale: number): Pla
   const changed = defaults.map(withOtherDurability);
   const plan = (rows: readonly Row[], isRepeated: boolean, contestants = defaults): PlannedRow[] =>
     rows.map((row) => ({ ...row, isRepeated, contestants }));
-  // Only Midge has code to compile while it runs.
+  // A build of Midge with a JIT compiler needs the longer warm-up.
   const warmUpOf = ({ name }: Contestant): string =>
     `${(name.startsWith("Midge") ? 3 : 1) * scale}s`;
   const everyday = (
@@ -106,11 +107,12 @@ export function plannedRows(defaults: readonly Contestant[], scale: number): Pla
   const bursts = (titles: Titles): Row[] => burstRows(scale).filter(({ name }) => name in titles);
   return [
     ...plan([failoverRow("kill", Object.keys(applications))], true),
-    ...plan(everyday("writes", Object.keys(writes)), true, [...defaults, ...changed.slice(1)]),
     ...plan(bursts(streamBursts), true),
     ...plan(bursts(coreBursts), true),
+    ...plan(everyday("writes", Object.keys(writes)), true, [...defaults, ...changed.slice(1)]),
     ...plan(everyday("reads", Object.keys(reads)), false),
     ...plan([{ name: "footprint", measure: (server) => footprint(server, scale) }], false),
+    ...plan([{ name: "light use", measure: (server) => lightlyUsedCluster(server, scale) }], false),
     ...plan(everyday("cloud", Object.keys(cloudWrites), { volume: "cloud" }), false, [
       ...defaults,
       ...changed,

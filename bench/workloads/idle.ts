@@ -1,5 +1,5 @@
-// Measures what a lightly used server costs: its memory at rest, and the CPU time of a cluster that is new, warm or idle. It prints the
-// table of these costs in README.md. One run takes about a minute for each server.
+// Measures what a lightly used server costs: its memory at rest, and the CPU time of a cluster that
+// is new, warm or idle. One run takes about a minute for each server.
 //
 //   bun run bench idle --reference NATS_SERVER --runs 1
 
@@ -12,12 +12,8 @@ import { readArguments } from "../support/arguments.ts";
 import { type Contestant, compare, type Figures } from "../support/harness.ts";
 import { residentBytes, until } from "../support/processes.ts";
 
-const { contestants, runs, scale } = readArguments();
 const millisPerClockTick = 10;
-const operations: number = Math.ceil(1000 * scale);
 const warmUpRounds = 4;
-const settleMillis: number = 15_000 * scale;
-const idleMillis: number = 30_000 * scale;
 
 /** Includes threads that have exited, such as the runtime's compiler threads. */
 function cpuMillisOf(pid: number): number {
@@ -29,18 +25,21 @@ function cpuMillisOf(pid: number): number {
 function memoryOf(pid: number): Figures {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return {
-    "memory of one server, MiB": residentBytes(pid) / 2 ** 20,
-    "of which shared file pages, MiB": Number(/^RssFile:\s+(\d+) kB/m.exec(status)?.[1]) / 1024,
+    "Memory of one server, MiB": residentBytes(pid) / 2 ** 20,
+    "Of which shared file pages, MiB": Number(/^RssFile:\s+(\d+) kB/m.exec(status)?.[1]) / 1024,
   };
 }
 
-async function plainServer({ command }: Contestant): Promise<Figures> {
+async function plainServer({ command }: Contestant, scale: number): Promise<Figures> {
   await using server = await ServerProcess.start({ command });
   await Bun.sleep(5000 * scale);
   return memoryOf(server.pid);
 }
 
-async function jetStreamCluster({ command }: Contestant): Promise<Figures> {
+export async function lightlyUsedCluster({ command }: Contestant, scale: number): Promise<Figures> {
+  const operations = Math.ceil(1000 * scale);
+  const settleMillis = 15_000 * scale;
+  const idleMillis = 30_000 * scale;
   await using cluster = new ServerCluster({ command });
   await cluster.startAll();
   await cluster.untilHealthy();
@@ -70,11 +69,14 @@ async function jetStreamCluster({ command }: Contestant): Promise<Figures> {
   };
 }
 
-await compare(
-  [
-    { name: "Without JetStream", measure: plainServer },
-    { name: "JetStream cluster", measure: jetStreamCluster },
-  ],
-  contestants,
-  runs,
-);
+if (import.meta.main) {
+  const { contestants, runs, scale } = readArguments();
+  await compare(
+    [
+      { name: "Without JetStream", measure: (server) => plainServer(server, scale) },
+      { name: "JetStream cluster", measure: (server) => lightlyUsedCluster(server, scale) },
+    ],
+    contestants,
+    runs,
+  );
+}
