@@ -60,7 +60,9 @@ setTransportFactory({ factory: () => new Pipe(server.connect()) });
 const client = await NatsConnectionImpl.connect({ reconnect: false });
 
 client.subscribe("add", {
-  callback: (_, message) => message.respond(`${Number(message.string()) + 1}`),
+  callback: (_, message) => {
+    message.respond(`${Number(message.string()) + 1}`);
+  },
 });
 console.log((await client.request("add", "41")).string());
 

@@ -1,5 +1,5 @@
-// Runs the checks asc, tsc, browser, biome and tests (the fast tier) in turn, and prints a summary line for each. It exits with
-// code 1 if any failed.
+// Runs the checks asc, tsc, browser, examples, biome and tests (the fast tier) in turn, and prints
+// a summary line for each. It exits with code 1 if any failed.
 
 import { join, resolve } from "node:path";
 
@@ -22,6 +22,8 @@ const steps: readonly Step[] = [
     name: "browser",
     command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "frontend"],
   },
+  // Most examples are JavaScript without annotations, so their settings are not strict.
+  { name: "examples", command: [bun, bin("typescript", "bin", "tsc"), "-p", "examples"] },
   {
     name: "biome",
     command: [bun, bin("@biomejs", "biome", "bin", "biome"), "check", "--error-on-warnings", "."],

@@ -9,7 +9,7 @@ await client.flush();
 const form = document.querySelector("form");
 form.addEventListener("submit", (event) => {
   event.preventDefault();
-  client.publish("chat", form.elements.text.value);
+  client.publish("chat", form.querySelector("input").value);
   form.reset();
 });
 form.querySelector("button").disabled = false;

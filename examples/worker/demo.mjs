@@ -17,9 +17,9 @@ const command = {
 if (!command) {
   throw new Error("The language must be node, python or go.");
 }
-const options = { cwd: new URL(".", import.meta.url), stdio: "inherit" };
+const cwd = new URL(".", import.meta.url);
 if (language === "go") {
-  execFileSync("go", ["build", "-o", "build/", "."], options);
+  execFileSync("go", ["build", "-o", "build/", "."], { cwd, stdio: "inherit" });
 }
 
 const server = await startServer({ jetStream: true });
@@ -48,7 +48,7 @@ await js.publish("jobs.bob", JSON.stringify({ task: "notify" }));
 await js.publish("jobs.eve", "not JSON");
 
 const env = { ...process.env, NATS_URL: server.url };
-const worker = spawn(command[0], command.slice(1), { ...options, env });
+const worker = spawn(command[0], command.slice(1), { cwd, env, stdio: "inherit" });
 const exited = once(worker, "exit");
 process.on("exit", () => worker.kill());
 while ((await manager.streams.info("JOBS")).state.messages > 0) {
