@@ -60,11 +60,15 @@ export class RequestRouting {
     if (this.#deps.holdsRequests?.() === true) {
       return { kind: isLate ? "unavailable" : "wait" };
     }
+    const placed = isOfStream ? meta.state?.find(account, stream) : undefined;
+    // The name may belong to a new stream by now, which the meta leader can locate.
+    if (placed !== undefined && meta.isDeletionPending(placed.stream.group)) {
+      return this.#leaderOf(meta.group, isLate);
+    }
     // A server that has not joined its cluster yet still serves the streams that it had when it was standalone.
     if ((isOfStream || meta.group === null) && isLocalUnreplicated(account, stream)) {
       return { kind: "here", epoch: "" };
     }
-    const placed = isOfStream ? meta.state?.find(account, stream) : undefined;
     if (placed !== undefined) {
       const found = this.#forStream(placed, scope === "show", isLate);
       // The group still has this server as its leader while the stream is closed for a demotion.

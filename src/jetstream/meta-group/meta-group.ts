@@ -32,6 +32,7 @@ import { type MetaHistory, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { StateCurrency } from "./state-currency.ts";
+import { UnappliedDeletions } from "./unapplied-deletions.ts";
 
 const groupNameLength = 12;
 /** Requests and reports that had no effect are repeated at this interval. */
@@ -56,6 +57,7 @@ export class MetaGroup {
   #saved: SavedBootstrap;
   readonly #actions: BootstrapAction[] = [];
   #isSaving = false;
+  readonly #deletions: UnappliedDeletions = new UnappliedDeletions();
   #group: ReplicaGroup | null = null;
   #replica: MetaReplica | null = null;
   #ticks = 0;
@@ -129,6 +131,11 @@ export class MetaGroup {
 
   get group(): ReplicaGroup | null {
     return this.#group;
+  }
+
+  /** Whether the meta leader has deleted this stream, which is still in this follower's state. */
+  isDeletionPending(streamGroup: string): boolean {
+    return this.#group?.isLeading === false && this.#deletions.has(this.#group, streamGroup);
   }
 
   /** The name of this server's meta group, or "" if it has none yet. */

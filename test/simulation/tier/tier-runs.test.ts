@@ -5,11 +5,7 @@ import { allSeeds, scaled } from "../../support/seeds.ts";
 import type { Counts } from "./tier-faults.ts";
 import { TierRun } from "./tier-run.ts";
 
-/**
- * Seed 54 shows a known fault: a leader whose disk hangs has not learned that its stream was deleted
- * and created again, and answers an info request with the old stream's state.
- */
-const usualSeeds = 53;
+const usualSeeds = 54;
 const expectedEvents = [
   "kill",
   "power loss",
