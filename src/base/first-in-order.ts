@@ -6,7 +6,7 @@ const spare = 1000;
 export class FirstInOrder<Item> {
   readonly #compare: (one: Item, other: Item) => number;
   readonly #max: number;
-  #held: Item[] = [];
+  #buffer: Item[] = [];
   /** The last item kept by the latest truncation. Items that sort after it are discarded immediately. */
   #last: Item | undefined;
 
@@ -19,15 +19,15 @@ export class FirstInOrder<Item> {
     if (this.#last !== undefined && this.#compare(item, this.#last) > 0) {
       return;
     }
-    this.#held.push(item);
-    if (this.#held.length >= this.#max * 2 + spare) {
-      this.#held = [...this.items()];
-      this.#last = this.#held.at(-1);
+    this.#buffer.push(item);
+    if (this.#buffer.length >= this.#max * 2 + spare) {
+      this.#buffer = [...this.items()];
+      this.#last = this.#buffer.at(-1);
     }
   }
 
   /** Returns the selected items in sorted order. */
   items(): readonly Item[] {
-    return this.#held.sort(this.#compare).slice(0, this.#max);
+    return this.#buffer.sort(this.#compare).slice(0, this.#max);
   }
 }

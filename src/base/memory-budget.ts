@@ -40,7 +40,7 @@ const maxReserveBytes: number = 256 * 1024 * 1024;
 /** Many memory streams may grow at once, so each leaves this multiple of its messages free, up to half of the largest reserve. */
 const reservePerMessageByte = 4;
 /** However large the other streams' backlogs are, a stream's publishers are not held below this backlog. */
-const minHeldBacklogBytes: number = 64 * 1024;
+const minBacklogThresholdBytes: number = 64 * 1024;
 /** The same for rejections. It leaves space for the input that is still processed after a publisher was told to wait. */
 const minRejectedBacklogBytes: number = 2 * 1024 * 1024;
 /** Rejections begin when the backlogs exceed their current share by this fraction of the full one. */
@@ -121,8 +121,8 @@ export class MemoryBudget {
    * The backlog above which a stream's publishers are held. It is the unused part of the share, so a stream that cannot write takes
    * at most half of the share, and the largest backlogs are held first.
    */
-  get maxUnheldBacklogBytes(): number {
-    return Math.max(minHeldBacklogBytes, this.share("writes") - this.#backlogBytes);
+  get backlogThresholdBytes(): number {
+    return Math.max(minBacklogThresholdBytes, this.share("writes") - this.#backlogBytes);
   }
 
   /** The backlog above which a stream rejects messages. */
@@ -135,7 +135,7 @@ export class MemoryBudget {
    * is exhausted, and the leader sends ignored entries again.
    */
   get maxFollowerBacklogBytes(): number {
-    return Math.max(minHeldBacklogBytes, this.#unusedWithOverdraftBytes);
+    return Math.max(minBacklogThresholdBytes, this.#unusedWithOverdraftBytes);
   }
 
   get #unusedWithOverdraftBytes(): number {

@@ -86,7 +86,7 @@ export function areJoined(left: SequencePiece, right: SequencePiece): boolean {
   return isFull(left) && isFull(right) && left.key + left.spans === right.key;
 }
 
-export function holds(piece: SequencePiece, low: number): boolean {
+export function contains(piece: SequencePiece, low: number): boolean {
   const { bits, runs } = piece;
   if (bits !== null) {
     return ((bits[low >>> 5] ?? 0) & (1 << (low & 31))) !== 0;
@@ -100,7 +100,7 @@ export function holds(piece: SequencePiece, low: number): boolean {
 
 /** Returns false if the offset was already present. */
 export function addTo(piece: SequencePiece, low: number): boolean {
-  if (holds(piece, low)) {
+  if (contains(piece, low)) {
     return false;
   }
   piece.count++;
@@ -245,7 +245,7 @@ export function previousAbsentIn(piece: SequencePiece, low: number): number {
     return run >= piece.runCount || first > low ? low : first - 1;
   }
   let at = low;
-  while (at >= 0 && holds(piece, at)) {
+  while (at >= 0 && contains(piece, at)) {
     at = piece.bits?.[at >>> 5] === -1 ? (at & ~31) - 1 : at - 1;
   }
   return at;

@@ -8,11 +8,11 @@ import {
   bitmapPiece,
   bitmapWords,
   bitsOf,
+  contains,
   countIn,
   emptyPiece,
   endOf,
   fullPiece,
-  holds,
   isFull,
   keyOf,
   lowOf,
@@ -64,7 +64,7 @@ export class SequenceSet {
 
   has(sequence: number): boolean {
     const piece = this.#size === 0 ? undefined : this.#pieceOf(keyOf(sequence));
-    return piece !== undefined && holds(piece, lowOf(sequence));
+    return piece !== undefined && contains(piece, lowOf(sequence));
   }
 
   /** Returns false if the sequence was already present. */
@@ -102,7 +102,7 @@ export class SequenceSet {
   remove(sequence: number): boolean {
     const key = keyOf(sequence);
     const found = this.#pieceOf(key);
-    if (found === undefined || !holds(found, lowOf(sequence))) {
+    if (found === undefined || !contains(found, lowOf(sequence))) {
       return false;
     }
     const piece = isFull(found) ? this.#splitOut(this.#hint, key) : found;

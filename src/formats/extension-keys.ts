@@ -33,7 +33,7 @@ export const extensionKeys = {
   orderStatus: {
     status: "midge.order.status",
     keysInFlight: "midge.order.keys_in_flight",
-    heldBack: "midge.order.held",
+    backlogged: "midge.order.held",
     blockedKeys: "midge.order.blocked_keys",
     limit: "midge.order.limit",
     longestBlocked: "midge.order.longest_blocked",

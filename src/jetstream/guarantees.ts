@@ -14,29 +14,29 @@ import { tierConfigOf } from "./stream/config/tier-config.ts";
 interface Definition {
   /** The settings that give the guarantee. */
   readonly needs: string;
-  holds(config: StreamConfig, settings: EngineSettings): boolean;
+  isMet(config: StreamConfig, settings: EngineSettings): boolean;
 }
 
 const ofStreams: Readonly<Record<StreamGuarantee, Definition>> = {
   linearizable_reads: {
     needs: "the metadata midge.reads=linearizable",
-    holds: (config) => readModeOf(config) === "linearizable",
+    isMet: (config) => readModeOf(config) === "linearizable",
   },
   recent_reads: {
     needs: "metadata without midge.direct_get.allow_stale",
-    holds: (config) => readModeOf(config) !== "stale",
+    isMet: (config) => readModeOf(config) !== "stale",
   },
   synced_writes: {
     needs:
       "the metadata midge.write_caching=false or, with one replica, file storage, the default persist mode and sync_interval: always",
-    holds: (config, { stream, syncsEveryWrite }) =>
+    isMet: (config, { stream, syncsEveryWrite }) =>
       config.replicas > 1
         ? !usesCaching(config, stream.cachesWrites)
         : syncsEveryWrite && config.storage === "file" && config.persistMode === "default",
   },
   tiered_storage: {
     needs: "the metadata midge.tier.local_bytes or midge.tier.local_age",
-    holds: (config) => tierConfigOf(config) !== null,
+    isMet: (config) => tierConfigOf(config) !== null,
   },
 };
 
@@ -45,12 +45,12 @@ const ofConsumers = [
   {
     name: "dead_letters",
     needs: "the metadata midge.dead_letter.subject",
-    holds: (config: ConsumerConfig): boolean => deadLetterSubjectOf(config) !== "",
+    isMet: (config: ConsumerConfig): boolean => deadLetterSubjectOf(config) !== "",
   },
   {
     name: "block_on_failure",
     needs: "the metadata midge.order.on_failure=block",
-    holds: (config: ConsumerConfig): boolean => keyOrderOf(config)?.blocksOnFailure === true,
+    isMet: (config: ConsumerConfig): boolean => keyOrderOf(config)?.blocksOnFailure === true,
   },
 ] as const;
 
@@ -61,8 +61,8 @@ export function removedFromStream(
   settings: EngineSettings,
 ): readonly string[] {
   return streamGuarantees.flatMap((name) => {
-    const { holds, needs } = ofStreams[name];
-    return holds(former, settings) && !holds(next, settings) ? removalText(name, needs) : [];
+    const { isMet, needs } = ofStreams[name];
+    return isMet(former, settings) && !isMet(next, settings) ? removalText(name, needs) : [];
   });
 }
 
@@ -71,7 +71,7 @@ export function removedFromConsumer(
   next: ConsumerConfig,
 ): readonly string[] {
   return ofConsumers
-    .filter(({ holds }) => holds(former) && !holds(next))
+    .filter(({ isMet }) => isMet(former) && !isMet(next))
     .map(({ name, needs }) => removalText(name, needs));
 }
 
@@ -90,7 +90,7 @@ export function unmetRequirement(
     .filter((rule) => (rule.account ?? account) === account)
     .filter(({ streams }) => streams.some((pattern) => matches(pattern, name)))
     .flatMap(({ guarantees }) => guarantees)
-    .find((guarantee) => !ofStreams[guarantee].holds(config, settings));
+    .find((guarantee) => !ofStreams[guarantee].isMet(config, settings));
   return unmet === undefined
     ? null
     : `the server's required_guarantees demand ${unmet} of this stream, which needs ${ofStreams[unmet].needs}`;

@@ -45,7 +45,7 @@ export class RemoteBudget {
   }
 
   /** Keeps other streams from using the space that an upload in progress may take. */
-  hold(bytes: number): Disposable {
+  reserve(bytes: number): Disposable {
     const add = (change: number): void => {
       this.#server.uploading += change;
       this.#account.uploading += change;

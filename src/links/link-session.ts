@@ -43,7 +43,7 @@ const bulkBytes = 64 * 1024;
 /** Input counts as flowing for this long after its last byte, which covers a few retransmissions. */
 const maxInputGapMillis = 3000;
 /** A link that this server holds keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
-const maxHeldProbingMillis = 5000;
+const maxSuspendedProbingMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
@@ -237,7 +237,7 @@ export abstract class LinkSession implements Link {
       case opKind.linkLine:
         this.#take(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
         // The line may have started an asynchronous check, which holds the connection.
-        return this.connection.isHeld ? opResult.stop : opResult.resume;
+        return this.connection.isSuspended ? opResult.stop : opResult.resume;
       case opKind.publishDenied: {
         const { subjectStart, subjectLength } = op;
         this.onDenied(utf8Text(op.bytes.subarray(subjectStart, subjectStart + subjectLength)));
@@ -462,16 +462,16 @@ export abstract class LinkSession implements Link {
   };
 
   get backlogMillis(): number {
-    const { isHeld, lastInMillis } = this.connection;
+    const { isSuspended, lastInMillis } = this.connection;
     const now = this.deps.clock.monotonicMillis();
-    const isFlowing = isHeld || now - lastInMillis <= maxInputGapMillis;
+    const isFlowing = isSuspended || now - lastInMillis <= maxInputGapMillis;
     return isFlowing ? now - (this.#awaitedPongs.oldestMillis ?? now) : 0;
   }
 
   /** Whether the PONG of the last keepalive PING may be queued after input that is arriving, or that this server is not reading. */
   protected get hasInputSincePing(): boolean {
-    const { isHeld, lastInMillis, pingedAtMillis } = this.connection;
-    return isHeld || lastInMillis > pingedAtMillis;
+    const { isSuspended, lastInMillis, pingedAtMillis } = this.connection;
+    return isSuspended || lastInMillis > pingedAtMillis;
   }
 
   /**
@@ -539,9 +539,10 @@ export abstract class LinkSession implements Link {
    * More are sent while input arrives, to show that this server is alive to a peer whose own PINGs wait behind a backlog.
    */
   probe(): void {
-    const { isHeld, lastInMillis } = this.connection;
+    const { isSuspended, lastInMillis } = this.connection;
     const now = this.deps.clock.monotonicMillis();
-    const isReading = lastInMillis > (isHeld ? now - maxHeldProbingMillis : this.#probedMillis);
+    const isReading =
+      lastInMillis > (isSuspended ? now - maxSuspendedProbingMillis : this.#probedMillis);
     this.#probedMillis = now;
     if (isReading || this.#awaitedPongs.oldestMillis === null) {
       this.#sendPing(null);
@@ -572,7 +573,7 @@ export abstract class LinkSession implements Link {
         this.end(violation.staleConnection);
         return;
       }
-      if (connection.isHeld) {
+      if (connection.isSuspended) {
         // The peer's own PINGs are not answered now, so it needs other input in each interval.
         this.probe();
       } else {
@@ -599,7 +600,8 @@ export abstract class LinkSession implements Link {
     if (nowMillis < dueMillis) {
       return dueMillis;
     }
-    const isUsed = this.connection.isHeld || this.connection.lastActiveMillis > this.#probedMillis;
+    const isUsed =
+      this.connection.isSuspended || this.connection.lastActiveMillis > this.#probedMillis;
     if (isUsed || (this.#timing.probesIdle && this.sendsProbes)) {
       const provenMillis = this.#provenAliveUntil(isUsed);
       if (nowMillis < provenMillis) {
@@ -616,7 +618,7 @@ export abstract class LinkSession implements Link {
   #provenAliveUntil(isUsed: boolean): number {
     const { connection } = this;
     const liveness = this.#liveness;
-    if (this.kind !== "route" || liveness === null || connection.isHeld) {
+    if (this.kind !== "route" || liveness === null || connection.isSuspended) {
       return 0;
     }
     if (isUsed) {

@@ -86,7 +86,7 @@ export abstract class MeshSession extends LinkSession {
       decide(check);
       return;
     }
-    this.connection.hold();
+    this.connection.suspendInput();
     const resume = (isValid: boolean): void => {
       if (!this.connection.isClosed) {
         decide(isValid);

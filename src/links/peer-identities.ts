@@ -47,7 +47,7 @@ export interface DuplicatePeer {
   readonly name: string;
   readonly host: string;
   /** The name of the server that keeps the ID. */
-  readonly holder: string;
+  readonly owner: string;
 }
 
 /** The attempts of one process that could not be admitted at once. */
@@ -59,8 +59,8 @@ interface Claim {
   refusal: DuplicatePeer | null;
 }
 
-function conflictText(refused: string, holder: string): string {
-  return `server ${goQuote(refused)} uses a copy of the store of the running server ${goQuote(holder)}`;
+function conflictText(refused: string, owner: string): string {
+  return `server ${goQuote(refused)} uses a copy of the store of the running server ${goQuote(owner)}`;
 }
 
 function isWorkingMember({ isJoined, identity }: PeerRegistry): boolean {
@@ -195,8 +195,8 @@ export class PeerIdentities {
   }
 
   /** Leaves the peer ID to the server with this name. */
-  yieldTo(holder: string): void {
-    this.#withdraw(conflictText(this.#deps.serverName, holder));
+  yieldTo(owner: string): void {
+    this.#withdraw(conflictText(this.#deps.serverName, owner));
   }
 
   #withdraw(reason: string): void {
@@ -236,9 +236,9 @@ export class PeerIdentities {
   }
 
   /** Without a meta leader, the servers may disagree on the holder, so none of them makes a server stop. */
-  #refuse(link: MeshSession, info: LinkInfo, holder: string): false {
-    this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, holder };
-    const text = conflictText(info.serverName, holder);
+  #refuse(link: MeshSession, info: LinkInfo, owner: string): false {
+    this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, owner };
+    const text = conflictText(info.serverName, owner);
     const advertised = this.#deps.registry()?.isJoined ? conflictPrefix + text : text;
     link.reject(conflictPrefix + text, closedReason.protocolViolation, advertised);
     return false;

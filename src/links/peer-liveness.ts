@@ -101,9 +101,9 @@ export class PeerLiveness {
   #progress(nowMillis: number): { readonly heardMillis: number; readonly sentMillis: number } {
     let heardMillis = this.#answeredMillis;
     let sentMillis = 0;
-    for (const { isHeld, lastInMillis, blockedState } of this.#links) {
+    for (const { isSuspended, lastInMillis, blockedState } of this.#links) {
       // The PONG may be waiting in a link that this server does not read at present.
-      heardMillis = Math.max(heardMillis, isHeld ? nowMillis : lastInMillis);
+      heardMillis = Math.max(heardMillis, isSuspended ? nowMillis : lastInMillis);
       if (blockedState !== null && blockedState.acceptedBytes > 0) {
         sentMillis = Math.max(sentMillis, blockedState.progressAt);
       }

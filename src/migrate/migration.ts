@@ -31,8 +31,8 @@ import { type MoveDeps, StreamMove } from "./stream-move.ts";
 import {
   createGuard,
   deleteUnusedGuard,
-  holdSubjects,
   releaseSubjects,
+  reserveSubjects,
   rivalStreams,
 } from "./subject-guard.ts";
 
@@ -143,7 +143,7 @@ async function fill(
   if (plan.createsGuards) {
     await createGuard(deps.target, configsOf(waiting));
   }
-  await holdSubjects(deps.target, configsOf(waiting));
+  await reserveSubjects(deps.target, configsOf(waiting));
   for (const { stream } of waiting.filter(({ copy }) => isRetired(copy))) {
     await deps.target.deleteStream(stream.name);
     deps.report(
@@ -181,7 +181,7 @@ async function switchOver(
       await each(wave, (move) => move.close());
     }
     configs = await currentConfigs(origin, moves);
-    await holdSubjects(origin, configs);
+    await reserveSubjects(origin, configs);
     await drainConsumers(
       origin,
       closing.map(({ name }) => name),
@@ -269,7 +269,7 @@ export async function undoMigration(
       unguarded.push(pair);
     }
   });
-  await holdSubjects(target, configsOf(unguarded));
+  await reserveSubjects(target, configsOf(unguarded));
   await each(committed, ({ name }) => markMoved(origin, name, undecided));
   await reopenAll(origin, started);
   await each(started, async ({ name, copy }) => {

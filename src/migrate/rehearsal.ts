@@ -132,7 +132,7 @@ async function storeErrors(
 /** Disposing deletes the trial streams. */
 class Rehearsal implements AsyncDisposable {
   readonly #target: Side;
-  readonly #held: Set<string> = new Set();
+  readonly #reserved: Set<string> = new Set();
 
   constructor(target: Side) {
     this.#target = target;
@@ -167,7 +167,7 @@ class Rehearsal implements AsyncDisposable {
           ? `, with a max_bytes of ${reserved(config)} beside those of the other streams`
           : "";
       result.errors.push(`the target rejects its settings${together}: ${error}`);
-    } else if (this.#held.has(trial.name)) {
+    } else if (this.#reserved.has(trial.name)) {
       const resets = this.#target.keepsState || config["retention"] !== "workqueue";
       await this.#tryConsumers(trial.name, consumers, result);
       const [first] = consumers;
@@ -192,13 +192,13 @@ class Rehearsal implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await eachConcurrently(this.#held, maxConcurrentStreams, (name) => this.#delete(name));
+    await eachConcurrently(this.#reserved, maxConcurrentStreams, (name) => this.#delete(name));
   }
 
   async #create(config: JsonObject & { readonly name: string }): Promise<string | null> {
     const reply = await this.#request(`STREAM.CREATE.${config.name}`, config);
     if (reply.ok) {
-      this.#held.add(config.name);
+      this.#reserved.add(config.name);
       return null;
     }
     // The plan computes the number of streams itself, because trials beside copies would count twice.
@@ -207,7 +207,7 @@ class Rehearsal implements AsyncDisposable {
 
   /** If this fails, the next command deletes the trial. */
   async #delete(name: string): Promise<void> {
-    if (this.#held.delete(name)) {
+    if (this.#reserved.delete(name)) {
       await this.#target.attempt(`STREAM.DELETE.${name}`);
     }
   }

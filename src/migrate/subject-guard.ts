@@ -63,7 +63,7 @@ export async function rivalStreams(side: Side, config: JsonObject): Promise<read
 }
 
 /** Rejects if one of the streams is open. */
-export function holdSubjects(side: Side, configs: readonly JsonObject[]): Promise<void> {
+export function reserveSubjects(side: Side, configs: readonly JsonObject[]): Promise<void> {
   return updateGuard(side, configs, overlappingSubjects);
 }
 
@@ -81,28 +81,28 @@ export async function deleteUnusedGuard(side: Side): Promise<void> {
 async function updateGuard(
   side: Side,
   configs: readonly JsonObject[],
-  heldFor: (config: JsonObject) => readonly string[],
+  reservedFor: (config: JsonObject) => readonly string[],
 ): Promise<void> {
   if (configs.length === 0 || !(await hasGuard(side))) {
     return;
   }
   const { config: guard } = await side.stream(guardName);
   const needed = PatternTrie.of(configs.flatMap(subjectsOf));
-  const held = new Map<string, readonly string[]>();
+  const reserved = new Map<string, readonly string[]>();
   for (const [key, value] of Object.entries(ownMetadata(guard, keyPrefix))) {
     const subjects = String(value).split(" ");
-    held.set(
+    reserved.set(
       key,
       subjects.filter((subject) => !needed.collides([subject])),
     );
   }
   for (const config of configs) {
-    held.set(`${keyPrefix}${config["name"]}`, heldFor(config));
+    reserved.set(`${keyPrefix}${config["name"]}`, reservedFor(config));
   }
-  const entries = [...held].filter(([, subjects]) => subjects.length > 0);
+  const entries = [...reserved].filter(([, subjects]) => subjects.length > 0);
   const metadata = Object.fromEntries(entries.map(([key, subjects]) => [key, subjects.join(" ")]));
   if (JSON.stringify(metadata) !== JSON.stringify(ownMetadata(guard, keyPrefix))) {
-    const subjects = [ownSubject, ...new Set([...held.values()].flat())];
+    const subjects = [ownSubject, ...new Set([...reserved.values()].flat())];
     await side.update({ ...guard, subjects, metadata });
   }
 }

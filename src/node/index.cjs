@@ -51,12 +51,12 @@ class Child {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) {
       throw new ServerError({ code: "ended", message: await this.#ended });
     }
-    this.#holdProgram(true);
+    this.#keepProgramAlive(true);
     const answer = await new Promise((resolve) => {
       this.#waiting.push(resolve);
       this.#process.stdin.write(`${line}\n`);
     });
-    this.#holdProgram(this.#waiting.length > 0 || this.#stopping !== null);
+    this.#keepProgramAlive(this.#waiting.length > 0 || this.#stopping !== null);
     if (answer.refusal !== undefined) {
       throw new ServerError(answer.refusal);
     }
@@ -69,16 +69,16 @@ class Child {
   }
 
   async #stop() {
-    this.#holdProgram(true);
+    this.#keepProgramAlive(true);
     this.#process.stdin.end();
     const limit = setTimeout(() => this.#process.kill("SIGKILL"), stopLimitMillis);
     await this.#ended;
     clearTimeout(limit);
   }
 
-  #holdProgram(isHeld) {
+  #keepProgramAlive(isNeeded) {
     for (const handle of [this.#process, this.#process.stdin, this.#process.stdout]) {
-      if (isHeld) {
+      if (isNeeded) {
         handle.ref();
       } else {
         handle.unref();

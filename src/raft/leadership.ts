@@ -288,13 +288,13 @@ export class Leadership {
   /**
    * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
    * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed and
-   * `holdsCommit` is false. If the call sets `isDeferring`, the caller must soon call again without `mayDefer`.
+   * `delaysCommit` is false. If the call sets `isDeferring`, the caller must soon call again without `mayDefer`.
    */
-  replicate(maxSendableIndex: number, holdsCommit: boolean, mayDefer: boolean): void {
+  replicate(maxSendableIndex: number, delaysCommit: boolean, mayDefer: boolean): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
     const last = Math.min(log.lastIndex, maxSendableIndex);
-    const sent = committed === log.lastIndex && !holdsCommit ? committed : this.#tickCommitted;
+    const sent = committed === log.lastIndex && !delaysCommit ? committed : this.#tickCommitted;
     const isSteady = mayDefer && this.#isSteady;
     this.isDeferring = false;
     for (const progress of this.#followers) {

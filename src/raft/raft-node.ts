@@ -468,18 +468,18 @@ export class RaftNode {
 
   /**
    * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
-   * `holdsCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
+   * `delaysCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
    * need get entries in larger batches, and the others get the commit index in steps. With `storesFirst`, a follower that has changes to
    * store leaves its committed entries for the next call. The result is `actions`, which must be empty.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
-    holdsCommit = false,
+    delaysCommit = false,
     mayDefer = false,
     storesFirst = false,
     actions: Action[] = [],
   ): readonly Action[] {
-    this.#leadership?.replicate(maxSendableIndex, holdsCommit, mayDefer);
+    this.#leadership?.replicate(maxSendableIndex, delaysCommit, mayDefer);
     if (this.#error === null) {
       this.#store.reviewCaching(this.id);
       if (this.#store.state.hasPartialCopy === true && this.hasCaughtUp && !this.#isAfterSnapshot) {

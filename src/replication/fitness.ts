@@ -403,6 +403,6 @@ function handicapFor(disk: DiskState, unreached: number, bucket: number): number
   return diskHandicaps[disk] + ofBucket + unreached * unreachedHandicap;
 }
 
-function since(holds: boolean, sinceMillis: number, now: number): number {
-  return holds ? Math.min(sinceMillis, now) : Number.POSITIVE_INFINITY;
+function since(isMet: boolean, sinceMillis: number, now: number): number {
+  return isMet ? Math.min(sinceMillis, now) : Number.POSITIVE_INFINITY;
 }

@@ -84,7 +84,7 @@ export interface Pong {
   readonly kind: "pong";
   readonly id: number;
   /** The time between the arrival of the ping and this response. */
-  readonly heldMillis: number;
+  readonly replyDelayMillis: number;
 }
 
 /** A part of a frame that holds one item. */
@@ -291,7 +291,7 @@ export class FrameWriter {
       writer.range(item.bytes, 0, item.bytes.length);
     } else {
       writer.number(item.id);
-      writer.number(item.kind === "ping" ? Number(item.isUrgent) : item.heldMillis);
+      writer.number(item.kind === "ping" ? Number(item.isUrgent) : item.replyDelayMillis);
     }
   }
 
@@ -358,7 +358,7 @@ function readItem(reader: VarintReader, bytes: Uint8Array): FrameItem | null {
     case itemKind.ping:
       return { kind: "ping", id: reader.number(), isUrgent: reader.number() === 1 };
     case itemKind.pong:
-      return { kind: "pong", id: reader.number(), heldMillis: reader.number() };
+      return { kind: "pong", id: reader.number(), replyDelayMillis: reader.number() };
     case itemKind.fragment:
       return {
         kind: "fragment",

@@ -14,7 +14,7 @@ export class GroupDemand {
   /** Groups in which peers may wrongly believe that the local replica is the leader. */
   readonly missed: Set<ReplicaGroup> = new Set();
   /** Groups whose new entries are held back until the current journal write completes. */
-  readonly held: Set<ReplicaGroup> = new Set();
+  readonly awaitingJournal: Set<ReplicaGroup> = new Set();
   /** Groups with work that waits for their next entry. See linger.ts. */
   readonly lingering: Set<ReplicaGroup> = new Set();
 
@@ -23,7 +23,7 @@ export class GroupDemand {
     put(this.ticking, group, group.wantsTicks);
     put(this.missed, group, group.isMissed);
     put(this.untrimmed, group, group.needsTrimming);
-    put(this.held, group, group.isHeld);
+    put(this.awaitingJournal, group, group.awaitsJournal);
     put(this.lingering, group, group.linger.isWaiting);
   }
 
@@ -51,7 +51,13 @@ export class GroupDemand {
   }
 
   forget(group: ReplicaGroup): void {
-    for (const groups of [this.ticking, this.untrimmed, this.missed, this.held, this.lingering]) {
+    for (const groups of [
+      this.ticking,
+      this.untrimmed,
+      this.missed,
+      this.awaitingJournal,
+      this.lingering,
+    ]) {
       groups.delete(group);
     }
   }

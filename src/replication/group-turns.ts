@@ -32,7 +32,7 @@ export class GroupTurns<Group extends QueuedGroup> {
   }
 
   /** The next batch must wait. A leader sends entries only while the journal is free, so the last groups might never get to. */
-  get holdsJournal(): boolean {
+  get blocksJournal(): boolean {
     return this.#awaited > 0;
   }
 

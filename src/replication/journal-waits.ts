@@ -18,7 +18,7 @@ export class JournalWaits {
   /** The number of the last durable change. */
   storedChange = 0;
   readonly #group: Group;
-  #held: Send[] = [];
+  #delayed: Send[] = [];
   /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
   readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
   #compactedBytes = 0;
@@ -37,7 +37,7 @@ export class JournalWaits {
       this.#group.sendNow(action.to, action.message);
       action.recycle();
     } else {
-      this.#held.push(action);
+      this.#delayed.push(action);
     }
   }
 
@@ -51,13 +51,13 @@ export class JournalWaits {
   release(change: number): void {
     // The messages are in the order of their changes.
     for (
-      let held = this.#held[0];
-      held !== undefined && held.after <= change;
-      held = this.#held[0]
+      let delayed = this.#delayed[0];
+      delayed !== undefined && delayed.after <= change;
+      delayed = this.#delayed[0]
     ) {
-      this.#held.shift();
-      this.#group.sendNow(held.to, held.message);
-      held.recycle();
+      this.#delayed.shift();
+      this.#group.sendNow(delayed.to, delayed.message);
+      delayed.recycle();
     }
     for (const entries of this.#compacted.takeUpTo(change)) {
       this.#compactedBytes -= sizeOf(entries);
@@ -66,12 +66,12 @@ export class JournalWaits {
   }
 
   dropMessages(): void {
-    this.#held = [];
+    this.#delayed = [];
   }
 
   /** Forgets everything, because a restarted node numbers its changes from zero. */
   reset(): void {
-    this.#held = [];
+    this.#delayed = [];
     this.#compacted.takeAll();
     this.#compactedBytes = 0;
     this.storedChange = 0;

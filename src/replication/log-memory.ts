@@ -48,7 +48,7 @@ export class LogMemory {
     const even =
       (Math.min(this.#budget.share("writes"), this.#diskBytes) * retainedShare) /
       Math.max(1, groupCount);
-    return Math.min(even, this.#budget.maxUnheldBacklogBytes / 2);
+    return Math.min(even, this.#budget.backlogThresholdBytes / 2);
   }
 
   /** The logs are in the journal too, so their share shrinks as the disk fills up. */
@@ -66,7 +66,7 @@ export class LogMemory {
       const keptBytes = this.retainedBytes(groups.size);
       for (const group of groups) {
         group.retention.shorten(keptBytes, keptBytes);
-        if (tick % laggingTicks === 0 && group.memoryBytes > this.#budget.maxUnheldBacklogBytes) {
+        if (tick % laggingTicks === 0 && group.memoryBytes > this.#budget.backlogThresholdBytes) {
           group.retention.trim(0, groups.size, keptBytes);
         }
       }

@@ -82,7 +82,7 @@ export class PeerChannel implements PeerPath {
   #hasAnswered = false;
   #bytesSincePing = 0;
   /** The peer's ping that the next heartbeat answers. */
-  #heldPing: { readonly id: number; readonly millis: number } | null = null;
+  #unansweredPing: { readonly id: number; readonly millis: number } | null = null;
   #shortest: { current: number; previous: number; sinceMillis: number } | null = null;
   #fragmentMillis = Number.NEGATIVE_INFINITY;
 
@@ -157,7 +157,7 @@ export class PeerChannel implements PeerPath {
     }
     this.#addControl(heartbeat);
     if (this.#isPaced) {
-      this.#answerHeldPing();
+      this.#answerPing();
       this.#ping(!this.#queue.isEmpty);
     }
   }
@@ -236,9 +236,9 @@ export class PeerChannel implements PeerPath {
     if (item.kind === "pong") {
       this.#takePong(item, millis);
     } else {
-      this.#heldPing = { id: item.id, millis };
+      this.#unansweredPing = { id: item.id, millis };
       if (item.isUrgent) {
-        this.#answerHeldPing();
+        this.#answerPing();
       }
     }
     return null;
@@ -256,12 +256,12 @@ export class PeerChannel implements PeerPath {
       : Math.min(behindMillis, this.clockBehindMillis);
   }
 
-  #answerHeldPing(): void {
-    const ping = this.#heldPing;
+  #answerPing(): void {
+    const ping = this.#unansweredPing;
     if (ping !== null) {
-      const heldMillis = Math.floor(this.#deps.clock.monotonicMillis - ping.millis);
-      this.#addControl({ kind: "pong", id: ping.id, heldMillis });
-      this.#heldPing = null;
+      const replyDelayMillis = Math.floor(this.#deps.clock.monotonicMillis - ping.millis);
+      this.#addControl({ kind: "pong", id: ping.id, replyDelayMillis });
+      this.#unansweredPing = null;
       if (!this.#hasAnswered) {
         this.#hasAnswered = true;
         this.#deps.onFirstPong();
@@ -269,7 +269,7 @@ export class PeerChannel implements PeerPath {
     }
   }
 
-  #takePong({ id, heldMillis }: Pong, now: number): void {
+  #takePong({ id, replyDelayMillis }: Pong, now: number): void {
     const count = this.#pings.length - (this.#pingId - id);
     const mark = this.#pings[count - 1];
     if (mark === undefined) {
@@ -277,7 +277,10 @@ export class PeerChannel implements PeerPath {
     }
     this.#pings.splice(0, count);
     this.#confirmedMillis = mark.sentMillis;
-    const millis = Math.min(maxRoundTripMillis, Math.max(0, now - mark.sentMillis - heldMillis));
+    const millis = Math.min(
+      maxRoundTripMillis,
+      Math.max(0, now - mark.sentMillis - replyDelayMillis),
+    );
     this.delayMillis = millis;
     this.#window.confirm(mark, millis);
     this.#pingIfDue();

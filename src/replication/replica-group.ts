@@ -575,10 +575,10 @@ export class ReplicaGroup {
     if (due > Math.max(this.purge.index, this.log.snapshotPoint.index)) {
       this.purge.upTo(due);
     }
-    const holdsCommit = mayWait && state.needsCommitAtOnce !== true;
-    const mayDefer = holdsCommit && linger.isRapid;
+    const delaysCommit = mayWait && state.needsCommitAtOnce !== true;
+    const mayDefer = delaysCommit && linger.isRapid;
     do {
-      this.#perform(holdsCommit, mayDefer, storesFirst);
+      this.#perform(delaysCommit, mayDefer, storesFirst);
     } while (this.#pace?.continues(this.log, this.applied));
     if (this.#node.followers?.isDeferring === true) {
       linger.wait(this.#owner.monotonicMillis);
@@ -589,14 +589,14 @@ export class ReplicaGroup {
     }
   }
 
-  #perform(holdsCommit: boolean, mayDefer: boolean, storesFirst: boolean): void {
+  #perform(delaysCommit: boolean, mayDefer: boolean, storesFirst: boolean): void {
     // An action may halt the replica, which performs further actions.
     const actions = this.#actions.length === 0 ? this.#actions : [];
     let taken: readonly Action[];
     try {
       taken = this.#node.takeActions(
         this.#maxSendableIndex,
-        holdsCommit,
+        delaysCommit,
         mayDefer,
         storesFirst,
         actions,
@@ -650,7 +650,7 @@ export class ReplicaGroup {
   }
 
   /** True if entries or changes are held back until the current journal write completes. */
-  get isHeld(): boolean {
+  get awaitsJournal(): boolean {
     return this.isLeading && (this.#isCollecting || this.#maxSendableIndex < this.log.lastIndex);
   }
 

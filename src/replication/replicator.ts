@@ -655,7 +655,7 @@ export class Replicator {
 
   /** Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait for the disk. */
   writeJournal(): void {
-    if (!this.#turns.holdsJournal) {
+    if (!this.#turns.blocksJournal) {
       this.#journal.flush();
     }
     this.#turns.afterWrite();
@@ -731,8 +731,8 @@ export class Replicator {
     if (this.#journal.hasWork) {
       this.#flushLater();
     }
-    if (this.#demand.held.size > 0) {
-      for (const group of this.#demand.held) {
+    if (this.#demand.awaitingJournal.size > 0) {
+      for (const group of this.#demand.awaitingJournal) {
         this.touch(group);
       }
     }

@@ -5,6 +5,7 @@ import { hasFeature } from "../formats/peer-features.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
+import { BufferedChunks, type SnapshotItem } from "./buffered-chunks.ts";
 import type {
   ChunkRequest,
   GroupItem,
@@ -12,7 +13,6 @@ import type {
   SnapshotRequest,
   SnapshotStatus,
 } from "./frame.ts";
-import { HeldChunks, type SnapshotItem } from "./held-chunks.ts";
 import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import { OutgoingSnapshot } from "./outgoing-snapshot.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
@@ -38,7 +38,7 @@ export interface SnapshotOwner {
 export class SnapshotTransfers {
   readonly #owner: SnapshotOwner;
   readonly #timers: Timers;
-  readonly #held: HeldChunks;
+  readonly #buffered: BufferedChunks;
   readonly #incoming: Map<ReplicaGroup, IncomingSnapshot> = new Map();
   /** Groups whose complete snapshot is being synced. The leader still asks them to fetch one. */
   readonly #installing: Set<ReplicaGroup> = new Set();
@@ -49,7 +49,7 @@ export class SnapshotTransfers {
   constructor(owner: SnapshotOwner, storage: Pick<LogDeps, "disk" | "timers">) {
     this.#owner = owner;
     this.#timers = storage.timers;
-    this.#held = new HeldChunks(storage);
+    this.#buffered = new BufferedChunks(storage);
   }
 
   want(group: ReplicaGroup, from: MemberId): void {
@@ -79,7 +79,7 @@ export class SnapshotTransfers {
   }
 
   receive(group: ReplicaGroup, item: SnapshotItem): void {
-    this.#held.pass(item, (due) => group.guard(() => this.#handle(group, due)));
+    this.#buffered.pass(item, (due) => group.guard(() => this.#handle(group, due)));
   }
 
   #handle(group: ReplicaGroup, item: SnapshotItem): void {

@@ -124,8 +124,8 @@ export class ImportService implements Service {
       throw failure;
     }
     if (!this.#isStopped) {
-      const isHeld = failure instanceof DiskError && failure.code === "EWOULDBLOCK";
-      const why = isHeld ? "another process is importing it" : failure.message;
+      const isLocked = failure instanceof DiskError && failure.code === "EWOULDBLOCK";
+      const why = isLocked ? "another process is importing it" : failure.message;
       throw new ServerError(
         "import",
         `Can't import the nats-server store "${work.original}", which is unchanged: ${why}`,

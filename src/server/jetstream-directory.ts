@@ -71,7 +71,7 @@ export class StoreDirectory {
     try {
       return openAt(this.#path);
     } catch (failure) {
-      if (!isHeld(failure) || options.storeDir !== null) {
+      if (!isLocked(failure) || options.storeDir !== null) {
         throw failure;
       }
     }
@@ -126,6 +126,6 @@ function noDirectory(cause: unknown): JetStreamError {
   );
 }
 
-export function isHeld(cause: unknown): boolean {
+export function isLocked(cause: unknown): boolean {
   return cause instanceof DiskError && cause.code === "EWOULDBLOCK";
 }

@@ -38,7 +38,7 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
       ),
     flushLinksTo: (serverName, onFlushed) =>
       deps.links === null ? onFlushed() : deps.links.flushTo(serverName, onFlushed),
-    onDuplicate: (holder) => deps.identities.yieldTo(holder),
+    onDuplicate: (owner) => deps.identities.yieldTo(owner),
     isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
 }

@@ -45,7 +45,7 @@ import type { StoreVolumes } from "../storage/space/store-volumes.ts";
 import { Checksum } from "../wasm/checksum.ts";
 import { S2Chunks } from "../wasm/s2-chunks.ts";
 import { logSettings } from "./jetstream-banner.ts";
-import { isHeld, JetStreamError, StoreDirectory } from "./jetstream-directory.ts";
+import { isLocked, JetStreamError, StoreDirectory } from "./jetstream-directory.ts";
 import { engineSettingsOf, maxStoreOf, systemAccountProblem } from "./jetstream-settings.ts";
 import { tenantsOf } from "./jetstream-tenants.ts";
 import { loadImportDirectory, loadStores } from "./on-demand.ts";
@@ -680,6 +680,6 @@ export class JetStreamService implements Service {
 }
 
 function startFailure(cause: unknown): JetStreamError {
-  const why = isHeld(cause) ? "storage directory is in use by another server" : messageOf(cause);
+  const why = isLocked(cause) ? "storage directory is in use by another server" : messageOf(cause);
   return new JetStreamError("jetstream", `Can't start JetStream: ${why}`, cause);
 }

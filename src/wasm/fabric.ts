@@ -31,7 +31,7 @@ export const outcome = {
   op: 2,
   /** Enough bytes are pending in outboxes: flush, then resume. */
   flush: 3,
-  /** A receiver (`stalledBy`) is full but making progress: call `hold`, pause reading, and resume when it has drained. */
+  /** A receiver (`stalledBy`) is full but making progress: call `saveInput`, pause reading, and resume when it has drained. */
   stalled: 4,
   /** The first publish since `beginMetering` is next: call `takeInput`. */
   beforePublish: 5,
@@ -306,7 +306,7 @@ export interface Fabric {
   /** Continues parsing after an op, flush, rows or stalled outcome. */
   resume(slot: SlotIndex): Outcome;
   /** Saves the unparsed input in the slot, so that other slots can use the shared input window. `resume` continues later. */
-  hold(slot: SlotIndex): void;
+  saveInput(slot: SlotIndex): void;
   /** The pending operation after outcome.op. */
   readonly op: PendingOp;
   /** After outcome.beforePublish: returns a copy of the unparsed input, from that publish on. The slot is then done. */

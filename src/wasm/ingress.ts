@@ -73,7 +73,7 @@ export class Ingress {
     return result;
   }
 
-  hold(slot: SlotIndex): void {
+  saveInput(slot: SlotIndex): void {
     if (this.#exports.hold(slot) === 0) {
       throw new FabricFull("fabric-full", "out of memory for a connection's input buffer");
     }

@@ -321,8 +321,8 @@ export class WasmFabric implements Fabric {
     return this.#ingress.resume(slot);
   }
 
-  hold(slot: SlotIndex): void {
-    this.#ingress.hold(slot);
+  saveInput(slot: SlotIndex): void {
+    this.#ingress.saveInput(slot);
   }
 
   get stalledBy(): SlotIndex {

@@ -314,12 +314,12 @@ test("a throttled caller is refused, and a message that had to wait gets its own
   await using gateway = await TestGateway.start(
     users("rate_limit { messages: 1 }, permissions { publish: a }"),
   );
-  const held = Promise.withResolvers<void>();
+  const bodyEnd = Promise.withResolvers<void>();
   // The requests are admitted before their bodies end, so that all of them reach the backlog.
   const body = () =>
     new ReadableStream({
       start: (controller) => controller.enqueue(new Uint8Array(1)),
-      pull: (controller) => held.promise.then(() => controller.close()),
+      pull: (controller) => bodyEnd.promise.then(() => controller.close()),
     });
   const waiting = ["a", "b", "c"].map((subject) =>
     gateway.status(`PUT /nats/subjects/${subject}`, basic("ann"), body()),
@@ -328,7 +328,7 @@ test("a throttled caller is refused, and a message that had to wait gets its own
     (await gateway.monitor("/connz")).includes("http-gateway"),
   );
   expect(await gateway.status(publish, basic("ann"))).toBe(200);
-  held.resolve();
+  bodyEnd.resolve();
   await waitUntil("throttling", async () =>
     (await gateway.monitor("/connz")).includes("throttled_by"),
   );

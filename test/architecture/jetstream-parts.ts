@@ -126,7 +126,7 @@ export const parts: readonly Part[] = [
       "durable-state.ts",
       "header-lines.ts",
       "header-traits.ts",
-      "held-messages.ts",
+      "protected-messages.ts",
       "publish/duplicate-window.ts",
       "publish/fast-batch-reply.ts",
       "publish/id-hash.ts",

@@ -4,7 +4,7 @@
 export interface Layer {
   readonly name: string;
   readonly mayImport: readonly string[];
-  readonly holds: string;
+  readonly responsibility: string;
   /** Packages and runtime modules that this module may import. */
   readonly packages?: readonly string[];
 }
@@ -31,72 +31,73 @@ export const layers: readonly Layer[] = [
   {
     name: "base",
     mayImport: [],
-    holds: "branded types, units, errors and small containers",
+    responsibility: "branded types, units, errors and small containers",
   },
   {
     name: "ports",
     mayImport: ["base"],
-    holds: "interfaces to the outside world, as types only",
+    responsibility: "interfaces to the outside world, as types only",
   },
   {
     name: "formats",
     mayImport: ["base", "ports"],
-    holds: "encodings that several modules share: JSON, times, addresses, nkeys, varints and S2",
+    responsibility:
+      "encodings that several modules share: JSON, times, addresses, nkeys, varints and S2",
   },
   {
     name: "wasm",
     mayImport: ["base", "formats"],
-    holds: "the TypeScript interface to the WASM modules and their memory",
+    responsibility: "the TypeScript interface to the WASM modules and their memory",
   },
   {
     name: "raft",
     mayImport: ["base", "formats"],
-    holds: "the Raft algorithm as a pure state machine",
+    responsibility: "the Raft algorithm as a pure state machine",
   },
   {
     name: "subjects",
     mayImport: ["base", "wasm"],
-    holds: "subject validation, wildcards and transforms",
+    responsibility: "subject validation, wildcards and transforms",
   },
   {
     name: "protocol",
     mayImport: ["base", "formats", "wasm"],
-    holds: "the protocol outside the hot path: CONNECT, INFO, errors, headers",
+    responsibility: "the protocol outside the hot path: CONNECT, INFO, errors, headers",
   },
   {
     name: "client",
     mayImport: ["base", "ports", "formats", "protocol"],
-    holds: "a small NATS client for dashboard sessions and commands",
+    responsibility: "a small NATS client for dashboard sessions and commands",
   },
   {
     name: "migrate",
     mayImport: ["base", "ports", "formats", "subjects", "protocol", "client"],
-    holds: "moves streams and consumers between running deployments, as a client of both",
+    responsibility: "moves streams and consumers between running deployments, as a client of both",
   },
   {
     name: "storage",
     mayImport: ["base", "ports", "formats", "wasm"],
-    holds: "append-only, checksummed segment files",
+    responsibility: "append-only, checksummed segment files",
   },
   {
     name: "replication",
     mayImport: ["base", "ports", "formats", "raft", "storage"],
-    holds: "runs Raft groups against the journal and the peers",
+    responsibility: "runs Raft groups against the journal and the peers",
   },
   {
     name: "config",
     mayImport: ["base", "ports", "formats", "subjects"],
-    holds: "parses the configuration into Options and compares two of them",
+    responsibility: "parses the configuration into Options and compares two of them",
   },
   {
     name: "accounts",
     mayImport: ["base", "ports", "subjects", "config"],
-    holds: "permissions, limits, mappings, imports and exports",
+    responsibility: "permissions, limits, mappings, imports and exports",
   },
   {
     name: "auth",
     mayImport: ["base", "ports", "formats", "subjects", "protocol", "config", "accounts"],
-    holds: "turns credentials into an Identity or a rejection",
+    responsibility: "turns credentials into an Identity or a rejection",
   },
   {
     name: "broker",
@@ -111,22 +112,22 @@ export const layers: readonly Layer[] = [
       "accounts",
       "auth",
     ],
-    holds: "connections, sessions, routing and delivery",
+    responsibility: "connections, sessions, routing and delivery",
   },
   {
     name: "tls",
     mayImport: ["base", "ports", "formats", "protocol", "config", "broker"],
-    holds: "certificates and TLS settings",
+    responsibility: "certificates and TLS settings",
   },
   {
     name: "system",
     mayImport: ["base", "ports", "formats", "subjects", "protocol", "config", "accounts", "broker"],
-    holds: "the system account: events, requests and statistics",
+    responsibility: "the system account: events, requests and statistics",
   },
   {
     name: "websocket",
     mayImport: ["base", "ports", "formats", "protocol", "config", "broker", "tls"],
-    holds: "presents a WebSocket as an ordinary socket",
+    responsibility: "presents a WebSocket as an ordinary socket",
   },
   {
     name: "links",
@@ -143,7 +144,7 @@ export const layers: readonly Layer[] = [
       "broker",
       "tls",
     ],
-    holds: "routes, gateways and leaf nodes",
+    responsibility: "routes, gateways and leaf nodes",
   },
   {
     name: "jetstream",
@@ -158,7 +159,7 @@ export const layers: readonly Layer[] = [
       "accounts",
       "broker",
     ],
-    holds: "streams, consumers, their API and their clustering",
+    responsibility: "streams, consumers, their API and their clustering",
     packages: ["@msgpack/msgpack"],
   },
   {
@@ -175,7 +176,7 @@ export const layers: readonly Layer[] = [
       "system",
       "jetstream",
     ],
-    holds: "operator mode: fetches, stores and applies account JWTs",
+    responsibility: "operator mode: fetches, stores and applies account JWTs",
   },
   {
     name: "mqtt",
@@ -192,7 +193,7 @@ export const layers: readonly Layer[] = [
       "broker",
     ],
     packages: ["@msgpack/msgpack"],
-    holds: "MQTT clients, their sessions and retained messages",
+    responsibility: "MQTT clients, their sessions and retained messages",
   },
   {
     name: "monitor",
@@ -212,7 +213,7 @@ export const layers: readonly Layer[] = [
       "jetstream",
       "mqtt",
     ],
-    holds: "read-only HTTP monitoring endpoints and metrics",
+    responsibility: "read-only HTTP monitoring endpoints and metrics",
   },
   {
     name: "dashboard",
@@ -228,12 +229,12 @@ export const layers: readonly Layer[] = [
       "system",
       "monitor",
     ],
-    holds: "serves the dashboard and its login sessions",
+    responsibility: "serves the dashboard and its login sessions",
   },
   {
     name: "http-gateway",
     mayImport: ["base", "ports", "formats", "subjects", "protocol", "client"],
-    holds: "serves HTTP and SSE callers as ordinary clients",
+    responsibility: "serves HTTP and SSE callers as ordinary clients",
     packages: ["hono/router/trie-router"],
   },
   {
@@ -263,23 +264,23 @@ export const layers: readonly Layer[] = [
       "dashboard",
       "http-gateway",
     ],
-    holds: "creates and connects the modules; start, reload and shutdown",
+    responsibility: "creates and connects the modules; start, reload and shutdown",
   },
   {
     name: "doctor",
     mayImport: ["base", "ports", "formats", "storage", "config", "jetstream", "monitor", "server"],
-    holds: "diagnoses a store directory or a running server",
+    responsibility: "diagnoses a store directory or a running server",
   },
   {
     name: "host",
     mayImport: ["base", "ports", "formats"],
-    holds: "the ports on Bun; the only module that uses runtime APIs",
+    responsibility: "the ports on Bun; the only module that uses runtime APIs",
     packages: outside,
   },
   {
     name: "embedded",
     mayImport: ["base", "ports", "formats", "config", "server", "host"],
-    holds: "servers and local clusters inside a program",
+    responsibility: "servers and local clusters inside a program",
   },
   {
     name: "cli",
@@ -298,18 +299,18 @@ export const layers: readonly Layer[] = [
       "host",
       "embedded",
     ],
-    holds: "arguments, signals and exit codes",
+    responsibility: "arguments, signals and exit codes",
     packages: ["node:readline", "node:util"],
   },
   {
     name: "index.ts",
     mayImport: ["base", "embedded"],
-    holds: "the embedding API",
+    responsibility: "the embedding API",
   },
   {
     name: "node",
     mayImport: ["index.ts"],
-    holds: "the command and midge/node, for users who have only Node.js",
+    responsibility: "the command and midge/node, for users who have only Node.js",
     packages: ["node:*"],
   },
 ];

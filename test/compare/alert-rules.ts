@@ -33,8 +33,12 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
     const config = { name, placement: { cluster: "mesh", tags: [name] } };
     await waitUntil(name, () => manager.streams.add(config).catch(() => null), waitMillis);
   }
-  const until = (what: string, holds: (samples: Samples) => boolean): Promise<Samples> =>
-    waitUntil(what, () => scrape(mesh).then((samples) => holds(samples) && samples), waitMillis);
+  const until = (what: string, condition: (samples: Samples) => boolean): Promise<Samples> =>
+    waitUntil(
+      what,
+      () => scrape(mesh).then((samples) => condition(samples) && samples),
+      waitMillis,
+    );
   const healthy = await until("a healthy cluster", (samples) => !hasFinding(samples, ""));
   await manager.consumers.add("t0", {
     durable_name: "c",

@@ -44,7 +44,7 @@ export class DeliveryRunner {
   /** The number of bytes passed to parsers that still accepted input. */
   bytesTaken = 0;
   #now = 1_760_000_000_000;
-  #held = 0;
+  #stalls = 0;
 
   constructor(fabric: Fabric) {
     this.#fabric = fabric;
@@ -240,7 +240,7 @@ export class DeliveryRunner {
       change,
     );
     const slot = this.#fabric.openSlot(options);
-    this.#transcript.players.set(number, { slot, options, isHeld: false, isBroken: false });
+    this.#transcript.players.set(number, { slot, options, isSuspended: false, isBroken: false });
   }
 
   /**
@@ -361,7 +361,7 @@ export class DeliveryRunner {
       const chunk = all.slice(start, end);
       start = end;
       // Handling its earlier input may have closed the client or held it again.
-      if (this.#transcript.players.get(number) === player && !player.isHeld) {
+      if (this.#transcript.players.get(number) === player && !player.isSuspended) {
         this.bytesTaken += player.isBroken ? 0 : chunk.length;
         this.#drive(number, player, this.#fabric.ingest(player.slot, bytes(chunk), this.#now));
       }
@@ -369,8 +369,8 @@ export class DeliveryRunner {
   }
 
   #release(number: number, player: Player): void {
-    if (player.isHeld) {
-      player.isHeld = false;
+    if (player.isSuspended) {
+      player.isSuspended = false;
       this.#drive(number, player, this.#fabric.resume(player.slot));
     }
   }
@@ -379,7 +379,7 @@ export class DeliveryRunner {
     let result = first;
     while (result !== outcome.done) {
       this.#act(number, player, result);
-      if (this.#transcript.players.get(number) !== player || player.isHeld) {
+      if (this.#transcript.players.get(number) !== player || player.isSuspended) {
         return;
       }
       this.#rows.route();
@@ -394,7 +394,7 @@ export class DeliveryRunner {
         `client${number} stalled by ${this.#transcript.slotName(this.#fabric.stalledBy)}`,
       );
       this.#rows.route();
-      this.#holdSometimes(player);
+      this.#suspendSometimes(player);
     } else if (result === outcome.op) {
       // Rows are always routed first. Read the operation before that, because routing may publish.
       const { op } = this.#fabric;
@@ -408,11 +408,11 @@ export class DeliveryRunner {
   }
 
   /** Holds the client's input on every third stall or slow decision. */
-  #holdSometimes(player: Player): void {
-    this.#held += 1;
-    if (this.#held % 3 === 0) {
-      this.#fabric.hold(player.slot);
-      player.isHeld = true;
+  #suspendSometimes(player: Player): void {
+    this.#stalls += 1;
+    if (this.#stalls % 3 === 0) {
+      this.#fabric.saveInput(player.slot);
+      player.isSuspended = true;
     }
   }
 
@@ -422,7 +422,7 @@ export class DeliveryRunner {
     switch (op.kind) {
       case opKind.connect:
         this.#connect(player, part(op.bodyStart, op.bodyLength));
-        this.#holdSometimes(player);
+        this.#suspendSometimes(player);
         break;
       case opKind.early:
         this.#setOptions(player, { ...player.options, connected: true });

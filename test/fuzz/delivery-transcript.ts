@@ -16,7 +16,7 @@ export const flushWaits = "waits for a flush";
 export interface Player {
   readonly slot: SlotIndex;
   options: SlotOptions;
-  isHeld: boolean;
+  isSuspended: boolean;
   isBroken: boolean;
 }
 

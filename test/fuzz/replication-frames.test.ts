@@ -44,7 +44,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
     { kind: "askReadIndex", ...address, id: snapshot, term, index: 0 },
     { kind: "readIndex", ...address, id: snapshot, term, index: chunk },
     { kind: "ping", id: term, isUrgent: chunk === 0 },
-    { kind: "pong", id: term, heldMillis: chunk },
+    { kind: "pong", id: term, replyDelayMillis: chunk },
     { kind: "fragment", serial: chunk, first: snapshot, isLast: term < 4, bytes: random.bytes(9) },
     { kind: "snapshotRequest", ...address, snapshotId: snapshot, position: term },
     { kind: "snapshotStatus", ...address, snapshotId: snapshot, position: chunk },

@@ -74,7 +74,7 @@ export class PlainFabric implements Fabric {
   readonly holds: Holds;
   /** The slot whose input window is unfinished. No other slot may ingest until it is done or held. */
   #active: SlotIndex = noSlot;
-  readonly #held = new Set<SlotIndex>();
+  readonly #saved = new Set<SlotIndex>();
   #stalledBy: SlotIndex = noSlot;
   readonly #answers: Map<Answers, AccountIndex> = new Map();
   /** The first receiver that was too full for a message from the server itself. */
@@ -189,7 +189,7 @@ export class PlainFabric implements Fabric {
     this.#state.slot(slot).isSilenced = this.#state.slot(slot).diverted?.account !== null;
     this.#state.touched.delete(slot);
     this.#state.overflowed.delete(slot);
-    this.#held.delete(slot);
+    this.#saved.delete(slot);
     if (this.#internalStall === slot) {
       this.#internalStall = noSlot;
     }
@@ -265,7 +265,7 @@ export class PlainFabric implements Fabric {
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
     const record = this.#state.slot(slot);
     assert(this.#active === noSlot, "the window before this one is done or held");
-    assert(!this.#held.has(slot), "the slot's bytes are not held");
+    assert(!this.#saved.has(slot), "the slot's bytes are not held");
     assert(this.#state.rows.count === 0, "the rows before this chunk are cleared");
     this.#state.now = record.isBroken ? this.#state.now : nowMillis;
     this.#state.bytesToFlush = 0;
@@ -275,19 +275,19 @@ export class PlainFabric implements Fabric {
 
   resume(slot: SlotIndex): Outcome {
     const record = this.#state.slot(slot);
-    if (this.#active !== slot && !this.#held.has(slot)) {
+    if (this.#active !== slot && !this.#saved.has(slot)) {
       return outcome.done;
     }
     assert(this.#active === slot || this.#active === noSlot, "no other window is open");
     assert(this.#state.rows.count === 0, "the rows before this resume are cleared");
-    this.#held.delete(slot);
+    this.#saved.delete(slot);
     return this.#run(record);
   }
 
-  hold(slot: SlotIndex): void {
+  saveInput(slot: SlotIndex): void {
     assert(this.#active === slot, "only an unfinished window is held");
     this.#active = noSlot;
-    this.#held.add(slot);
+    this.#saved.add(slot);
   }
 
   get op(): PendingOp {

@@ -103,7 +103,7 @@ class LineSession implements Link, Decoder, Subscriber {
     }
   }
 
-  hold(): void {
+  saveInput(): void {
     // Unread input stays in the buffer.
   }
 

@@ -40,8 +40,8 @@ export function unmetCondition(rule: OidcRule, claims: JsonObject): ClaimConditi
   const isMet = ({ claim, values }: ClaimCondition): boolean => {
     const value = claimAt(claims, claim);
     const isScope = typeof value === "string" && scopeClaims.includes(claim);
-    const held = isScope ? [value, ...value.split(" ")] : heldIn(value);
-    return values.some((wanted) => held.includes(wanted));
+    const claimed = isScope ? [value, ...value.split(" ")] : valuesIn(value);
+    return values.some((wanted) => claimed.includes(wanted));
   };
   return rule.conditions.find((condition) => !isMet(condition)) ?? null;
 }
@@ -72,7 +72,7 @@ export function claimAt(claims: JsonObject, path: string): unknown {
 }
 
 /** Some providers issue roles as the names in an object, each with its details. */
-function heldIn(value: unknown): readonly unknown[] {
+function valuesIn(value: unknown): readonly unknown[] {
   return isJsonObject(value)
     ? Object.keys(value).filter((name) => value[name] !== false && value[name] !== null)
     : listOf(value);

@@ -176,7 +176,7 @@ export class Admission {
       },
     });
     if (immediate === null) {
-      connection.hold();
+      connection.suspendInput();
       const maxCheckMillis = this.#deps.authenticator().maxCheckMillis(request);
       if (maxCheckMillis !== null) {
         connection.dueAfter(maxCheckMillis);

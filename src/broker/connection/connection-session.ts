@@ -81,7 +81,7 @@ export interface Decoder {
   /** Continues after the last outcome. */
   resume(slot: SlotIndex): Outcome;
   /** The connection is being held, so other connections are read before resume(slot). */
-  hold(slot: SlotIndex): void;
+  saveInput(slot: SlotIndex): void;
 }
 
 export interface Metering {

@@ -115,7 +115,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #decoder: Decoder;
   #session: ConnectionSession | null = null;
   /** While held, input stays in the slot or in `#waiting` until resumeInput(). */
-  #isHeld = false;
+  #isSuspended = false;
   #isDeferred = false;
   #isPaused = false;
   #isClosed = false;
@@ -201,8 +201,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return this.#output.isEnded && this.#halfClosedReason === null;
   }
 
-  get isHeld(): boolean {
-    return this.#isHeld;
+  get isSuspended(): boolean {
+    return this.#isSuspended;
   }
 
   get session(): ConnectionSession | null {
@@ -253,7 +253,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       } catch (error) {
         this.#closeAfter(error);
       }
-    } else if (this.#isHeld || this.#waitsForLink()) {
+    } else if (this.#isSuspended || this.#waitsForLink()) {
       this.#waiting ??= [];
       this.#waiting.push(chunk);
     } else {
@@ -313,9 +313,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const limited = this.#limited;
     const mustWait =
       limited?.hasBacklog ||
-      (this.#isHeld &&
+      (this.#isSuspended &&
         (this.#reasonAfterInput !== null || this.#deps.inputPauses.isWaiting(this))) ||
-      (this.#isHeld && (limited !== null || this.#halfClosedReason !== null));
+      (this.#isSuspended && (limited !== null || this.#halfClosedReason !== null));
     if (mustWait) {
       this.#reasonAfterInput ??= reason;
       limited?.onDisconnected();
@@ -328,13 +328,15 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** A socket whose output has ended is read to its end, so that the peer receives the final bytes instead of a reset. */
   #reviewPause(): void {
-    this.#setPaused((this.#isHeld || this.#limited?.isFull === true) && !this.#isDiscardingInput);
+    this.#setPaused(
+      (this.#isSuspended || this.#limited?.isFull === true) && !this.#isDiscardingInput,
+    );
   }
 
   /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
-  hold(): void {
-    this.#decoder.hold(this.slot);
-    this.#isHeld = true;
+  suspendInput(): void {
+    this.#decoder.saveInput(this.slot);
+    this.#isSuspended = true;
     this.#reviewPause();
   }
 
@@ -343,22 +345,22 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (!this.#deps.inputPauses.mustWait(this)) {
       return false;
     }
-    this.#isHeld = true;
+    this.#isSuspended = true;
     this.#isDeferred = false;
     this.#reviewPause();
     return true;
   }
 
-  /** Resumes processing input after hold(). */
+  /** Resumes processing input after suspendInput(). */
   resumeInput(): void {
-    if (!this.#isHeld || this.#isClosed || this.#waitsForLink()) {
+    if (!this.#isSuspended || this.#isClosed || this.#waitsForLink()) {
       return;
     }
-    this.#isHeld = false;
+    this.#isSuspended = false;
     this.#isDeferred = false;
     this.lastInMillis = this.#deps.clock.monotonicMillis();
     this.#run(this.#decoder.resume(this.slot));
-    while (!this.#isHeld && !this.#isClosed && this.#waiting !== null) {
+    while (!this.#isSuspended && !this.#isClosed && this.#waiting !== null) {
       const chunk = this.#waiting.shift();
       if (chunk === undefined) {
         this.#waiting = null;
@@ -379,8 +381,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Continues with the backlog of a rate limit. A held connection does that when it is resumed. */
   continueBacklog(): void {
-    if (!this.#isHeld && !this.#isClosed) {
-      this.#isHeld = true;
+    if (!this.#isSuspended && !this.#isClosed) {
+      this.#isSuspended = true;
       this.resumeInput();
     }
   }
@@ -446,7 +448,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const { fabric } = this.#deps;
     const full = wasRouted ? fabric.takeStall() : noSlot;
     const fullLink = this.linkKind === null ? noSlot : fabric.takeFullLink();
-    if (this.#isClosed || this.#isHeld || this.#mustSendViolation) {
+    if (this.#isClosed || this.#isSuspended || this.#mustSendViolation) {
       return false;
     }
     return (
@@ -467,7 +469,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const isShared = this.#session?.sharesReplication === true;
     const mustWait = slowConsumers.mustWaitForBacklog(backlog, this, isShared);
     if (mustWait) {
-      this.hold();
+      this.suspendInput();
     }
     return mustWait;
   }
@@ -481,7 +483,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     const isBehind = after === outcome.flush && flushList.isBehind;
     const isOver = isBehind || (after !== outcome.op && publishing.isSpent);
     if (isOver) {
-      this.hold();
+      this.suspendInput();
       this.#isDeferred = true;
       publishing.add("publisher", () => {
         if (this.#isDeferred) {
@@ -538,7 +540,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     receiver.stalls += 1;
     this.#deps.onStall();
-    this.hold();
+    this.suspendInput();
     return true;
   }
 
@@ -705,7 +707,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
     const onSlotClosed = deps.onClosing(this, reason);
     this.#isClosed = true;
-    this.#isHeld = false;
+    this.#isSuspended = false;
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;

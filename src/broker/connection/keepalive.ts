@@ -81,7 +81,7 @@ export class Keepalive {
       log.debug(`${connection.label} - Client Ping Timer`);
     }
     // A held client is not silent: its PONG may be in the input that this server is not reading.
-    const silence = connection.isHeld ? 0 : now - connection.lastInMillis;
+    const silence = connection.isSuspended ? 0 : now - connection.lastInMillis;
     const isRoundTripKnown =
       connection.pingedAtMillis > 0 && now - connection.pingedAtMillis <= roundTripAgeMillis;
     // The PONG of a throttled client may be in the part of its backlog that is not read yet. If the client has closed its socket, a

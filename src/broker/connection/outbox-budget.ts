@@ -42,7 +42,7 @@ export class OutboxBudget {
   }
 
   /** The backlog at which a link holds every kind of publisher. */
-  get maxUnheldLinkBytes(): number {
+  get linkThresholdBytes(): number {
     return this.maxLinkBytes / 2;
   }
 

@@ -188,8 +188,8 @@ export class SlowConsumers {
   applyLimits(limits: SlowConsumerLimits): void {
     this.#limits = limits;
     const { maxPending } = limits;
-    const { maxLinkBytes, maxUnheldLinkBytes } = this.#budget;
-    this.#indirectBytes = Math.min(maxPending + maxIndirectBytes, maxUnheldLinkBytes);
+    const { maxLinkBytes, linkThresholdBytes } = this.#budget;
+    this.#indirectBytes = Math.min(maxPending + maxIndirectBytes, linkThresholdBytes);
     this.#fabric.setMaxPending(
       maxPending,
       Math.min(maxPending + maxLinkExcessBytes, Math.max(maxPending, maxLinkBytes)),

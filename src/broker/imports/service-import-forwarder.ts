@@ -83,7 +83,7 @@ export interface Hop extends HopStart {
 /** Can delay the responses to JetStream API requests that were relayed through the system account. */
 export interface ResponseGate {
   /** Returns true if the gate has copied the response, and will itself publish it on `reply` in the requester's account. */
-  hold(request: string, response: PassingMessage, requester: Account, reply: string): boolean;
+  delay(request: string, response: PassingMessage, requester: Account, reply: string): boolean;
 }
 
 /** Returns whether the requester waits for the acknowledgement of a stream in the exporting account, and this response is not it. */
@@ -495,7 +495,7 @@ export class ReplyForwarder implements Subscriber {
     const trace = target === null ? null : shared.traceOf(row, previous);
     const passage = trace?.pass(this.#stepTo(requester, message.subject, target), message.headers);
     const isForwarded =
-      this.#isHeld(message, answered, target) ||
+      this.#isDelayed(message, answered, target) ||
       shared.forward(row, requester, target, newReply, hop, passage?.headers);
     if (!isForwarded) {
       shared.fail(hop);
@@ -507,12 +507,12 @@ export class ReplyForwarder implements Subscriber {
     }
   }
 
-  #isHeld(message: PassingMessage, answered: PendingResponse, target: string | null): boolean {
+  #isDelayed(message: PassingMessage, answered: PendingResponse, target: string | null): boolean {
     const { relayedSubject, requester } = answered;
     if (relayedSubject === null || target === null || message.hasReply || !requester.isOpen) {
       return false;
     }
-    return this.#shared.gate?.hold(relayedSubject, message, requester, target) ?? false;
+    return this.#shared.gate?.delay(relayedSubject, message, requester, target) ?? false;
   }
 
   /** Describes a trace-only response for a message trace, and drops the pending response. */

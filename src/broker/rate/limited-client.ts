@@ -15,9 +15,9 @@ export interface LimitedConnection {
   readonly slot: SlotIndex;
   readonly kind: string;
   readonly label: string;
-  readonly isHeld: boolean;
+  readonly isSuspended: boolean;
   lastInMillis: number;
-  hold(): void;
+  suspendInput(): void;
   resumeInput(): void;
   continueBacklog(): void;
   write(bytes: Uint8Array): void;

@@ -60,7 +60,7 @@ export class LimitedInput implements Decoder, LimitedClient {
    * - `failing`: the same for an invalid frame.
    */
   #state: "direct" | "idle" | "decoding" | "failing" | "closed" = "direct";
-  #isHolding = false;
+  #hasSuspended = false;
   /** The input before this offset has had to wait. */
   #waitedOffset = 0;
   readonly #timer = new Timer();
@@ -127,14 +127,14 @@ export class LimitedInput implements Decoder, LimitedClient {
   }
 
   /** Charges a message that is not a frame of the input. If it has to wait, holds the connection instead and returns true. */
-  holdsFor(bytes: number): boolean {
-    this.#isHolding = !this.throttle.admit(bytes);
-    if (this.#isHolding) {
-      this.connection.hold();
+  suspendsFor(bytes: number): boolean {
+    this.#hasSuspended = !this.throttle.admit(bytes);
+    if (this.#hasSuspended) {
+      this.connection.suspendInput();
     } else {
       this.throttle.charge(1, bytes);
     }
-    return this.#isHolding;
+    return this.#hasSuspended;
   }
 
   // --- decoding
@@ -153,9 +153,9 @@ export class LimitedInput implements Decoder, LimitedClient {
       : this.#after(this.#decoder.resume(slot));
   }
 
-  hold(slot: SlotIndex): void {
+  saveInput(slot: SlotIndex): void {
     if (this.#state !== "idle") {
-      this.#decoder.hold(slot);
+      this.#decoder.saveInput(slot);
     }
   }
 
@@ -167,7 +167,7 @@ export class LimitedInput implements Decoder, LimitedClient {
       this.#add(this.#decoder.takeInput(connection.slot), this.#deps.clock.monotonicMillis());
       return outcome.rows;
     }
-    if (result !== outcome.done || connection.isHeld) {
+    if (result !== outcome.done || connection.isSuspended) {
       return result;
     }
     if (this.#state === "failing") {
@@ -322,7 +322,7 @@ export class LimitedInput implements Decoder, LimitedClient {
     const { connection } = this;
     // The peer may not have been silent while the server did not read.
     connection.lastInMillis = this.#deps.clock.monotonicMillis();
-    if (this.#isHolding) {
+    if (this.#hasSuspended) {
       connection.resumeInput();
     } else if (this.#state === "idle") {
       connection.continueBacklog();

@@ -21,7 +21,7 @@ const maxFailures = 10;
 const failureMillis = 60_000;
 export const tooManyLogins = "too many login attempts: try again in a minute";
 
-interface Held {
+interface SessionEntry {
   readonly client: ClientConnection;
   readonly address: string;
   /** Closes the client when the login or session times out. */
@@ -58,8 +58,8 @@ export interface SessionsDeps extends ClientDeps {
 export class Sessions implements Disposable {
   readonly #deps: SessionsDeps;
   /** Keyed by the digest of the secret, so that lookup timing reveals nothing about it. */
-  readonly #sessions: Map<string, Held> = new Map();
-  readonly #begun: Map<string, Held> = new Map();
+  readonly #sessions: Map<string, SessionEntry> = new Map();
+  readonly #begun: Map<string, SessionEntry> = new Map();
   readonly #failures: Map<string, number> = new Map();
   /** The addresses of the logins whose credentials are being checked. Each counts as a failure until it succeeds. */
   readonly #checking: Map<ClientConnection, string> = new Map();
@@ -74,7 +74,7 @@ export class Sessions implements Disposable {
 
   /** Opens a connection that waits for credentials. */
   async begin(address: string): Promise<Result<PendingLogin, string>> {
-    const ofOne = [...this.#begun.values()].filter((held) => held.address === address).length;
+    const ofOne = [...this.#begun.values()].filter((entry) => entry.address === address).length;
     const isFull = this.#begun.size >= maxPendingLogins || this.#isAtLimit;
     if (isFull || ofOne >= maxPendingLoginsPerAddress || !this.#mayTry(address)) {
       return refused(tooManyLogins);
@@ -122,12 +122,12 @@ export class Sessions implements Disposable {
 
   /** Returns null if the session does not exist or has ended. Otherwise restarts its idle timeout. */
   find(session: string): ClientConnection | null {
-    const held = this.#take(this.#sessions, session);
-    if (held === null || held.client.isClosed) {
+    const entry = this.#take(this.#sessions, session);
+    if (entry === null || entry.client.isClosed) {
       return null;
     }
-    this.#keep(this.#sessions, session, held, idleMillis);
-    return held.client;
+    this.#keep(this.#sessions, session, entry, idleMillis);
+    return entry.client;
   }
 
   /** Returns null if the session does not exist or has ended. Pages poll with this, so it does not restart the idle timeout. */
@@ -173,29 +173,29 @@ export class Sessions implements Disposable {
   }
 
   #keep(
-    among: Map<string, Held>,
+    among: Map<string, SessionEntry>,
     secret: string,
-    { client, address }: Omit<Held, "timer">,
+    { client, address }: Omit<SessionEntry, "timer">,
     millis: number,
   ): void {
     const timer = this.#deps.timers.after(millis, () => client.close());
     among.set(this.#digest(secret), { client, address, timer });
   }
 
-  #take(among: Map<string, Held>, secret: string): Held | null {
+  #take(among: Map<string, SessionEntry>, secret: string): SessionEntry | null {
     const key = this.#digest(secret);
-    const held = among.get(key);
-    held?.timer[Symbol.dispose]();
+    const entry = among.get(key);
+    entry?.timer[Symbol.dispose]();
     among.delete(key);
-    return held ?? null;
+    return entry ?? null;
   }
 
   /** Removes a closed client, whichever side closed it. */
   #forget(client: ClientConnection): void {
     for (const among of [this.#begun, this.#sessions]) {
-      for (const [key, held] of among) {
-        if (held.client === client) {
-          held.timer[Symbol.dispose]();
+      for (const [key, entry] of among) {
+        if (entry.client === client) {
+          entry.timer[Symbol.dispose]();
           among.delete(key);
         }
       }

@@ -47,15 +47,15 @@ function acquire(tryLock: () => number, waitMillis: number): number {
 
 export class BunFileLock implements FileLock {
   readonly isExclusive: boolean;
-  readonly #held: DisposableStack;
+  readonly #resources: DisposableStack;
 
   constructor(
     path: string,
     { isUntilExit, waitMillis = 0 }: LockOptions = {},
     tryLock: (file: LockFile) => number = (file) => file.tryLock(),
   ) {
-    using held = new DisposableStack();
-    const file = held.use(attempt("open", path, () => system.openLockFile(path, fileMode)));
+    using resources = new DisposableStack();
+    const file = resources.use(attempt("open", path, () => system.openLockFile(path, fileMode)));
     const code = acquire(() => tryLock(file), waitMillis);
     if (code !== 0 && !unknown.has(code)) {
       throw diskFailure("lock", path, errnoName(code));
@@ -64,10 +64,10 @@ export class BunFileLock implements FileLock {
     if (isUntilExit) {
       file.keepUntilExit?.();
     }
-    this.#held = held.move();
+    this.#resources = resources.move();
   }
 
   [Symbol.dispose](): void {
-    this.#held.dispose();
+    this.#resources.dispose();
   }
 }

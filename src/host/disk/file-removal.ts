@@ -35,7 +35,7 @@ export class FileRemoval {
 
   /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
-    const descriptor = this.hold(path);
+    const descriptor = this.keepOpen(path);
     try {
       rmSync(path);
     } catch (failure) {
@@ -51,7 +51,7 @@ export class FileRemoval {
    * Opens a file that is about to be removed, if its space should be freed in the background. Pass the result to `release`. Never hold the
    * target of a rename, because an SMB share refuses to replace an open file.
    */
-  hold(path: string): number | null {
+  keepOpen(path: string): number | null {
     return system.unlinksOpenFiles && this.#waiting.length < this.#max ? openLarge(path) : null;
   }
 

@@ -274,11 +274,11 @@ export class QueuedDisk implements Disk {
   }
 
   *#freeing(path: string, steps: Steps): Steps {
-    const held = this.#removal.hold(path);
+    const descriptor = this.#removal.keepOpen(path);
     try {
       yield* steps;
     } finally {
-      this.#removal.release(held);
+      this.#removal.release(descriptor);
     }
   }
 

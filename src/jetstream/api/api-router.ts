@@ -20,8 +20,8 @@ import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
 import { domainSubjects, ownSubjects } from "./api-subjects.ts";
+import { DelayedReplies } from "./delayed-replies.ts";
 import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
-import { HeldReplies } from "./held-replies.ts";
 import type {
   ApiOperation,
   DispatchResult,
@@ -74,7 +74,7 @@ export class ApiRouter {
   /** The clients of recent relayed requests, by header block. */
   readonly #clients: Map<string, ClientInfo | null> = new Map();
   readonly #slow: SlowRequests;
-  readonly #held: HeldReplies;
+  readonly #delayed: DelayedReplies;
   /** Null on a standalone server. */
   readonly #dispatch: RequestDispatch | null;
   /** Requests that wait for their account to be fetched or recovered. */
@@ -85,7 +85,7 @@ export class ApiRouter {
     this.#context = context;
     this.#dispatch = dispatch;
     this.#slow = new SlowRequests(context.clock, context.log);
-    this.#held = new HeldReplies(context);
+    this.#delayed = new DelayedReplies(context);
     for (const route of routes) {
       const [first = ""] = route.patternTokens;
       this.#routes.set(first, [...(this.#routes.get(first) ?? []), route]);
@@ -289,7 +289,7 @@ export class ApiRouter {
     if (account === undefined) {
       finish(reply);
     } else {
-      this.#held.hold({ type, json: reply.json, account, clientServer }, () => finish(reply));
+      this.#delayed.delay({ type, json: reply.json, account, clientServer }, () => finish(reply));
     }
   }
 

@@ -6,7 +6,7 @@ import type { Broker } from "../../broker/broker.ts";
 import type { ResponseGate } from "../../broker/imports/service-import-forwarder.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { HeldReplies, lacksInterest } from "./held-replies.ts";
+import { DelayedReplies, lacksInterest } from "./delayed-replies.ts";
 
 const decoder: TextDecoder = new TextDecoder();
 
@@ -28,28 +28,28 @@ export interface RelayedRepliesDeps {
 
 export class RelayedReplies implements ResponseGate {
   readonly #deps: RelayedRepliesDeps;
-  readonly #held: HeldReplies;
+  readonly #delayed: DelayedReplies;
 
   constructor(deps: RelayedRepliesDeps) {
     this.#deps = deps;
-    this.#held = new HeldReplies({ timers: deps.timers });
+    this.#delayed = new DelayedReplies({ timers: deps.timers });
   }
 
-  hold(request: string, response: PassingMessage, requester: Account, reply: string): boolean {
+  delay(request: string, response: PassingMessage, requester: Account, reply: string): boolean {
     const { broker, bringsInterest } = this.#deps;
     const type = routeTypes.find(([prefix]) => request.startsWith(prefix))?.[1];
     if (type === undefined || !bringsInterest(response.origin)) {
       return false;
     }
     const account = broker.internalClient(requester);
-    const held = { type, json: decoder.decode(response.body), account, clientServer: "" };
-    if (!lacksInterest(held)) {
+    const delayed = { type, json: decoder.decode(response.body), account, clientServer: "" };
+    if (!lacksInterest(delayed)) {
       return false;
     }
     const headers = response.headers.slice();
-    this.#held.hold(held, () => {
+    this.#delayed.delay(delayed, () => {
       if (requester.isOpen) {
-        account.publish(reply, held.json, { headers });
+        account.publish(reply, delayed.json, { headers });
       }
     });
     return true;

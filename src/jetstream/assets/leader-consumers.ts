@@ -287,7 +287,7 @@ function isLarge({ pending }: ConsumerLedger): boolean {
 
 function summaryOf(ledger: ConsumerLedger): string {
   const { pending, exceeded, order } = ledger;
-  const sizes = [pending.size, exceeded.size, order?.heldBack.size, order?.blocked.size];
+  const sizes = [pending.size, exceeded.size, order?.backlogged.size, order?.blocked.size];
   const delivered = [ledger.deliveredConsumer, ledger.deliveredStream, ledger.nextInStream];
   return [sizes, delivered, ledger.floorConsumer, ledger.floorStream].join();
 }

@@ -20,13 +20,13 @@ import {
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson, consumerConfigKind } from "../consumer/config/consumer-config-json.ts";
 import type { BackedUpPending, ConsumerBackup } from "../consumer/state/consumer-backup.ts";
-import { maxHeldBackBytes } from "../consumer/state/order-state.ts";
+import { maxBackloggedSetBytes } from "../consumer/state/order-state.ts";
 import { BackupError } from "./backup-error.ts";
 import type { FieldReader } from "./field-reader.ts";
 
 const stateMagic = 22;
 /** The most held-back messages that a backup lists as pending for nats-server. */
-const maxHeldBackAsPending = 10_000;
+const maxBackloggedAsPending = 10_000;
 
 export interface ConsumerRecord {
   readonly config: ConsumerConfig;
@@ -38,27 +38,27 @@ export interface ConsumerRecord {
  * which nats-server ignores.
  */
 export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
-  const record = { config: consumerConfigJson(config), state: stateJson(withoutHeldBack(state)) };
-  const { heldBack } = state;
-  if (heldBack === undefined || heldBack.size === 0) {
+  const record = { config: consumerConfigJson(config), state: stateJson(withoutBacklogged(state)) };
+  const { backlogged } = state;
+  if (backlogged === undefined || backlogged.size === 0) {
     return utf8Bytes(goJson(record));
   }
-  const exact = { midge_state: stateJson(state), midge_held_back: heldBack.dump().toBase64() };
+  const exact = { midge_state: stateJson(state), midge_held_back: backlogged.dump().toBase64() };
   return utf8Bytes(goJson({ ...record, ...exact }));
 }
 
 /** Lists the held-back messages as pending. If there are too many, delivery restarts at the ack floor instead. */
-function withoutHeldBack(state: ConsumerBackup): ConsumerBackup {
-  const { heldBack, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
-  if (heldBack === undefined) {
+function withoutBacklogged(state: ConsumerBackup): ConsumerBackup {
+  const { backlogged, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
+  if (backlogged === undefined) {
     return state;
   }
-  if (heldBack.countBetween(0, deliveredStream) > maxHeldBackAsPending) {
+  if (backlogged.countBetween(0, deliveredStream) > maxBackloggedAsPending) {
     const delivered = { deliveredStream: floorStream, deliveredConsumer: floorConsumer };
     return { ...state, ...delivered, pending: [], redelivered: new Map() };
   }
   const pending = [...state.pending];
-  heldBack.eachRun((first, last) => {
+  backlogged.eachRun((first, last) => {
     for (let at = first; at <= Math.min(last, deliveredStream); at++) {
       pending.push({ sequence: at, consumerSequence: deliveredConsumer, timeMillis: 0 });
     }
@@ -135,7 +135,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       throw new BackupError(`consumer "${name}" is missing ${part}`);
     }
   }
-  const { config, midge_state: exact, midge_held_back: heldBack } = decoded.value;
+  const { config, midge_state: exact, midge_held_back: backlogged } = decoded.value;
   const state = exact ?? decoded.value.state;
   return {
     config,
@@ -150,23 +150,23 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
         timeMillis: Number(pending.timestamp / bigNanosPerMilli),
       })),
       redelivered: new Map(state.redelivered),
-      ...(exact === null ? {} : { heldBack: readHeldBack(name, heldBack) }),
+      ...(exact === null ? {} : { backlogged: readBacklogged(name, backlogged) }),
     },
   };
 }
 
-function readHeldBack(name: string, base64: string): SequenceSet {
-  let heldBack: SequenceSet | null = null;
+function readBacklogged(name: string, base64: string): SequenceSet {
+  let backlogged: SequenceSet | null = null;
   try {
     // A consumer measures its set only at intervals, so the set may be somewhat above the limit.
-    heldBack = SequenceSet.load(Uint8Array.fromBase64(base64), 2 * maxHeldBackBytes);
+    backlogged = SequenceSet.load(Uint8Array.fromBase64(base64), 2 * maxBackloggedSetBytes);
   } catch {
     // The text is not base64.
   }
-  if (heldBack === null) {
+  if (backlogged === null) {
     throw new BackupError(`failed to decode consumer "${name}" state: invalid held-back messages`);
   }
-  return heldBack;
+  return backlogged;
 }
 
 const metaKind = shape("server.FileConsumerInfo", { created: timeNanos });

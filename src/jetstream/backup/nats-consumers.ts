@@ -118,5 +118,5 @@ function neededBy(
     sequence > passed ||
     pending.has(sequence) ||
     state.redelivered.has(sequence) ||
-    state.heldBack?.has(sequence) === true;
+    state.backlogged?.has(sequence) === true;
 }

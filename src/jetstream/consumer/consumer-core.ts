@@ -207,7 +207,7 @@ export class OwnedCore implements RemovalObserver {
 
   /** Whether the message's first delivery is still to come, as far as the ledger knows. */
   isUndelivered(sequence: number): boolean {
-    return sequence >= this.cursor.next || this.ledger.order?.heldBack.has(sequence) === true;
+    return sequence >= this.cursor.next || this.ledger.order?.backlogged.has(sequence) === true;
   }
 
   /**

@@ -79,7 +79,7 @@ export function storedStatus(
     priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
     keyOrder: ledger.order && {
       keysInFlight: ledger.pending.size,
-      heldBack: ledger.order.heldBack.size,
+      backlogged: ledger.order.backlogged.size,
       blockedKeys: ledger.order.blocked.size,
       limit: "",
       longestBlocked: [],

@@ -32,7 +32,7 @@ export function startSequenceOf(requested: bigint): number {
 /** Chooses the messages in place of the cursor, for a consumer with ordering per key. */
 export interface CursorOrder {
   /** The number of undelivered messages that the cursor has passed. */
-  readonly heldBack: number;
+  readonly backlogged: number;
   /** "later" means that a message may be found soon. The consumer is then woken. */
   read(view: MessageView): ReadResult | "later";
   take(sequence: number): void;
@@ -298,7 +298,7 @@ export class Cursor implements Backlog {
 
   /** Returns the number of messages that have not been delivered yet. `stored` is the stream's `storedFor` count. */
   pendingOf(stored: number): number {
-    return Math.max(0, this.#basis + stored) + (this.order?.heldBack ?? 0);
+    return Math.max(0, this.#basis + stored) + (this.order?.backlogged ?? 0);
   }
 
   /** While the count is under way, this is an upper bound: the number of messages on all subjects. */
@@ -306,10 +306,10 @@ export class Cursor implements Backlog {
     const { index, state } = this.#stream.store;
     this.#catchUp();
     if (this.isCounting) {
-      return index.countBetween(this.#next, state.lastSequence) + (this.order?.heldBack ?? 0);
+      return index.countBetween(this.#next, state.lastSequence) + (this.order?.backlogged ?? 0);
     }
     return this.#next > state.lastSequence
-      ? (this.order?.heldBack ?? 0)
+      ? (this.order?.backlogged ?? 0)
       : this.pendingOf(this.#stream.storedFor(this.#listener));
   }
 

@@ -13,7 +13,7 @@ import { type AccountClient, noSubscription } from "../client/account-client.ts"
 import { isReservedDestination } from "../reserved-destination.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
-import type { RemovalGuard } from "../stream/held-messages.ts";
+import type { RemovalGuard } from "../stream/protected-messages.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { DeadLetterStatus } from "./consumer-status.ts";
 import {
@@ -30,7 +30,7 @@ const maxInFlight = 64;
 const replyTimeoutMillis = 5000;
 /**
  * When #released grows beyond this, removed messages are pruned from it. A stream keeps at most this many expired messages
- * waiting for their dead letters (`maxHeld` in held-messages.ts).
+ * waiting for their dead letters (`maxProtected` in protected-messages.ts).
  */
 const maxRemembered = 1000;
 /** The interval at which a persistent failure is logged. */
@@ -98,7 +98,7 @@ export class DeadLetters implements RemovalGuard {
     const { exceeded, order } = core.ledger;
     this.#due = [...exceeded.keys()].filter((sequence) => !order?.blocked.has(sequence));
     this.#owed = new Set(this.#due);
-    this.#keeping = core.deps.stream.held?.keep(core.owner, this);
+    this.#keeping = core.deps.stream.protectedMessages?.keep(core.owner, this);
     this.#schedule();
   }
 
@@ -140,7 +140,7 @@ export class DeadLetters implements RemovalGuard {
     return this.#owed.has(sequence);
   }
 
-  holds(sequence: number): boolean {
+  protects(sequence: number): boolean {
     const { ledger, cursor } = this.#core;
     const index = ledger.pending.find(sequence);
     if (index !== -1) {
@@ -154,8 +154,8 @@ export class DeadLetters implements RemovalGuard {
     }
     // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of each subject. Messages in
     // that range get no dead letter if they expire undelivered.
-    const isHeldBack = ledger.order?.heldBack.has(sequence) === true;
-    const isPassed = !isHeldBack && (sequence < cursor.next || sequence <= cursor.resume);
+    const isBacklogged = ledger.order?.backlogged.has(sequence) === true;
+    const isPassed = !isBacklogged && (sequence < cursor.next || sequence <= cursor.resume);
     if (isPassed || this.#released.has(sequence)) {
       return false;
     }
@@ -340,7 +340,7 @@ export class DeadLetters implements RemovalGuard {
   #abandon(sequence: number): void {
     this.#warnLoop(sequence);
     this.#forget(sequence);
-    this.#core.deps.stream.held?.release(sequence);
+    this.#core.deps.stream.protectedMessages?.release(sequence);
   }
 
   #warnLoop(sequence: number): void {
@@ -394,7 +394,7 @@ export class DeadLetters implements RemovalGuard {
     this.#forget(sequence);
     this.#core.acknowledge(sequence);
     this.#core.raiseFloor();
-    this.#core.deps.stream.held?.release(sequence);
+    this.#core.deps.stream.protectedMessages?.release(sequence);
     if (this.#failed.length === 0 && this.#problem !== "") {
       this.#problem = "";
       this.#retry.succeeded();

@@ -25,7 +25,7 @@ export interface ClusteredEngineDeps
   > {
   readonly holding: Holding;
   /** Called when the named server has the better claim to this server's peer ID. */
-  readonly onDuplicate: (holder: string) => void;
+  readonly onDuplicate: (owner: string) => void;
   readonly clusterName: () => string;
   readonly frames: PeerTransport & Disposable;
   readonly messages: PeerTransport & Disposable;

@@ -361,7 +361,7 @@ export class EngineCluster {
         const isRenamed = (this.status.registeredName(peer) ?? name) !== name;
         return { name, isJoined: this.status.isJoined, isRenamed, startMillis };
       },
-      onDuplicate: (holder) => storage.timers.endOfTurn(() => onDuplicate(holder)),
+      onDuplicate: (owner) => storage.timers.endOfTurn(() => onDuplicate(owner)),
     });
   }
 

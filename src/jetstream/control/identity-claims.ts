@@ -21,7 +21,7 @@ export interface IdentityClaimsDeps {
   readonly peer: string;
   readonly claim: () => Claim;
   /** Called with the name of the server that keeps the ID. */
-  readonly onDuplicate: (holder: string) => void;
+  readonly onDuplicate: (owner: string) => void;
 }
 
 export class IdentityClaims implements Disposable {

@@ -39,13 +39,13 @@ const shareOfStep = 0.1;
 const minMovesPerStep = 4;
 const maxMovesPerStep = 32;
 /** A stream stays this long with the server that the balancer gave it to. */
-const movedHoldMillis = 300_000;
+const movedPinMillis = 300_000;
 /** A stream is left alone this long after a step-down that named no server. */
-const longHoldMillis = 3_600_000;
-const maxHoldsPerReport = 1000;
+const longPinMillis = 3_600_000;
+const maxPinsPerReport = 1000;
 
 /** A reason not to balance a stream. Of two holds for one stream, the one from the later Raft term applies. */
-interface Hold {
+interface Pin {
   readonly group: string;
   readonly term: number;
   /** The hold applies while this server leads; "" means any server. */
@@ -72,9 +72,9 @@ interface Report {
   readonly isAccepting: boolean;
   /** The server has leaderships to transfer. */
   readonly isShedding: boolean;
-  /** The server has just begun the transfers that `holds` describes. */
+  /** The server has just begun the transfers that `pins` describes. */
   readonly hasMoved: boolean;
-  readonly holds: readonly Hold[];
+  readonly pins: readonly Pin[];
   /** The round trips to the other servers of the cluster. Earlier releases report none. */
   readonly distances: readonly Distance[];
 }
@@ -91,8 +91,8 @@ const reportCodec = record<Report>({
   isAccepting: flag,
   isShedding: flag,
   hasMoved: flag,
-  holds: list(
-    record<Hold>({ group: text(), term: number, leader: text(), isChosen: flag, millis: number }),
+  pins: list(
+    record<Pin>({ group: text(), term: number, leader: text(), isChosen: flag, millis: number }),
   ),
   distances: appendedList(record<Distance>({ peer: text(), millis: number })),
 });
@@ -131,7 +131,7 @@ export class LeaderBalancer implements Disposable {
   /** The latest report of each other server, without its holds. */
   readonly #reports: Map<PeerId, Report> = new Map();
   /** Keyed by group. Servers pass them on to each other, so they outlast a rolling restart. */
-  readonly #holds: Map<string, Hold> = new Map();
+  readonly #pins: Map<string, Pin> = new Map();
   /** When each other server last began to accept leaderships. */
   readonly #acceptingSince: Map<PeerId, number> = new Map();
   readonly #distances: LeastDistances = new LeastDistances();
@@ -169,10 +169,10 @@ export class LeaderBalancer implements Disposable {
   /** An operator has made this server step down. `to` is null if the request left the choice to the group. */
   steppedDown({ name, term }: ReplicaGroup, to: ReplicaId | null): void {
     const leader = to === null ? "" : peerOf(to);
-    const millis = this.#now + longHoldMillis;
-    const hold = { group: name, term, leader, isChosen: to !== null, millis } as const;
-    this.#holds.set(name, hold);
-    this.#publish([hold], true);
+    const millis = this.#now + longPinMillis;
+    const pin = { group: name, term, leader, isChosen: to !== null, millis } as const;
+    this.#pins.set(name, pin);
+    this.#publish([pin], true);
   }
 
   get #now(): number {
@@ -188,7 +188,7 @@ export class LeaderBalancer implements Disposable {
     this.#measureDistances(plannedMillis);
     const { load, idle } = this.#measure();
     const hasReasonToMove =
-      load >= minLoad || this.#holds.size > 0 || this.#distances.hasDistantPeer;
+      load >= minLoad || this.#pins.size > 0 || this.#distances.hasDistantPeer;
     const moves = isAccepting && hasReasonToMove ? this.#plan(load, this.#leaderships()) : noMoves;
     this.#imbalancedRounds = moves.length > 0 ? this.#imbalancedRounds + 1 : 0;
     const isDue = this.#imbalancedRounds >= confirmRounds && this.#hasTurn;
@@ -204,7 +204,7 @@ export class LeaderBalancer implements Disposable {
     } else if (--this.#roundsUntilRepeat < 0 && meta.isCurrent) {
       this.#roundsUntilRepeat = repeatRounds;
       this.#status = status;
-      this.#publish(this.#currentHolds());
+      this.#publish(this.#currentPins());
     } else if (isChanged) {
       this.#status = status;
       this.#publish([]);
@@ -313,22 +313,22 @@ export class LeaderBalancer implements Disposable {
     const returning: LeaderMove<Leadership>[] = [];
     const movable: Leadership[] = [];
     for (const leadership of led) {
-      const hold = this.#holdOf(leadership.group);
+      const pin = this.#pinOf(leadership.group);
       const able = this.#targetsOf(leadership, accepting);
       const effects = able.map((peer) => this.#effectOf(leadership.group, peer));
       const targets = able.filter((_, at) => effects[at] !== "slower");
       const faster = able.filter((_, at) => effects[at] === "faster");
       const nearer = faster[returning.length % faster.length];
-      if (hold === null && nearer !== undefined) {
+      if (pin === null && nearer !== undefined) {
         returning.push({ leadership, to: nearer });
-      } else if (hold === null) {
+      } else if (pin === null) {
         movable.push({ ...leadership, targets });
-      } else if (hold.leader !== "" && able.includes(hold.leader)) {
-        returning.push({ leadership, to: hold.leader });
-      } else if (hold.leader !== "" && !hold.isChosen) {
+      } else if (pin.leader !== "" && able.includes(pin.leader)) {
+        returning.push({ leadership, to: pin.leader });
+      } else if (pin.leader !== "" && !pin.isChosen) {
         // The earlier move could not consider a server that has become available since.
         const isNew = (peer: PeerId): boolean =>
-          (this.#acceptingSince.get(peer) ?? 0) > hold.millis - movedHoldMillis;
+          (this.#acceptingSince.get(peer) ?? 0) > pin.millis - movedPinMillis;
         movable.push({ ...leadership, targets: targets.filter(isNew) });
       }
     }
@@ -358,14 +358,14 @@ export class LeaderBalancer implements Disposable {
   }
 
   /** Returns null if the stream, which this server leads, may be balanced. */
-  #holdOf({ name, members }: ReplicaGroup): Hold | null {
-    const hold = this.#holds.get(name);
-    const applies = hold?.isChosen
-      ? members.voters.some((id) => peerOf(id) === hold.leader)
-      : hold !== undefined &&
-        hold.millis > this.#now &&
-        ["", this.#deps.replicator.peer].includes(hold.leader);
-    return applies ? (hold ?? null) : null;
+  #pinOf({ name, members }: ReplicaGroup): Pin | null {
+    const pin = this.#pins.get(name);
+    const applies = pin?.isChosen
+      ? members.voters.some((id) => peerOf(id) === pin.leader)
+      : pin !== undefined &&
+        pin.millis > this.#now &&
+        ["", this.#deps.replicator.peer].includes(pin.leader);
+    return applies ? (pin ?? null) : null;
   }
 
   #targetsOf({ group, meter }: Leadership, accepting: readonly Report[]): readonly PeerId[] {
@@ -385,18 +385,18 @@ export class LeaderBalancer implements Disposable {
 
   #carryOut(moves: readonly LeaderMove<Leadership>[]): void {
     const { meta, log, transfer } = this.#deps;
-    const until = this.#now + movedHoldMillis;
-    const holds: Hold[] = [];
+    const until = this.#now + movedPinMillis;
+    const pins: Pin[] = [];
     for (const { leadership, to } of moves) {
       const { replica, group, meter } = leadership;
       const id = group.members.voters.find((voter) => peerOf(voter) === to);
       meter.offered = { serverId: this.#reports.get(to)?.serverId ?? "", until };
       if (id !== undefined && transfer(replica, id)) {
         const { name, term } = group;
-        const isChosen = this.#holdOf(group)?.isChosen === true;
-        const hold = { group: name, term, leader: to, isChosen, millis: until };
-        holds.push(hold);
-        this.#holds.set(name, hold);
+        const isChosen = this.#pinOf(group)?.isChosen === true;
+        const pin = { group: name, term, leader: to, isChosen, millis: until };
+        pins.push(pin);
+        this.#pins.set(name, pin);
         const stream = `'${replica.local.access.account} > ${replica.local.name}'`;
         const isNearer = this.#effectOf(group, to) === "faster";
         const reason = isNearer ? ", which is nearer to a quorum" : " to balance the load";
@@ -406,17 +406,17 @@ export class LeaderBalancer implements Disposable {
       }
     }
     this.#pausedUntil = this.#now + pauseMillis;
-    this.#publish(holds, true);
+    this.#publish(pins, true);
   }
 
   // --- reports
 
   /** Also forgets the holds that have expired or whose stream was deleted, and the reports of removed servers. */
-  #currentHolds(): readonly Hold[] {
+  #currentPins(): readonly Pin[] {
     const { state } = this.#deps.meta;
-    for (const { group, isChosen, millis } of this.#holds.values()) {
+    for (const { group, isChosen, millis } of this.#pins.values()) {
       if (state?.streams.has(group) !== true || (!isChosen && millis <= this.#now)) {
-        this.#holds.delete(group);
+        this.#pins.delete(group);
       }
     }
     for (const peer of this.#reports.keys()) {
@@ -426,21 +426,21 @@ export class LeaderBalancer implements Disposable {
         this.#distances.forget(peer);
       }
     }
-    return [...this.#holds.values()];
+    return [...this.#pins.values()];
   }
 
-  #publish(holds: readonly Hold[], hasMoved = false): void {
+  #publish(pins: readonly Pin[], hasMoved = false): void {
     const { systemClient, replicator, serverId } = this.#deps;
     const distances = this.#neighbours.map(({ peer }) => ({
       peer,
       millis: Math.round(replicator.roundTripMillis(peer)),
     }));
     const head = { ...this.#status, peer: replicator.peer, serverId, hasMoved, distances };
-    for (let first = 0; first === 0 || first < holds.length; first += maxHoldsPerReport) {
-      const some = holds
-        .slice(first, first + maxHoldsPerReport)
-        .map((hold) => ({ ...hold, millis: Math.max(Math.round(hold.millis - this.#now), 0) }));
-      systemClient.publish(subject, encode(reportCodec, { ...head, holds: some }));
+    for (let first = 0; first === 0 || first < pins.length; first += maxPinsPerReport) {
+      const some = pins
+        .slice(first, first + maxPinsPerReport)
+        .map((pin) => ({ ...pin, millis: Math.max(Math.round(pin.millis - this.#now), 0) }));
+      systemClient.publish(subject, encode(reportCodec, { ...head, pins: some }));
     }
   }
 
@@ -459,14 +459,14 @@ export class LeaderBalancer implements Disposable {
       // The sender has just started, and knows neither this server's load nor the holds.
       this.#roundsUntilRepeat = 0;
     }
-    this.#reports.set(report.peer, { ...report, holds: [] });
+    this.#reports.set(report.peer, { ...report, pins: [] });
     if (report.hasMoved) {
       this.#pausedUntil = this.#now + pauseMillis;
     }
-    for (const hold of report.holds) {
-      const knownTerm = this.#holds.get(hold.group)?.term ?? -1;
-      if (hold.term > knownTerm || (hold.term === knownTerm && report.hasMoved)) {
-        this.#holds.set(hold.group, { ...hold, millis: this.#now + hold.millis });
+    for (const pin of report.pins) {
+      const knownTerm = this.#pins.get(pin.group)?.term ?? -1;
+      if (pin.term > knownTerm || (pin.term === knownTerm && report.hasMoved)) {
+        this.#pins.set(pin.group, { ...pin, millis: this.#now + pin.millis });
       }
     }
   }

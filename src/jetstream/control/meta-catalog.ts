@@ -63,7 +63,7 @@ const maxBlockedChangeMillis = 2000;
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
 /** How long consumers cannot be created while an update with new consumer limits is on its way, plus four round trips. */
-const consumerHoldMillis = 1000;
+const consumerBlockMillis = 1000;
 
 export interface MetaCatalogDeps extends ControlDeps {
   readonly streamsOf: (account: string) => ConfigIndex;
@@ -387,8 +387,8 @@ export class MetaCatalog implements StreamCatalog {
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
       const error = consumerLimitError(local.consumerSet.all, limits);
       if (error === null) {
-        const holdMillis = consumerHoldMillis + 4 * this.#deps.replicator.maxDelayMillis;
-        const untilMillis = this.#deps.context().clock.monotonicMillis() + holdMillis;
+        const blockMillis = consumerBlockMillis + 4 * this.#deps.replicator.maxDelayMillis;
+        const untilMillis = this.#deps.context().clock.monotonicMillis() + blockMillis;
         this.#checked.set(local, { config: local.access.config, untilMillis });
       }
       finish(error);

@@ -17,16 +17,16 @@ export function nameToRegister(
   wanted: string,
   { registered, running }: ServerNames,
 ): string {
-  const holdersOf = (held: string): readonly PeerId[] =>
-    [...registered.keys()].filter((one) => registered.get(one) === held);
+  const peersNamed = (serverName: string): readonly PeerId[] =>
+    [...registered.keys()].filter((one) => registered.get(one) === serverName);
   const present = registered.get(peer);
   // A later holder of a name is a replacement, which has no place of its own yet.
-  const own = present !== undefined && holdersOf(present)[0] === peer ? present : undefined;
+  const own = present !== undefined && peersNamed(present)[0] === peer ? present : undefined;
   const visited = new Set<string>();
   let name = wanted;
   while (!visited.has(name)) {
     visited.add(name);
-    const movedTo = holdersOf(name)
+    const movedTo = peersNamed(name)
       .filter((one) => one !== peer)
       .map(running);
     if (movedTo.includes(undefined)) {

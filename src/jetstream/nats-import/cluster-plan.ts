@@ -10,8 +10,8 @@ import {
   type AssignedStream,
   type Assignments,
   byRecency,
-  type HeldConsumer,
-  type HeldStream,
+  type FoundConsumer,
+  type FoundStream,
   type Inventory,
 } from "./inventory.ts";
 import { contradict } from "./message-digest.ts";
@@ -30,7 +30,7 @@ export interface ClusterPlan {
   readonly conflicts: number;
 }
 
-export interface PlannedStream extends Pick<HeldStream, "account" | "name" | "description"> {
+export interface PlannedStream extends Pick<FoundStream, "account" | "name" | "description"> {
   /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
   readonly server: ServerInventory | null;
   /** The names of the remaining servers that had its replicas. */
@@ -42,7 +42,7 @@ export interface PlannedStream extends Pick<HeldStream, "account" | "name" | "de
 
 interface Replica<T> {
   readonly server: ServerInventory;
-  readonly held: T;
+  readonly found: T;
 }
 
 /** Returns the assignment according to one server's own copy of the meta group's state. */
@@ -54,8 +54,8 @@ export function planCluster(
 ): ClusterPlan {
   const servers = inventories.toSorted((one, other) => (one.peer < other.peer ? -1 : 1));
   const replicas = Map.groupBy(
-    servers.flatMap((server) => server.streams.map((held) => ({ server, held }))),
-    ({ held }) => keyOf(held),
+    servers.flatMap((server) => server.streams.map((found) => ({ server, found }))),
+    ({ found }) => keyOf(found),
   );
   const [latest] = servers.toSorted(byRecency).flatMap(({ assignments }) => assignments ?? []);
   const byKey = (assignments: Assignments | null | undefined): Map<string, AssignedStream> =>
@@ -64,8 +64,8 @@ export function planCluster(
   const known = new Map(servers.map((server) => [server, byKey(server.assignments)]));
   const plan: PlannedStream[] = [];
   let conflicts = 0;
-  for (const [key, { account, name }] of new Map<string, HeldStream | AssignedStream>([
-    ...servers.flatMap(({ streams }) => streams.map((held) => [keyOf(held), held] as const)),
+  for (const [key, { account, name }] of new Map<string, FoundStream | AssignedStream>([
+    ...servers.flatMap(({ streams }) => streams.map((found) => [keyOf(found), found] as const)),
     ...assigned,
   ])) {
     const report = reportOn(streamLabel({ account, name }), onProblem);
@@ -103,10 +103,10 @@ export function planCluster(
       plan.push({
         account,
         name,
-        description: (assignment ?? best.held).description,
+        description: (assignment ?? best.found).description,
         server: best.server,
         formerServers,
-        bytes: best.held.bytes,
+        bytes: best.found.bytes,
         consumers: consumersOf(candidates, assignment, knownTo),
       });
     }
@@ -125,18 +125,18 @@ export function reportRemoved(
 ): number {
   const planned = new Set(streams.map(keyOf));
   let conflicts = 0;
-  for (const held of server.streams) {
-    const isSafe = held.messages === 0 || planned.has(keyOf(held));
+  for (const found of server.streams) {
+    const isSafe = found.messages === 0 || planned.has(keyOf(found));
     conflicts += isSafe ? 0 : 1;
-    reportOn(streamLabel({ ...held, name: held.name }), onProblem)(
+    reportOn(streamLabel({ ...found, name: found.name }), onProblem)(
       isSafe ? "warning" : "error",
-      `this server was removed from the cluster, so its replica is not imported${isSafe ? "" : ", and the cluster has no such stream"}: ${describeReplica({ server, held })}`,
+      `this server was removed from the cluster, so its replica is not imported${isSafe ? "" : ", and the cluster has no such stream"}: ${describeReplica({ server, found })}`,
     );
   }
   return conflicts;
 }
 
-function keyOf({ account, name }: Pick<HeldStream, "account" | "name">): string {
+function keyOf({ account, name }: Pick<FoundStream, "account" | "name">): string {
   return `${account} ${name}`;
 }
 
@@ -149,7 +149,7 @@ export function isRenamed({ peer, peers }: ServerInventory): boolean {
 function formerServersOf(
   servers: readonly ServerInventory[],
   assignment: Assigned | undefined,
-  candidates: readonly Replica<HeldStream>[],
+  candidates: readonly Replica<FoundStream>[],
 ): readonly string[] {
   const assigned = servers.filter(({ peer }) => assignment?.peers.includes(peer));
   const all = new Set([...assigned, ...candidates.map(({ server }) => server)]);
@@ -158,34 +158,34 @@ function formerServersOf(
 
 /** Returns null if the chosen replica is assigned to its server, and equal to all others. */
 function objectionTo(
-  { server, held }: Replica<HeldStream>,
-  candidates: readonly Replica<HeldStream>[],
+  { server, found }: Replica<FoundStream>,
+  candidates: readonly Replica<FoundStream>[],
   assignment: Assigned | undefined,
 ): [isSafe: boolean, text: string] | null {
   const { peer, serverName } = server;
   if (assignment?.peers.includes(peer) === false && !isRenamed(server)) {
     return [false, `its servers have no files, and an outdated replica on ${serverName} is chosen`];
   }
-  if (mayLackCommitted(held, candidates, assignment)) {
+  if (mayLackCommitted(found, candidates, assignment)) {
     return [
       false,
-      `messages after sequence ${held.lastSequence} may have been acknowledged, but are only in its Raft logs (to include them, start the nats-server cluster, stop it cleanly while it is idle, and import again)`,
+      `messages after sequence ${found.lastSequence} may have been acknowledged, but are only in its Raft logs (to include them, start the nats-server cluster, stop it cleanly while it is idle, and import again)`,
     ];
   }
-  return candidates.every((one) => isSame(one.held, held))
+  return candidates.every((one) => isSame(one.found, found))
     ? null
-    : [isUndisputed(held, candidates), `its replicas differ, and that of ${serverName} is chosen`];
+    : [isUndisputed(found, candidates), `its replicas differ, and that of ${serverName} is chosen`];
 }
 
 /** Whether a quorum may have logged a message that the chosen replica lacks. A replica without files may have had it too. */
 function mayLackCommitted(
-  chosen: HeldStream,
-  candidates: readonly Replica<HeldStream>[],
+  chosen: FoundStream,
+  candidates: readonly Replica<FoundStream>[],
   assignment: Assigned | undefined,
 ): boolean {
   const replicas = Math.max(assignment?.peers.length ?? 0, candidates.length);
   const without = candidates.filter(
-    ({ held }) => held.lastSequence + held.unstoredMessages <= chosen.lastSequence,
+    ({ found }) => found.lastSequence + found.unstoredMessages <= chosen.lastSequence,
   );
   return without.length < candidates.length && 2 * without.length < replicas;
 }
@@ -196,7 +196,7 @@ function mayLackCommitted(
  */
 function whyLeftOut(
   servers: readonly ServerInventory[],
-  replicas: readonly Replica<HeldStream>[],
+  replicas: readonly Replica<FoundStream>[],
   knownTo: KnownTo,
 ): [isSafe: boolean, text: string] {
   const unaware = servers.filter((server) => knownTo(server) !== undefined);
@@ -204,11 +204,11 @@ function whyLeftOut(
     2 * unaware.length <= servers.length &&
     replicas.every(({ server }) => unaware.includes(server));
   const reason = wasDeleted ? "the cluster had deleted it" : "the meta group does not list it";
-  const isEmpty = replicas.every(({ held }) => held.messages === 0);
+  const isEmpty = replicas.every(({ found }) => found.messages === 0);
   return [wasDeleted || isEmpty, `${reason}, so its files are not imported`];
 }
 
-function reportOutdated(replicas: readonly Replica<HeldStream>[], report: Report): void {
+function reportOutdated(replicas: readonly Replica<FoundStream>[], report: Report): void {
   for (const one of replicas) {
     report(
       "warning",
@@ -217,9 +217,9 @@ function reportOutdated(replicas: readonly Replica<HeldStream>[], report: Report
   }
 }
 
-function describeReplica({ server, held }: Replica<HeldStream>): string {
-  const checksum = (held.checkpoints.at(-1)?.sum ?? 0).toString(16);
-  return `${server.serverName} has ${plural(held.messages, "message")} up to sequence ${held.lastSequence} (${held.bytes} bytes, checksum ${checksum})`;
+function describeReplica({ server, found }: Replica<FoundStream>): string {
+  const checksum = (found.checkpoints.at(-1)?.sum ?? 0).toString(16);
+  return `${server.serverName} has ${plural(found.messages, "message")} up to sequence ${found.lastSequence} (${found.bytes} bytes, checksum ${checksum})`;
 }
 
 /**
@@ -255,18 +255,18 @@ function preferred<T>(
  * the streams over the servers when their replicas are equal.
  */
 function chooseAmong(
-  candidates: readonly Replica<HeldStream>[],
+  candidates: readonly Replica<FoundStream>[],
   turn: number,
-): Replica<HeldStream> | undefined {
-  const sorted = candidates.toSorted((one, other) => compareReplicas(one.held, other.held));
-  const latest = sorted.filter(({ held }) => held.lastSequence === sorted[0]?.held.lastSequence);
-  const best = latest.find(({ held }) => hasMajority(held, candidates)) ?? latest[0];
-  const equal = latest.filter(({ held }) => isSame(held, best?.held ?? held));
+): Replica<FoundStream> | undefined {
+  const sorted = candidates.toSorted((one, other) => compareReplicas(one.found, other.found));
+  const latest = sorted.filter(({ found }) => found.lastSequence === sorted[0]?.found.lastSequence);
+  const best = latest.find(({ found }) => hasMajority(found, candidates)) ?? latest[0];
+  const equal = latest.filter(({ found }) => isSame(found, best?.found ?? found));
   return equal[turn % equal.length];
 }
 
-function hasMajority(replica: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
-  const equal = all.filter(({ held }) => isSame(held, replica));
+function hasMajority(replica: FoundStream, all: readonly Replica<FoundStream>[]): boolean {
+  const equal = all.filter(({ found }) => isSame(found, replica));
   return !replica.isDamaged && 2 * equal.length > all.length;
 }
 
@@ -275,28 +275,28 @@ function hasMajority(replica: HeldStream, all: readonly Replica<HeldStream>[]): 
  * merely behind, are known to be damaged, or have expired more messages because their servers stopped later. The messages
  * that they have must also match.
  */
-function isUndisputed(chosen: HeldStream, all: readonly Replica<HeldStream>[]): boolean {
+function isUndisputed(chosen: FoundStream, all: readonly Replica<FoundStream>[]): boolean {
   const decoded = decodeStreamDescription(chosen.description);
   const expires =
     decoded.ok && (decoded.value.config.maxAgeNanos > 0n || decoded.value.config.allowMessageTtl);
-  const absentIn = ({ lastSequence, messages }: HeldStream): number => lastSequence - messages;
-  const isCovered = ({ held }: Replica<HeldStream>): boolean =>
-    held.lastSequence < chosen.lastSequence
-      ? held.messages === 0 || absentIn(chosen) <= absentIn(held)
-      : held.messages === chosen.messages ||
-        (held.messages < chosen.messages && (held.isDamaged || expires));
+  const absentIn = ({ lastSequence, messages }: FoundStream): number => lastSequence - messages;
+  const isCovered = ({ found }: Replica<FoundStream>): boolean =>
+    found.lastSequence < chosen.lastSequence
+      ? found.messages === 0 || absentIn(chosen) <= absentIn(found)
+      : found.messages === chosen.messages ||
+        (found.messages < chosen.messages && (found.isDamaged || expires));
   return (
     hasMajority(chosen, all) ||
-    all.every((one) => isCovered(one) && !contradict(chosen.checkpoints, one.held.checkpoints))
+    all.every((one) => isCovered(one) && !contradict(chosen.checkpoints, one.found.checkpoints))
   );
 }
 
-function isSame(one: HeldStream, other: HeldStream): boolean {
+function isSame(one: FoundStream, other: FoundStream): boolean {
   return compareReplicas(one, other) === 0 && !contradict(one.checkpoints, other.checkpoints);
 }
 
 /** Orders the most complete first. */
-function compareReplicas(one: HeldStream, other: HeldStream): number {
+function compareReplicas(one: FoundStream, other: FoundStream): number {
   return (
     other.lastSequence - one.lastSequence ||
     Number(one.isDamaged) - Number(other.isDamaged) ||
@@ -309,9 +309,9 @@ function compareReplicas(one: HeldStream, other: HeldStream): number {
  * subject can move some replicas past messages that were never delivered, so among those that made the same deliveries, the one
  * with the lowest position is chosen. It skips again what the consumer does not need.
  */
-function chooseState(replicas: readonly Replica<HeldConsumer>[]): HeldConsumer | undefined {
+function chooseState(replicas: readonly Replica<FoundConsumer>[]): FoundConsumer | undefined {
   const sorted = replicas
-    .map(({ held }) => held)
+    .map(({ found }) => found)
     .sort(
       (one, other) =>
         byLog(one, other) || other.deliveries - one.deliveries || one.pending - other.pending,
@@ -323,12 +323,12 @@ function chooseState(replicas: readonly Replica<HeldConsumer>[]): HeldConsumer |
   return lowest ?? best;
 }
 
-function byLog(one: HeldConsumer, other: HeldConsumer): number {
+function byLog(one: FoundConsumer, other: FoundConsumer): number {
   return other.logTerm - one.logTerm || other.logIndex - one.logIndex;
 }
 
 /** A replica with a shorter log may lack acknowledgements, or the entry that sets the start position. */
-function hasSameDeliveries(one: HeldConsumer, best: HeldConsumer): boolean {
+function hasSameDeliveries(one: FoundConsumer, best: FoundConsumer): boolean {
   return (
     one.snapshot !== null &&
     one.deliveries === best.deliveries &&
@@ -338,14 +338,14 @@ function hasSameDeliveries(one: HeldConsumer, best: HeldConsumer): boolean {
 
 /** A consumer may have fewer replicas than its stream, so its state may come from another server than the messages. */
 function consumersOf(
-  candidates: readonly Replica<HeldStream>[],
+  candidates: readonly Replica<FoundStream>[],
   stream: AssignedStream | undefined,
   knownTo: KnownTo,
 ): readonly EncodedConsumer[] {
-  const all = candidates.flatMap(({ server, held }) =>
-    held.consumers.map((one) => ({ server, held: one })),
+  const all = candidates.flatMap(({ server, found }) =>
+    found.consumers.map((one) => ({ server, found: one })),
   );
-  const byName = Map.groupBy(all, ({ held }) => held.name);
+  const byName = Map.groupBy(all, ({ found }) => found.name);
   if (stream === undefined) {
     return [...byName.values()].flatMap((replicas) => chooseState(replicas) ?? []);
   }

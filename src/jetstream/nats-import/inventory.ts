@@ -17,7 +17,7 @@ import {
 import type { Checkpoint } from "./message-digest.ts";
 import type { EncodedConsumer } from "./stream-writer.ts";
 
-export interface HeldConsumer extends EncodedConsumer {
+export interface FoundConsumer extends EncodedConsumer {
   /** The term and index of the last entry of its Raft group on this server; 0 if it has none. */
   readonly logTerm: number;
   readonly logIndex: number;
@@ -34,7 +34,7 @@ interface Content {
 }
 
 /** One server's replica of a stream. */
-export interface HeldStream extends Content {
+export interface FoundStream extends Content {
   readonly account: string;
   readonly name: string;
   readonly description: Uint8Array;
@@ -44,7 +44,7 @@ export interface HeldStream extends Content {
   readonly unstoredMessages: number;
   /** Some of its messages could not be read. */
   readonly isDamaged: boolean;
-  readonly consumers: readonly HeldConsumer[];
+  readonly consumers: readonly FoundConsumer[];
 }
 
 /** A stream or consumer according to nats-server's meta group. */
@@ -74,7 +74,7 @@ export interface Inventory {
   readonly peers: readonly string[];
   /** Null if this server's copy of the meta group's state is unreadable. */
   readonly assignments: Assignments | null;
-  readonly streams: readonly HeldStream[];
+  readonly streams: readonly FoundStream[];
 }
 
 /** Orders the most recent state of the meta group first. A deposed leader may have the longest log, so the term decides. */
@@ -94,8 +94,8 @@ const assignedFields = {
   peers: list(text<string>()),
 };
 
-interface StoredStream extends Omit<HeldStream, keyof Content | "consumers" | "unstoredMessages"> {
-  readonly consumers: readonly Omit<HeldConsumer, "logTerm">[];
+interface StoredStream extends Omit<FoundStream, keyof Content | "consumers" | "unstoredMessages"> {
+  readonly consumers: readonly Omit<FoundConsumer, "logTerm">[];
 }
 
 interface StoredInventory extends Pick<Inventory, "peers"> {
@@ -132,7 +132,7 @@ const storedCodec = record<StoredInventory>({
       messages: number,
       isDamaged: flag,
       consumers: list(
-        record<Omit<HeldConsumer, "logTerm">>({
+        record<Omit<FoundConsumer, "logTerm">>({
           name: text(),
           description: bytes,
           snapshot: nullable(bytes),
@@ -174,7 +174,7 @@ export const inventoryCodec: Codec<Inventory> = {
         ...one,
         ...(contents[at] ?? unknown),
         unstoredMessages: unstored[at] ?? 0,
-        consumers: one.consumers.map((held) => ({ ...held, logTerm: terms[termAt++] ?? 0 })),
+        consumers: one.consumers.map((found) => ({ ...found, logTerm: terms[termAt++] ?? 0 })),
       })),
     };
   },
@@ -210,11 +210,11 @@ export function describePeer(
   names: ReadonlyMap<string, string>,
   assignments: Assignments | null,
 ): string {
-  const held = assignments?.streams.filter(({ peers }) => peers.includes(peer)) ?? [];
-  const only = held.filter(({ peers }) => peers.length === 1);
+  const found = assignments?.streams.filter(({ peers }) => peers.includes(peer)) ?? [];
+  const only = found.filter(({ peers }) => peers.length === 1);
   const named = only.slice(0, maxNamedStreams).map(({ account, name }) => `'${account} > ${name}'`);
   const more = only.length > named.length ? ` and ${only.length - named.length} more` : "";
   const unique = only.length === 0 ? "" : `, the only replica of ${named.join(", ")}${more}`;
-  const streams = assignments === null ? "" : `, ${plural(held.length, "stream")}${unique}`;
+  const streams = assignments === null ? "" : `, ${plural(found.length, "stream")}${unique}`;
   return `${names.get(peer) ?? "a server of unknown name"} (peer ID ${peer}${streams})`;
 }

@@ -18,7 +18,7 @@ import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { maxHeaderBytes } from "../stream/publish/rules/headers.ts";
 import type { Report } from "./import-problem.ts";
-import type { HeldConsumer, HeldStream } from "./inventory.ts";
+import type { FoundConsumer, FoundStream } from "./inventory.ts";
 import type { NatsCluster } from "./nats-cluster.ts";
 import {
   type NatsConsumer,
@@ -110,8 +110,8 @@ function spaceFor({ messages: { index, fileBytes }, consumers, description }: Na
 export async function readStreams(
   deps: StoreReadingDeps,
   names: readonly NatsStreamName[],
-): Promise<readonly HeldStream[]> {
-  const held: HeldStream[] = [];
+): Promise<readonly FoundStream[]> {
+  const found: FoundStream[] = [];
   await forEachConcurrently(names, maxConcurrentStreams, async (name) => {
     let isDamaged = false;
     const onProblem: OnProblem = (problem) => {
@@ -135,7 +135,7 @@ export async function readStreams(
     if (deps.cluster !== null) {
       const { account, lastSequence, bytes } = summary;
       const description = encodeStreamDescription(stream.description);
-      held.push({
+      found.push({
         account,
         name: stream.description.config.name,
         description,
@@ -146,7 +146,7 @@ export async function readStreams(
       });
     }
   });
-  return held;
+  return found;
 }
 
 async function readStream(
@@ -154,7 +154,7 @@ async function readStream(
   stream: NatsStream,
   report: Report,
 ): Promise<
-  Pick<HeldStream, "messages" | "unstoredMessages" | "checkpoints" | "consumers"> & {
+  Pick<FoundStream, "messages" | "unstoredMessages" | "checkpoints" | "consumers"> & {
     readonly summary: StreamSummary;
   }
 > {
@@ -178,7 +178,7 @@ async function readStream(
       writer?.add(record);
     }
   };
-  let consumers: readonly HeldConsumer[] = [];
+  let consumers: readonly FoundConsumer[] = [];
   try {
     for (const bytes of messages.read(visit, report)) {
       deps.onProgress(bytes);
@@ -244,7 +244,7 @@ function isJoining({ cluster, isStandalone }: StoreReadingDeps): boolean {
 
 type ReplayedConsumer = NatsConsumer &
   ConsumerWithState &
-  Pick<HeldConsumer, "logTerm" | "logIndex">;
+  Pick<FoundConsumer, "logTerm" | "logIndex">;
 
 function replayedConsumers(
   { cluster }: StoreReadingDeps,
@@ -274,7 +274,7 @@ async function consumersOf(
   stream: NatsStream,
   replayed: readonly ReplayedConsumer[],
   writer: StreamWriter | null,
-): Promise<readonly HeldConsumer[]> {
+): Promise<readonly FoundConsumer[]> {
   // nats-server chooses the last message again at each start.
   const stored = replayed.map((one) =>
     one.state === null && startsAtLastMessage(one.config)
@@ -296,7 +296,7 @@ async function consumersOf(
 function encodeConsumer(
   { wallMillis }: StoreReadingDeps,
   { description, state, logTerm, logIndex }: ReplayedConsumer,
-): HeldConsumer {
+): FoundConsumer {
   return {
     name: description.name,
     description: encodeConsumerDescription(description),

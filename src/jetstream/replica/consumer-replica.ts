@@ -19,7 +19,7 @@ import {
   applyPurge,
   applyPurgeProgress,
   applyRemoval,
-  dropMissingHeldBack,
+  dropMissingBacklogged,
 } from "../consumer/state/removals.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -86,13 +86,13 @@ export class ConsumerReplica implements StreamListener {
   get pending(): number {
     if (this.#counting === null) {
       const cursor = new Cursor(this.#stream, this);
-      const heldBack = this.ledger.order?.heldBack.size ?? 0;
+      const backlogged = this.ledger.order?.backlogged.size ?? 0;
       cursor.moveTo(this.ledger.nextInStream, this.resume);
       this.#counting = cursor;
-      this.#maxPending = cursor.pending + heldBack;
+      this.#maxPending = cursor.pending + backlogged;
       cursor.whenCounted(() => {
         this.#counting = null;
-        this.#pending = cursor.pending + heldBack;
+        this.#pending = cursor.pending + backlogged;
         cursor.stop();
       });
     }
@@ -123,7 +123,7 @@ export class ConsumerReplica implements StreamListener {
         this.#replay ??= new Replay(ledger, this.#clock, true, this.activity);
         const isValid = this.#replay.run(bytes);
         // The leader may have held back messages whose removal was waiting for its commit.
-        dropMissingHeldBack(ledger, this.#stream.store, from);
+        dropMissingBacklogged(ledger, this.#stream.store, from);
         return isValid;
       }
       default:
@@ -144,7 +144,7 @@ export class ConsumerReplica implements StreamListener {
     this.ledger = ledger;
     this.#replay = null;
     this.resume = resume ?? 0;
-    dropMissingHeldBack(ledger, this.#stream.store);
+    dropMissingBacklogged(ledger, this.#stream.store);
     return resume !== null;
   }
 

@@ -17,8 +17,8 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import { describedTraitsOf, headerTrait } from "./header-traits.ts";
-import type { HeldMessages } from "./held-messages.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
+import type { ProtectedMessages } from "./protected-messages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { Removed, StreamEntry } from "./stream-entry.ts";
@@ -41,7 +41,7 @@ const recheckMicros = 1_000_000;
 
 export interface ExpiryDeps {
   readonly store: MessageStore;
-  readonly held: HeldMessages;
+  readonly protectedMessages: ProtectedMessages;
   readonly view: StoredView;
   readonly ages: MessageAges;
   readonly timers: Timers;
@@ -87,10 +87,10 @@ export class Expiry {
   constructor(deps: ExpiryDeps) {
     this.#deps = deps;
     this.#ttls = new TtlDeadlines(deps.store, deps.ages);
-    deps.held.onReleased = (sequence): void => {
+    deps.protectedMessages.onReleased = (sequence): void => {
       if (this.#isRunning) {
         // After a failed read, the run that is scheduled here tries again.
-        attemptRead(() => this.#expireHeld([sequence]));
+        attemptRead(() => this.#expireProtected([sequence]));
         this.#arm(this.#now());
       }
     };
@@ -235,25 +235,25 @@ export class Expiry {
 
   /** Throws UnreadableError. */
   #expireDue(now: number, isContinued: boolean): void {
-    const { store, held } = this.#deps;
+    const { store, protectedMessages } = this.#deps;
     // A replicated stream takes one step per commit, which may store thousands of messages.
     const stored = store.index.countBetween(this.#lastSeen + 1, store.state.lastSequence);
     const maxChecked = maxCheckedRemovals + (isContinued ? Math.min(stored, maxExtraRemovals) : 0);
     this.#lastSeen = store.state.lastSequence;
     this.#reviewAges(now);
-    if (held.size > 0 && now - this.#checkedMicros >= recheckMicros) {
+    if (protectedMessages.size > 0 && now - this.#checkedMicros >= recheckMicros) {
       this.#checkedMicros = now;
-      this.#expireHeld(held.sequences);
+      this.#expireProtected(protectedMessages.sequences);
     }
     if (this.#maxAgeMicros > 0) {
       this.#expireAges(now, maxChecked, 2 * stored);
     }
     if (this.#appliesTtls) {
-      for (const sequence of this.#ttls.expired(now, maxChecked + held.size)) {
-        if (held.isFull || this.#isUnreadable) {
+      for (const sequence of this.#ttls.expired(now, maxChecked + protectedMessages.size)) {
+        if (protectedMessages.isFull || this.#isUnreadable) {
           break;
         }
-        if (!held.has(sequence)) {
+        if (!protectedMessages.has(sequence)) {
           this.#expire(sequence);
         }
       }
@@ -304,14 +304,14 @@ export class Expiry {
   }
 
   #nextDue(): number {
-    const { view, held, ages } = this.#deps;
+    const { view, protectedMessages, ages } = this.#deps;
     let due = Math.min(ages.probationEndMicros, this.#nextAge());
     if (this.#appliesTtls) {
       due = Math.min(due, this.#nextExpiry());
     }
-    if (held.size > 0) {
+    if (protectedMessages.size > 0) {
       const again = this.#checkedMicros + recheckMicros;
-      due = held.isFull ? again : Math.min(due, again);
+      due = protectedMessages.isFull ? again : Math.min(due, again);
     }
     if (view.duplicates.size > 0) {
       const { oldestSequence, oldestMicros } = view.duplicates;
@@ -333,31 +333,37 @@ export class Expiry {
 
   /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are held. */
   #nextExpiry(): number {
-    const { held } = this.#deps;
+    const { protectedMessages } = this.#deps;
     const now = this.#now();
     if (this.#ttls.isBehind || !this.#ttls.trim()) {
       return now;
     }
     const next = this.#ttls.nextMicros;
-    const isHeld = (sequence: number): boolean => held.has(sequence);
-    return held.size > 0 && next <= now && this.#ttls.expired(now, held.size + 1).every(isHeld)
+    const isProtected = (sequence: number): boolean => protectedMessages.has(sequence);
+    return protectedMessages.size > 0 &&
+      next <= now &&
+      this.#ttls.expired(now, protectedMessages.size + 1).every(isProtected)
       ? Number.POSITIVE_INFINITY
       : next;
   }
 
   #expireAges(now: number, maxChecked: number, minUnchecked: number): void {
-    const { ages, view, held } = this.#deps;
+    const { ages, view, protectedMessages } = this.#deps;
     // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
-    const isGuarded = held.hasGuards || held.size > 0;
+    const isGuarded = protectedMessages.hasGuards || protectedMessages.size > 0;
     if (!this.#mayStay && !isGuarded && config.subjectDeleteMarkerTtlNanos === 0n) {
       this.#clearBelow(ages.firstSince(before), minUnchecked);
       return;
     }
     // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
     let from = 0;
-    for (let done = 0; done < maxChecked && !held.isFull && this.#nextAged(from); done++) {
+    for (
+      let done = 0;
+      done < maxChecked && !protectedMessages.isFull && this.#nextAged(from);
+      done++
+    ) {
       const { sequence, timeMicros } = this.#message;
       if (ages.agesFrom(sequence, timeMicros) >= before || this.#isUnreadable) {
         return;
@@ -388,12 +394,12 @@ export class Expiry {
     let isFirst = from <= this.#agesFrom;
     let next = Math.max(from, this.#agesFrom);
     while (this.#deps.store.describeNext(SubjectFilter.all, next, message)) {
-      const isHeld = this.#deps.held.has(message.sequence);
-      if (!isHeld && !this.#neverExpires(message)) {
+      const isProtected = this.#deps.protectedMessages.has(message.sequence);
+      if (!isProtected && !this.#neverExpires(message)) {
         return true;
       }
       next = message.sequence + 1;
-      isFirst &&= !isHeld;
+      isFirst &&= !isProtected;
       this.#agesFrom = isFirst ? next : this.#agesFrom;
     }
     return false;
@@ -414,7 +420,7 @@ export class Expiry {
 
   #expire(sequence: number): void {
     const { view, commit, storeMarker } = this.#deps;
-    if (this.#isHeld(sequence)) {
+    if (this.#isProtected(sequence)) {
       return;
     }
     if (view.config.subjectDeleteMarkerTtlNanos > 0n && this.#leavesMarker(sequence)) {
@@ -431,25 +437,25 @@ export class Expiry {
     }
   }
 
-  #expireHeld(sequences: readonly number[]): void {
-    const { store, held } = this.#deps;
+  #expireProtected(sequences: readonly number[]): void {
+    const { store, protectedMessages } = this.#deps;
     for (const sequence of sequences) {
       if (store.isPresent(sequence)) {
         this.#expire(sequence);
       } else {
-        held.forget(sequence);
+        protectedMessages.forget(sequence);
       }
     }
   }
 
-  #isHeld(sequence: number): boolean {
-    const { store, held } = this.#deps;
-    if (!held.hasGuards) {
-      held.forget(sequence);
+  #isProtected(sequence: number): boolean {
+    const { store, protectedMessages } = this.#deps;
+    if (!protectedMessages.hasGuards) {
+      protectedMessages.forget(sequence);
       return false;
     }
     return store.describe(sequence, this.#message)
-      ? held.holds(sequence, this.#message.subject)
+      ? protectedMessages.protects(sequence, this.#message.subject)
       : store.isPresent(sequence);
   }
 

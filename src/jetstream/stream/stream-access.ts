@@ -7,7 +7,7 @@ import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
 import type { TierStatus } from "../tier/upload/tier-status.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import type { HeldMessages } from "./held-messages.ts";
+import type { ProtectedMessages } from "./protected-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
 import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
@@ -44,7 +44,7 @@ export interface StreamAccess {
   /** Absent or null if the local store is always up to date. */
   readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
-  readonly held?: HeldMessages;
+  readonly protectedMessages?: ProtectedMessages;
   /** Absent if the stream is offline. */
   readonly origins?: { backedUp(): object | undefined };
   /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */

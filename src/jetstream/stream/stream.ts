@@ -30,10 +30,10 @@ import { stateUpTo } from "./durable-state.ts";
 import { Expiry } from "./expiry.ts";
 import { FilterGroups } from "./filter-groups.ts";
 import { GradualChanges } from "./gradual-changes.ts";
-import { HeldMessages } from "./held-messages.ts";
 import { LaterRemovals } from "./later-removals.ts";
 import { LimitPlanner } from "./limit-planner.ts";
 import { MessageAges } from "./message-ages.ts";
+import { ProtectedMessages } from "./protected-messages.ts";
 import { Ingest } from "./publish/ingest.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import { AckQueue } from "./publish/publish-ack.ts";
@@ -90,7 +90,7 @@ export class Stream implements StreamCore {
   readonly ages: MessageAges;
   readonly #view: StoredView;
   readonly #groups: FilterGroups = new FilterGroups();
-  readonly held: HeldMessages = new HeldMessages(this.#groups);
+  readonly protectedMessages: ProtectedMessages = new ProtectedMessages(this.#groups);
   readonly #visibility: Visibility;
   readonly #retention: Retention;
   readonly #limits: LimitPlanner;
@@ -177,7 +177,7 @@ export class Stream implements StreamCore {
     });
     this.#expiry = new Expiry({
       store,
-      held: this.held,
+      protectedMessages: this.protectedMessages,
       view,
       ages: this.ages,
       timers: this.timers,

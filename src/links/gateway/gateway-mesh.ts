@@ -200,7 +200,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       this.measured();
       this.#learnServers(cluster, info);
       this.#announce(cluster);
-      this.#dialSystem(gateway)?.holdGateway();
+      this.#dialSystem(gateway)?.suspendGateway();
     } else {
       gateway.connection.closeFor(closedReason.wrongGateway);
     }

@@ -45,11 +45,11 @@ export class SystemGateway implements Disposable {
    * Call this while the gateway's first INFO is being handled. The gateway then learns no interest until the second connection is
    * ready, so that the messages of the system account do not change connections and overtake each other.
    */
-  holdGateway(): void {
+  suspendGateway(): void {
     const { clock, timers } = this.#deps;
     const { connection } = this.#gateway;
     const setupMillis = Math.ceil(clock.monotonicMillis() - connection.startMillis);
-    connection.hold();
+    connection.suspendInput();
     this.#wait = timers.after(maxWaitMillis + maxWaitSetups * setupMillis, () => this.#endWait());
   }
 

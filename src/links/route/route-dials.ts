@@ -118,9 +118,9 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
   }
 
   /** The IPv4 and the IPv6 addresses of a name lead to the same servers, so one family is enough. */
-  #someFamily(route: ConfiguredRoute, holds: (targets: RouteTarget[]) => boolean): boolean {
+  #someFamily(route: ConfiguredRoute, condition: (targets: RouteTarget[]) => boolean): boolean {
     const families = Map.groupBy(this.#targetsOf(route), ({ url }) => url.ip?.includes(":"));
-    return [...families.values()].some(holds);
+    return [...families.values()].some(condition);
   }
 
   /**

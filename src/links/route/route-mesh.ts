@@ -668,25 +668,25 @@ function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInf
 }
 
 /**
- * Whether `added` replaces `holder`, a connection to the same server that has the pool index which `added` asks for. Both servers
+ * Whether `added` replaces `existing`, a connection to the same server that has the pool index which `added` asks for. Both servers
  * must reach the same decision: if each closed a different connection, both would be lost.
  */
-function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): boolean {
+function supersedes(added: RouteSession, existing: RouteSession, own: LinkInfo): boolean {
   if (added.isDialled) {
     // The other server has not been sent an INFO on it, so it can be closed without any effect there.
     return false;
   }
   const ordersDials = hasMeshFeature(added.info, "orderedDials");
   const { serverId, routePoolSize, routeAccount } = added.info;
-  if (holder.provenMillis === null) {
+  if (existing.provenMillis === null) {
     // Both servers dialled at once. The connection dialled by the server with the lower id wins. nats-server and older
     // Midge versions always keep the connection that they dialled, so this server yields to them.
-    return holder.isDialled && (!ordersDials || serverId < own.serverId);
+    return existing.isDialled && (!ordersDials || serverId < own.serverId);
   }
   // The other server requests a pool index only if that index is free on its side when it receives our INFO. If it had
   // confirmed the holder before then, it has lost the holder since.
   const requestsIndexAfterInfo = ordersDials || (routePoolSize > 0 && routeAccount === "");
-  return requestsIndexAfterInfo && holder.provenMillis < added.connection.startMillis;
+  return requestsIndexAfterInfo && existing.provenMillis < added.connection.startMillis;
 }
 
 /** Builds the INFO that asks another server to give the account a dedicated route too. */

@@ -131,7 +131,7 @@ export class RouteSession extends MeshSession {
 
   /** Used when the peer acts as if this connection were gone. Closes it unless a PONG or other input arrives soon. */
   checkLiveness(): void {
-    if (!this.#isCheckingLiveness && !this.connection.isHeld) {
+    if (!this.#isCheckingLiveness && !this.connection.isSuspended) {
       this.#isCheckingLiveness = true;
       this.ping();
       const { connection } = this;

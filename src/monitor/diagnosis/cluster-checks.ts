@@ -71,12 +71,12 @@ export function unresolvedRoute(host: string, isServerMissing: boolean): Finding
   };
 }
 
-export function duplicatePeer({ name, host, holder }: DuplicatePeer): Finding {
+export function duplicatePeer({ name, host, owner }: DuplicatePeer): Finding {
   return {
     check: "duplicate_peer",
     severity: "error",
     subject: `server '${name}' at ${host}`,
-    problem: `it was refused, because it uses a copy of the store, and so the identity, of the running server '${holder}'`,
+    problem: `it was refused, because it uses a copy of the store, and so the identity, of the running server '${owner}'`,
     advice: copiedStoreAdvice,
   };
 }

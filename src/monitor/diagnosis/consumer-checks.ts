@@ -115,8 +115,8 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
 }
 
 function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
-  const { keysInFlight, heldBack, blockedKeys, limit, longestBlocked } = status;
-  const totals = `${plural(keysInFlight, "key is", "keys are")} in flight and ${plural(heldBack, "message is", "messages are")} held back`;
+  const { keysInFlight, backlogged, blockedKeys, limit, longestBlocked } = status;
+  const totals = `${plural(keysInFlight, "key is", "keys are")} in flight and ${plural(backlogged, "message is", "messages are")} held back`;
   const blocked = longestBlocked.filter(({ state }) => state === "blocked");
   const stuck = longestBlocked.filter(
     (one) => one.state !== "blocked" && one.seconds >= stuckSeconds,
@@ -151,7 +151,7 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
 
 /** Findings can be read without a login, so they identify a key by the sequence of its message and never by its text. */
 function sequencesOf(keys: readonly BusyKey[]): string {
-  const describe = ({ sequence, seconds, heldBack }: BusyKey): string =>
-    `sequence ${sequence} (${goDuration(seconds * nanosPerSecond)}, ${heldBack} held back)`;
+  const describe = ({ sequence, seconds, backlogged }: BusyKey): string =>
+    `sequence ${sequence} (${goDuration(seconds * nanosPerSecond)}, ${backlogged} held back)`;
   return keys.slice(0, maxKeysListed).map(describe).join(", ");
 }

@@ -435,7 +435,7 @@ function consumerColumns(scrape: Scrape): Columns<ConsumerRow> {
 /** Only the leader of a consumer with ordering per key reports these. Keys are not labels, because their number is unbounded. */
 const keyOrderColumns: Columns<KeyOrderStatus> = {
   keys_in_flight: ["Keys with an unacknowledged message", (one) => one.keysInFlight],
-  held_messages: ["Messages held back because their key is busy", (one) => one.heldBack],
+  held_messages: ["Messages held back because their key is busy", (one) => one.backlogged],
   blocked_keys: ["Keys blocked by a message that ran out of deliveries", (one) => one.blockedKeys],
   longest_blocked_seconds: [
     "Seconds that the longest-blocked key has waited for one message",

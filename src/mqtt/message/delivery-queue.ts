@@ -54,15 +54,15 @@ export function packetIdOf(number: number): number {
 export class QueueTotals {
   bytes = 0;
   deliveries = 0;
-  readonly #holders: Map<Message, number> = new Map();
+  readonly #references: Map<Message, number> = new Map();
 
   count(message: Message, change: 1 | -1): void {
-    const before = this.#holders.get(message) ?? 0;
+    const before = this.#references.get(message) ?? 0;
     const after = before + change;
     if (after === 0) {
-      this.#holders.delete(message);
+      this.#references.delete(message);
     } else {
-      this.#holders.set(message, after);
+      this.#references.set(message, after);
     }
     const own = before === 0 || after === 0 ? messageBytes(message) + messageOverheadBytes : 0;
     this.bytes += change * (own + deliveryOverheadBytes);

@@ -30,11 +30,11 @@ import { storedExpiry } from "./mqtt-deps.ts";
 import { type Outgoing, Publisher } from "./publisher.ts";
 import { Receiver } from "./receiver.ts";
 import {
-  type Holder,
   hasOwnName,
   isRestricted,
   loginOf,
   mayTakeOver,
+  type SessionOwner,
 } from "./session-ownership.ts";
 
 export class AcceptedClient implements Device, ConnectedClient {
@@ -45,7 +45,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   readonly connectedAtMillis: number;
   takeovers = 0;
   stored: StoredSession | null = null;
-  readonly login: Holder["login"];
+  readonly login: SessionOwner["login"];
   readonly hasOwnName: boolean;
   /** CONNACK has been sent. */
   isAcknowledged = false;
@@ -86,8 +86,8 @@ export class AcceptedClient implements Device, ConnectedClient {
     );
   }
 
-  get isHeld(): boolean {
-    return this.session.connection.isHeld;
+  get isSuspended(): boolean {
+    return this.session.connection.isSuspended;
   }
 
   get hasEnded(): boolean {
@@ -159,7 +159,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     return userKeyOf(this.session.identity);
   }
 
-  rejectIfForeign(connected?: Holder): boolean {
+  rejectIfForeign(connected?: SessionOwner): boolean {
     const stored = this.mqttAccount.store?.state.sessions.get(this.clientId);
     const isForeign = !mayTakeOver(this.session, this, stored, connected);
     if (isForeign) {

@@ -29,7 +29,7 @@ import {
   uniqueId,
 } from "./mqtt-deps.ts";
 import { NatsServerPeers } from "./nats-server-peers.ts";
-import type { Holder } from "./session-ownership.ts";
+import type { SessionOwner } from "./session-ownership.ts";
 import { SharedGroups } from "./shared-groups.ts";
 import type { StreamAcks } from "./stream-acks.ts";
 
@@ -46,7 +46,7 @@ const statsMillis = 1000;
 const olderPeerMillis = 5 * tickMillis;
 
 /** A connection that has sent CONNECT. */
-export interface ConnectedClient extends Holder {
+export interface ConnectedClient extends SessionOwner {
   readonly clientId: string;
   readonly connectedAtMillis: number;
   /** How many connections with this client id were displaced in quick succession before this one. */
@@ -56,9 +56,9 @@ export interface ConnectedClient extends Holder {
   /** The session log has, or will have, a session for this connection. */
   readonly usesLog: boolean;
   /** The client's input is not being read. */
-  readonly isHeld: boolean;
+  readonly isSuspended: boolean;
   /** Disconnects the client and returns true if its client id belongs to another user. */
-  rejectIfForeign(connected?: Holder): boolean;
+  rejectIfForeign(connected?: SessionOwner): boolean;
   /** The client has disconnected, and remains only until a rate limit has admitted its backlog. */
   readonly isDisconnected: boolean;
   /** Called when the storage has been opened, or cannot be. */
@@ -79,7 +79,7 @@ interface TakeoversDeps<Client> {
   readonly clock: Clock;
   readonly timers: Pick<StreamClient, "soon" | "after">;
   /** Returns the connection that has this client id now. */
-  holderOf(clientId: string): Pick<ConnectedClient, "isHeld"> | undefined;
+  connectedClient(clientId: string): Pick<ConnectedClient, "isSuspended"> | undefined;
   onTurn(client: Client): void;
 }
 
@@ -144,7 +144,7 @@ export class MqttAccount implements Disposable {
     this.#takeovers = new Takeovers({
       clock,
       timers: this.#streams,
-      holderOf: (clientId) => this.clients.get(clientId),
+      connectedClient: (clientId) => this.clients.get(clientId),
       onTurn: (client: ConnectedClient) => this.#register(client),
     });
     this.groups = this.#owned.use(
@@ -583,10 +583,10 @@ class Takeovers<Client extends { readonly clientId: string }> {
 
   /** Calls `onTurn` when the client may have its id, which is at once if the id is free. */
   add(client: Client): void {
-    const { clock, timers, holderOf, onTurn } = this.#deps;
+    const { clock, timers, connectedClient, onTurn } = this.#deps;
     const { clientId } = client;
     const line = this.#waiting.get(clientId);
-    if (line === undefined && holderOf(clientId) === undefined) {
+    if (line === undefined && connectedClient(clientId) === undefined) {
       onTurn(client);
       return;
     }
@@ -602,15 +602,15 @@ class Takeovers<Client extends { readonly clientId: string }> {
   }
 
   #check(clientId: string, turns: number): void {
-    const { clock, timers, holderOf, onTurn } = this.#deps;
+    const { clock, timers, connectedClient, onTurn } = this.#deps;
     const [client, since = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
-    const holder = holderOf(clientId);
+    const connected = connectedClient(clientId);
     const deadline = since + maxTakeoverDelayMillis;
     if (client === undefined) {
       this.#waiting.delete(clientId);
-    } else if (holder?.isHeld && clock.monotonicMillis() < deadline) {
+    } else if (connected?.isSuspended && clock.monotonicMillis() < deadline) {
       timers.after(pollMillis, () => this.#check(clientId, 0));
-    } else if (holder !== undefined && turns < readingTurns) {
+    } else if (connected !== undefined && turns < readingTurns) {
       timers.soon(() => this.#check(clientId, turns + 1));
     } else {
       this.remove(client);

@@ -293,7 +293,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     } else if (
       this.#keepaliveMillis === 0 ||
       leftMillis > 0 ||
-      connection.isHeld ||
+      connection.isSuspended ||
       connection.limited?.hasBacklog
     ) {
       this.#watchKeepalive(leftMillis > 0 ? leftMillis : this.#keepaliveMillis);
@@ -408,7 +408,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
       return false;
     }
     const { accepted, willBytes } = this.#pending;
-    if (this.connection.limited?.holdsFor(willBytes)) {
+    if (this.connection.limited?.suspendsFor(willBytes)) {
       return true;
     }
     this.#pending = null;

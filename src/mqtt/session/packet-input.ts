@@ -75,8 +75,8 @@ export class PacketInput implements MeteredDecoder {
       : this.#afterFabric(this.#outgoing, this.#fabric.resume(slot));
   }
 
-  hold(slot: SlotIndex): void {
-    this.#fabric.hold(slot);
+  saveInput(slot: SlotIndex): void {
+    this.#fabric.saveInput(slot);
   }
 
   beginMetering(): void {
@@ -94,7 +94,7 @@ export class PacketInput implements MeteredDecoder {
       return outcome.done;
     }
     if (handler.isWaiting) {
-      handler.connection.hold();
+      handler.connection.suspendInput();
       return outcome.done;
     }
     let outgoing = handler.takeDeferred();

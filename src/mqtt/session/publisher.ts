@@ -60,9 +60,9 @@ interface Response {
   /** No packet is read until the response has been sent. */
   isBlocking: boolean;
   /** The session log has, or is getting, the message or its receipt under this packet identifier. */
-  isHeld: boolean;
+  isLogged: boolean;
   /** The subject under which the held message is queued when the other writes have completed, or null. */
-  heldSubject: string | null;
+  releaseSubject: string | null;
 }
 
 /** A message on its way through the fabric. */
@@ -92,7 +92,7 @@ export class Publisher {
 
   constructor(device: Device) {
     this.#device = device;
-    this.#unreleased = device.stored?.held ? new Map(device.stored.held) : null;
+    this.#unreleased = device.stored?.unreleased ? new Map(device.stored.unreleased) : null;
   }
 
   /** Returns the message to pass to the fabric, after which the caller calls `onPublished`. Throws PacketError. */
@@ -278,12 +278,12 @@ export class Publisher {
       if (subject !== "") {
         store.publish(keptMessage(message), clientId, this.#write(response));
       }
-    } else if (response.isHeld) {
-      response.heldSubject = subject;
+    } else if (response.isLogged) {
+      response.releaseSubject = subject;
       this.#block(response);
     } else if (subject !== "") {
       // Unlike "publish", these operations are ignored if the client has moved to another server and repeats the message there.
-      response.isHeld = true;
+      response.isLogged = true;
       store.writer.submit({
         operation: {
           kind: "hold",
@@ -317,7 +317,7 @@ export class Publisher {
     this.#unreleased.set(packetId, receipt);
     const response = this.#respond(packetType.pubrec, packetId, messageBytes(message));
     if (known !== undefined) {
-      return this.#publishHeld(known, response);
+      return this.#publishUnreleased(known, response);
     }
     if (
       stored === null ||
@@ -326,15 +326,15 @@ export class Publisher {
       return this.#publish(message, response);
     }
     // The message id is stored first, so that the stream recognizes the message if any server has to publish it again.
-    const held = keptMessage(mqttAccount.streamAcks.identified(message));
+    const unreleased = keptMessage(mqttAccount.streamAcks.identified(message));
     session.wait();
     mqttAccount.store?.writer.submit({
-      operation: { kind: "hold", session: stored.number, packetId, message: held },
+      operation: { kind: "hold", session: stored.number, packetId, message: unreleased },
       onDone: (isStored) => {
         if (isStored) {
-          response.isHeld = true;
-          response.heldSubject = "";
-          this.#resumeWith(held, response);
+          response.isLogged = true;
+          response.releaseSubject = "";
+          this.#resumeWith(unreleased, response);
         } else {
           this.#write(response)(false);
           this.#complete(response);
@@ -346,13 +346,13 @@ export class Publisher {
   }
 
   /** Publishes a message that the session holds, unless it is a receipt. It is released when all other writes have completed. */
-  #publishHeld(message: Message, response: Response): Outgoing | null {
+  #publishUnreleased(message: Message, response: Response): Outgoing | null {
     if (message.subject === receipt.subject) {
       this.#complete(response);
       return null;
     }
-    response.isHeld = true;
-    response.heldSubject = "";
+    response.isLogged = true;
+    response.releaseSubject = "";
     return this.#publish(message, response);
   }
 
@@ -366,7 +366,7 @@ export class Publisher {
     } else if (message.subject === receipt.subject) {
       this.#submit(this.#release(packetId, "", false), response);
     }
-    return this.#publishHeld(message ?? receipt, response);
+    return this.#publishUnreleased(message ?? receipt, response);
   }
 
   /** Returns the operations that end what the session holds, and queue it under the subject unless that is empty. */
@@ -396,16 +396,16 @@ export class Publisher {
 
   /** Takes the next step for a QoS 2 message whose writes have completed. */
   #conclude(response: Response): void {
-    const { packetId, heldSubject, type } = response;
+    const { packetId, releaseSubject, type } = response;
     const isReceived = type === packetType.pubrec && response.code === reasonCode.success;
-    if (heldSubject !== null) {
-      response.heldSubject = null;
-      this.#submit(this.#release(packetId, heldSubject, isReceived), response);
+    if (releaseSubject !== null) {
+      response.releaseSubject = null;
+      this.#submit(this.#release(packetId, releaseSubject, isReceived), response);
     } else if (type === packetType.pubrec && !isReceived) {
       // After a PUBREC that reports a failure, the client uses the identifier again without a PUBREL.
       this.#unreleased?.delete(packetId);
-      if (response.isHeld) {
-        response.isHeld = false;
+      if (response.isLogged) {
+        response.isLogged = false;
         this.#submit(this.#release(packetId, "", false), response);
       }
     }
@@ -436,8 +436,8 @@ export class Publisher {
       code: reasonCode.success,
       writes: 1,
       isBlocking: false,
-      isHeld: false,
-      heldSubject: null,
+      isLogged: false,
+      releaseSubject: null,
     };
     this.#responses.push(response);
     this.#waitingBytes += bytes;

@@ -49,7 +49,7 @@ export class RetainedReplay {
   readonly #replaced: Set<string> = new Set();
   /** The SUBACK, which is sent with the first page so that the client cannot act between the two. */
   #suback: Uint8Array | null = null;
-  #isHolding = false;
+  #mustResume = false;
   #isRunning = false;
   #hasSent = false;
 
@@ -75,7 +75,7 @@ export class RetainedReplay {
       }
     }
     this.#suback = suback;
-    this.#isHolding = true;
+    this.#mustResume = true;
     this.#replaced.clear();
     if (!this.#isRunning) {
       this.#isRunning = true;
@@ -135,8 +135,8 @@ export class RetainedReplay {
 
   #release(): void {
     this.#acknowledge();
-    if (this.#isHolding) {
-      this.#isHolding = false;
+    if (this.#mustResume) {
+      this.#mustResume = false;
       this.#deps.device.session.resume();
     }
   }

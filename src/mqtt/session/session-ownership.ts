@@ -11,14 +11,14 @@ import type { StoredSession } from "../store/stored-session.ts";
 type User = Pick<Client, "identity" | "permissionSet">;
 
 /** Identifies the user of a connection within its account. */
-export interface Holder {
+export interface SessionOwner {
   readonly user: string;
   /** The result of `loginOf`. */
   readonly login: readonly string[] | undefined;
 }
 
 /** A connection that asks for a client id. */
-interface Claimant extends Pick<Holder, "login"> {
+interface Claimant extends Pick<SessionOwner, "login"> {
   /** The result of `hasOwnName`. */
   readonly hasOwnName: boolean;
 }
@@ -69,9 +69,9 @@ export function mayTakeOver(
   { identity, permissionSet }: User,
   claimant: Claimant,
   session: StoredSession | undefined,
-  connected?: Holder,
+  connected?: SessionOwner,
 ): boolean {
-  const { user: holder, login: heldLogin } =
+  const { user: owner, login: ownerLogin } =
     (session?.user === undefined ? connected : session) ?? {};
   if (permissionSet === null) {
     return true;
@@ -84,16 +84,16 @@ export function mayTakeOver(
   const { login } = claimant;
   // Permissions can change, so they tell users apart only if the names may not.
   const mayBeAnother =
-    login !== undefined && (permissions.isConfined ? !claimant.hasOwnName : holder === "");
-  const compared = mayBeAnother ? heldLogin : heldLogin?.slice(0, 1);
+    login !== undefined && (permissions.isConfined ? !claimant.hasOwnName : owner === "");
+  const compared = mayBeAnother ? ownerLogin : ownerLogin?.slice(0, 1);
   if (
-    holder === userKeyOf(identity) &&
+    owner === userKeyOf(identity) &&
     (compared ?? []).every((part) => login?.includes(part) ?? true)
   ) {
     return !mayBeAnother || mayReceiveAll();
   }
   // A session of an earlier release has no user, and may be this user's own from before a change of permissions.
-  return holder === undefined
+  return owner === undefined
     ? !permissions.isConfined || mayReceiveAll()
     : !permissions.isConfined && mayReceiveAll();
 }

@@ -234,14 +234,14 @@ export class InheritedSessions {
     }
     for (;;) {
       const sequence = minOf(cursors.map(({ next }) => next?.sequence ?? Number.POSITIVE_INFINITY));
-      const holders = cursors.filter(({ next }) => next?.sequence === sequence);
-      const stored = holders[0]?.next ?? null;
+      const matching = cursors.filter(({ next }) => next?.sequence === sequence);
+      const stored = matching[0]?.next ?? null;
       if (stored === null) {
         return;
       }
       const message = messageIn(stored, stored.subject.slice(messagePrefix.length));
       let qos: Qos = 0;
-      for (const cursor of holders) {
+      for (const cursor of matching) {
         const isHidden = isHiddenFrom(cursor.filter.slice(messagePrefix.length), message.subject);
         if (stored.atMillis >= cursor.createdMillis && !isHidden && cursor.qos > qos) {
           qos = cursor.qos;

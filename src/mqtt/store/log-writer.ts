@@ -361,6 +361,6 @@ function operationsOf({ operation, following = [] }: Submission): readonly Opera
   return operation === null ? following : [operation, ...following];
 }
 
-function isNeeded({ operation, isNeeded: holds }: Submission): boolean {
-  return operation !== null && (holds?.() ?? true);
+function isNeeded({ operation, isNeeded: condition }: Submission): boolean {
+  return operation !== null && (condition?.() ?? true);
 }

@@ -230,7 +230,7 @@ export class SessionState {
         return;
       }
       case "hold":
-        this.hold(session, operation.packetId, operation.message);
+        this.addUnreleased(session, operation.packetId, operation.message);
         return;
       case "release":
         this.#release(session, operation, entry);
@@ -248,7 +248,7 @@ export class SessionState {
       ...fields,
       queue: new DeliveryQueue(this.totals, first),
       subscriptions: new Map(),
-      held: null,
+      unreleased: null,
     };
     this.sessions.set(session.client, session);
     this.#byNumber.set(session.number, session);
@@ -379,7 +379,7 @@ export class SessionState {
     for (const filter of session.subscriptions.keys()) {
       this.#unsubscribe(session, filter);
     }
-    for (const message of session.held?.values() ?? []) {
+    for (const message of session.unreleased?.values() ?? []) {
       this.totals.count(message, -1);
     }
     this.sessions.delete(session.client);
@@ -447,19 +447,19 @@ export class SessionState {
     }
   }
 
-  hold(session: StoredSession, packetId: number, message: Message): void {
-    session.held ??= new Map();
-    if (!session.held.has(packetId)) {
-      session.held.set(packetId, message);
+  addUnreleased(session: StoredSession, packetId: number, message: Message): void {
+    session.unreleased ??= new Map();
+    if (!session.unreleased.has(packetId)) {
+      session.unreleased.set(packetId, message);
       this.totals.count(message, 1);
     }
   }
 
   #release(session: StoredSession, operation: Of<"release">, entry: Entry): void {
     const { packetId, subject } = operation;
-    const message = session.held?.get(packetId);
+    const message = session.unreleased?.get(packetId);
     if (message !== undefined) {
-      session.held?.delete(packetId);
+      session.unreleased?.delete(packetId);
       this.totals.count(message, -1);
       if (subject !== "") {
         this.#publish({ ...message, subject }, session.client, operation, entry);

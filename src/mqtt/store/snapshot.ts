@@ -109,7 +109,7 @@ interface FrozenSession {
   readonly fields: SessionFields;
   readonly first: number;
   readonly subscriptions: readonly Subscription[];
-  readonly held: readonly (readonly [number, Message])[];
+  readonly unreleased: readonly (readonly [number, Message])[];
   readonly deliveries: readonly (Delivery | null)[];
 }
 
@@ -128,11 +128,11 @@ export function snapshotChunks(state: SessionState): Iterator<Uint8Array, undefi
   }));
   const sessions = Array.from(
     state.sessions.values(),
-    ({ queue, subscriptions, held, ...fields }) => ({
+    ({ queue, subscriptions, unreleased, ...fields }) => ({
       fields,
       first: queue.first,
       subscriptions: [...subscriptions.values()],
-      held: [...(held ?? [])],
+      unreleased: [...(unreleased ?? [])],
       deliveries: queue.list(),
     }),
   );
@@ -145,13 +145,13 @@ function* recordsOf(
 ): Generator<SnapshotRecord> {
   yield* writers;
   const numbers = new Map<Message, number>();
-  for (const { fields, first, subscriptions, held, deliveries } of sessions) {
+  for (const { fields, first, subscriptions, unreleased, deliveries } of sessions) {
     yield { kind: "session", fields, first };
     yield* subscriptions.map((subscription) => ({
       kind: "subscription" as const,
       ...subscription,
     }));
-    yield* held.map(([packetId, message]) => ({ kind: "held" as const, packetId, message }));
+    yield* unreleased.map(([packetId, message]) => ({ kind: "held" as const, packetId, message }));
     for (const delivery of deliveries) {
       if (delivery === null) {
         yield { kind: "finished" };
@@ -239,7 +239,7 @@ export class SnapshotReader {
         this.state.subscribe(session, one);
         return;
       case "held":
-        this.state.hold(session, one.packetId, one.message);
+        this.state.addUnreleased(session, one.packetId, one.message);
         return;
       case "message":
         this.#messages.push(one.message);

@@ -37,7 +37,7 @@ export interface StoredSession extends SessionFields {
   /** By filter. */
   readonly subscriptions: Map<string, Subscription>;
   /** The client's QoS 2 messages that await PUBREL, by packet identifier. Null if there never were any. */
-  held: Map<number, Message> | null;
+  unreleased: Map<number, Message> | null;
 }
 
 /** The wall time at which the session ends, or infinity. */
@@ -66,7 +66,7 @@ export function keepsOnlyWill({
   expirySeconds,
   subscriptions,
   queue,
-  held,
+  unreleased,
 }: StoredSession): boolean {
-  return expirySeconds === 0 && subscriptions.size + queue.size + (held?.size ?? 0) === 0;
+  return expirySeconds === 0 && subscriptions.size + queue.size + (unreleased?.size ?? 0) === 0;
 }

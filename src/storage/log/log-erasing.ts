@@ -105,12 +105,12 @@ export class LogErasing {
     const { group, log } = this.#deps;
     const { directory } = this.#log;
     const { redo } = group;
-    if (this.releasing !== null || redo?.holds(directory) !== true) {
+    if (this.releasing !== null || redo?.hasRecordsOf(directory) !== true) {
       return;
     }
     this.releasing = new Promise((resolve) => {
       redo.release(directory, () => {
-        if (redo.holds(directory)) {
+        if (redo.hasRecordsOf(directory)) {
           log.warn(`JetStream: ${directory}: the redo log may still hold an erased message`);
         }
         this.releasing = null;

@@ -30,7 +30,7 @@ export class RedoPreference {
     this.#sync = sync;
   }
 
-  holdsFor(batchBytes: number): boolean {
+  appliesTo(batchBytes: number): boolean {
     return (
       this.#gainingBatches >= minGainingBatches &&
       batchBytes <= this.#maxBytes &&

@@ -67,10 +67,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   synced = 0;
   failure: string | null = null;
   /** While true, changes are accepted but not written. The owner notifies the group commit when it clears this. */
-  isHeld = false;
-  /** Like `isHeld`, while the owner stores something that must be durable before the pending changes. */
+  isPaused = false;
+  /** Like `isPaused`, while the owner stores something that must be durable before the pending changes. */
   isBlocked = false;
-  /** Like `isHeld`, while the Raft log has not synced the pending changes. */
+  /** Like `isPaused`, while the Raft log has not synced the pending changes. */
   isSuspended = false;
   /** Set if the owner keeps the oldest messages elsewhere. The owner then decides when segments are dropped. */
   remote: RemoteHead | null = null;
@@ -125,7 +125,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   get prefersRedo(): boolean {
-    return this.#preference.holdsFor(this.#writer.pendingBytes) && !this.isErasing;
+    return this.#preference.appliesTo(this.#writer.pendingBytes) && !this.isErasing;
   }
 
   get active(): Segment {
@@ -479,7 +479,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   }
 
   get #isStopped(): boolean {
-    return this.isHeld || this.isBlocked || this.#erasing.releasing !== null;
+    return this.isPaused || this.isBlocked || this.#erasing.releasing !== null;
   }
 
   get isErasing(): boolean {

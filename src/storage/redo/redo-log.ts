@@ -107,7 +107,7 @@ export class RedoLog implements Redo {
     return this.#target && this.#writer.begin(this.#target);
   }
 
-  holds(directory: string): boolean {
+  hasRecordsOf(directory: string): boolean {
     return [...this.#files, this.#spare].some((file) => file?.directories.has(directory));
   }
 
@@ -303,7 +303,7 @@ export class RedoLog implements Redo {
       this.#files.unshift({ path, covered: new Set(), directories, wal: null, usesLeft: 0 });
     }
     this.#notify(({ directory }) =>
-      directory === null ? this.#files.length === 0 : !this.holds(directory),
+      directory === null ? this.#files.length === 0 : !this.hasRecordsOf(directory),
     );
     const [file] = this.#files;
     if (file === undefined || file.wal === this.#target?.wal || this.#isRetiring) {

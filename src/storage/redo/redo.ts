@@ -46,7 +46,7 @@ export interface Redo {
   /** Returns null if the redo log is full or unusable at the moment. */
   begin(): RedoBatch | null;
   /** True if the redo log has records of files in the directory. */
-  holds(directory: string): boolean;
+  hasRecordsOf(directory: string): boolean;
   /** Calls `onDone` asynchronously, once the directory's records are durably deleted or an attempt at that has failed. */
   release(directory: string, onDone: () => void): void;
   /** Rewrites the suspect files of a directory from their records. Call it before recovering them. Throws DiskError. */

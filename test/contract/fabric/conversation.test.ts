@@ -112,7 +112,7 @@ describeFabrics("connecting", (implementation) => {
       bytes('CONNECT {"a":1}\r\nSUB a 1\r\nPUB a 2\r\nhi\r\nPI'),
       here.now,
     );
-    fabric.hold(client.slot);
+    fabric.saveInput(client.slot);
     expect(other.send("PUB a 5\r\nother\r\nPING\r\n")).toEqual([]);
     client.set({ connected: true });
     expect(fabric.resume(client.slot)).toBe(outcome.done);
@@ -127,7 +127,7 @@ describeFabrics("connecting", (implementation) => {
     for (const [index, { slot }] of clients.entries()) {
       const rest = `PUB a 300\r\n${`${index}`.repeat(300)}\r\n`;
       fabric.ingest(slot, bytes(`CONNECT {}\r\nSUB a 1\r\n${rest}`), here.now);
-      fabric.hold(slot);
+      fabric.saveInput(slot);
     }
     for (const client of [...clients].reverse()) {
       client.set({ connected: true });
@@ -141,7 +141,7 @@ describeFabrics("connecting", (implementation) => {
     const here = stage();
     const client = here.client({ connected: false });
     here.fabric.ingest(client.slot, bytes("CONNECT {}\r\nSUB a 1\r\n"), here.now);
-    here.fabric.hold(client.slot);
+    here.fabric.saveInput(client.slot);
     client.close();
     expect(here.fabric.hasInterest(here.account, "a")).toBe(false);
     expect(here.client().send("PING\r\n")).toEqual([]);

@@ -192,7 +192,7 @@ describeFabrics("stalls", (implementation) => {
       stalled,
     );
     expect(fabric.stalledBy).toBe(slow.slot);
-    fabric.hold(publisher.slot);
+    fabric.saveInput(publisher.slot);
     expect(other.send("SUB b 1\r\nPUB b 1\r\nx\r\n")).toEqual([]);
     expect(other.received()).toBe("MSG b 1 1\r\nx\r\n");
     expect(publisher.received()).toBe("");

@@ -207,10 +207,10 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
     });
 
     test("a lock has one holder until it is released", () => {
-      const held = disk.lock(at("lock"));
+      const lock = disk.lock(at("lock"));
       expect(codeOf(() => disk.lock(at("lock")))).toBe("EWOULDBLOCK");
-      held[Symbol.dispose]();
-      held[Symbol.dispose]();
+      lock[Symbol.dispose]();
+      lock[Symbol.dispose]();
       using again = disk.lock(at("lock"));
       expect(again).toBeDefined();
     });

@@ -29,9 +29,9 @@ const newDirectory = (): string => mkdtempSync(join(root, "d"));
 const thread = openCallThread();
 const turn = (): Promise<unknown> => new Promise(setImmediate);
 
-/** Makes the calls itself, and reports them as running while `isHeld` returns true. */
-class HeldCalls implements CallRunner {
-  isHeld = (): boolean => false;
+/** Makes the calls itself, and reports them as running while `isStalled` returns true. */
+class StalledCalls implements CallRunner {
+  isStalled = (): boolean => false;
   /** Whether a call takes effect before it stalls. */
   isEarly = (): boolean => false;
   readonly mayHaveJournal = (): boolean => true;
@@ -51,7 +51,7 @@ class HeldCalls implements CallRunner {
   }
 
   resultWithin(): number | null {
-    return this.isHeld() ? null : this.#result();
+    return this.isStalled() ? null : this.#result();
   }
 
   fileTimeTick(): number {
@@ -117,7 +117,7 @@ function exercise(disk: Disk, seed: number, between: () => void): unknown[] {
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 describe.skipIf(thread === null)("with a thread", () => {
-  const disk = queuedDisk(thread ?? new HeldCalls());
+  const disk = queuedDisk(thread ?? new StalledCalls());
   const directory = newDirectory();
   afterAll(() => disk.queue.close());
   diskContract("a queued disk", disk, () => directory);
@@ -139,66 +139,66 @@ describe.skipIf(thread === null)("with a thread", () => {
 
 describe.skipIf(thread === null)("during a stall", () => {
   test.each(seeds(20))("results are those of a plain disk, seed %d", (seed) => {
-    const [calls, random] = [new HeldCalls(), new SimulatedRandom(seed + 1000)];
+    const [calls, random] = [new StalledCalls(), new SimulatedRandom(seed + 1000)];
     const disk = queuedDisk(calls);
-    calls.isHeld = (): boolean => random.below(3) === 0;
+    calls.isStalled = (): boolean => random.below(3) === 0;
     calls.isEarly = (): boolean => random.below(2) === 0;
     const advance = (): void => disk.queue.waitWhile(() => random.below(10) < seed % 6);
     expect(exercise(disk, seed, advance)).toEqual(exercise(host.disk, seed, () => undefined));
   });
 
   test("a failed write cancels the rename after it, and fails syncs and reads", async () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/state`];
     disk.writeText(path, "old");
     using file = disk.openFile(`${path}.tmp`, "create");
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     file.writeAll([Buffer.from("new")], 0);
     disk.rename(file.path, path);
     const synced = new Promise((resolve) => file.sync(resolve));
     calls.failing = "pwrite64";
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     expect(await synced).toMatchObject({ code: "ENOSPC" });
     expect(host.disk.readText(path)).toBe("old");
     expect(() => file.read(new Uint8Array(3), 0, 3, 0)).toThrow("no space left");
   });
 
   test("a queued write that finds the volume full is repeated after space was freed", async () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/state`];
     using file = disk.openFile(path, "create");
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     file.writeAll([Buffer.from("new")], 0);
     calls.failing = "pwrite64";
     disk.queue.freeSpace = (attempt): boolean => {
       calls.failing = attempt < 2 ? "pwrite64" : null;
       return true;
     };
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     expect(await new Promise((resolve) => file.sync(resolve))).toBeNull();
     expect(host.disk.readText(path)).toBe("new");
   });
 
   test("a new handle does not report that the file system refuses direct writes", () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/log`];
     disk.writeText(path, "x".repeat(4096));
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     disk.writeText(`${path}.other`, "stalls");
     using file = disk.openFile(path, "update");
     expect(file.canOverwrite()).toBeNull();
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     disk.queue.close();
     expect(file.canOverwrite()).toBeBoolean();
   });
 
   test("a name that is too long is rejected at once, and fails no other change", () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     expect(() => disk.makeDirectory(`${path}/${"é".repeat(128)}`)).toThrow("ENAMETOOLONG");
     disk.makeDirectory(`${path}/${"x".repeat(255)}`);
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     disk.queue.close();
     expect([disk.queue.failure, readdirSync(path)]).toEqual([null, ["x".repeat(255)]]);
   });
@@ -206,7 +206,7 @@ describe.skipIf(thread === null)("during a stall", () => {
   test.each([null, "mkdirat"] as const)(
     "a queued creation occupies a descriptor (failing call: %p)",
     (failing) => {
-      const calls = new HeldCalls();
+      const calls = new StalledCalls();
       const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];
       const placeholders = (): number =>
         readdirSync("/proc/self/fd").filter((name) =>
@@ -214,33 +214,33 @@ describe.skipIf(thread === null)("during a stall", () => {
         ).length;
       const before = placeholders();
       calls.failing = failing;
-      calls.isHeld = (): boolean => true;
+      calls.isStalled = (): boolean => true;
       disk.makeDirectory(path);
       for (const name of ["a", "b", "c"]) {
         disk.writeText(`${path}/${name}`, name);
       }
       const during = placeholders();
-      calls.isHeld = (): boolean => false;
+      calls.isStalled = (): boolean => false;
       disk.queue.close();
       expect([during, placeholders()]).toEqual([before + 3, before]);
     },
   );
 
   test("without a free descriptor, a creation reports its error at once", () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const disk = queuedDisk(calls, Object.assign(new OpenLimit(), { hasFree: () => false }));
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     calls.failing = "openat";
     expect(() => disk.openFile(`${newDirectory()}/new`, "create")).toThrow("no space left");
     expect([disk.queue.isStalled, disk.queue.failure]).toEqual([false, null]);
   });
 
   test("the caller waits once the queue is full", () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const disk = queuedDisk(calls);
     using file = disk.openFile(`${newDirectory()}/full`, "create");
     let waits = 0;
-    calls.isHeld = (): boolean => ++waits === 1;
+    calls.isStalled = (): boolean => ++waits === 1;
     const part = new Uint8Array(1 << 20);
     for (let count = 0; count <= 64; count++) {
       file.writeAll([part], 0);
@@ -250,7 +250,7 @@ describe.skipIf(thread === null)("during a stall", () => {
   });
 
   test("stores whose queue has failed can be closed, and opened again with a new one", async () => {
-    const [calls, directory] = [new HeldCalls(), newDirectory()];
+    const [calls, directory] = [new StalledCalls(), newDirectory()];
     const wake = (): void => host.timers.endOfTurn(() => stores.commitTurn());
     const open = (disk: Disk) =>
       openFileStores({
@@ -270,23 +270,23 @@ describe.skipIf(thread === null)("during a stall", () => {
     const full = queuedDisk(calls);
     let stores = open(full);
     expect(await create("A")).toBeNull();
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     full.queue.call(["close", -1], () => undefined);
     full.writeText(`${newDirectory()}/late`, "x");
     calls.failing = "pwrite64";
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     expect(await create("B")).toContain("no space left");
     expect(full.queue.failure?.code).toBe("ENOSPC");
     await stores.close();
     full.queue.close();
-    stores = open(queuedDisk(new HeldCalls()));
+    stores = open(queuedDisk(new StalledCalls()));
     expect(await create("C")).toBeNull();
     expect(stores.find().map(({ location }) => location.stream)).toEqual(["A", "C"]);
     await stores.close();
   });
 
   test("stores with a sync interval confirm a change only when the kernel has it", async () => {
-    const calls = new HeldCalls();
+    const calls = new StalledCalls();
     const wake = (): void => host.timers.endOfTurn(() => stores.commitTurn());
     const stores = openFileStores({
       ...host,
@@ -306,7 +306,7 @@ describe.skipIf(thread === null)("during a stall", () => {
       firstSequence: 0,
     });
     const journal = stores.openOrigins(location, "file");
-    calls.isHeld = (): boolean => true;
+    calls.isStalled = (): boolean => true;
     for (const next of [5, 9]) {
       store.skipTo(next);
       journal.append(Uint8Array.of(next));
@@ -314,7 +314,7 @@ describe.skipIf(thread === null)("during a stall", () => {
       await turn();
     }
     expect([store.durable, journal.durable]).toEqual([0, 0]);
-    calls.isHeld = (): boolean => false;
+    calls.isStalled = (): boolean => false;
     await new Promise((resolve) => {
       store.onDurable = (): unknown =>
         store.durable === 2 && journal.durable === 2 && resolve(null);

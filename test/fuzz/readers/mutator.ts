@@ -75,7 +75,7 @@ export class Mutator {
       return null;
     }
     const slots = slotsIn(root);
-    const jwts = slots.filter(([holder, key]) => this.#keys.isJwt(holder[key]));
+    const jwts = slots.filter(([parent, key]) => this.#keys.isJwt(parent[key]));
     const isInJwt = jwts.length > 0 && !this.#random.isOne(4);
     const [container, name] = this.#random.pick(isInJwt ? jwts : slots);
     if (isInJwt) {

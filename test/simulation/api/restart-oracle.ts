@@ -377,8 +377,8 @@ class HistoryRun {
     return (pages ?? []).map(({ body }) => JSON.parse(body).data);
   }
 
-  async #until(what: string, holds: () => boolean, firstMillis: number): Promise<void> {
-    for (let polls = 0; !holds(); polls++) {
+  async #until(what: string, condition: () => boolean, firstMillis: number): Promise<void> {
+    for (let polls = 0; !condition(); polls++) {
       if (polls === maxPolls) {
         throw new Error(`gave up waiting until ${what}`);
       }

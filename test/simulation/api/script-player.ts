@@ -281,8 +281,8 @@ export class ScriptPlayer {
     return clients[++this.#requests % clients.length] as SimulatedClient;
   }
 
-  async #until(what: string, holds: () => Promise<boolean>): Promise<void> {
-    for (let tries = 0; !(await holds()); tries++) {
+  async #until(what: string, condition: () => Promise<boolean>): Promise<void> {
+    for (let tries = 0; !(await condition()); tries++) {
       if (tries === 300) {
         throw new Error(`gave up waiting until ${what}`);
       }

@@ -153,9 +153,9 @@ export class ConfiguredServers {
   }
 
   /** Runs until the condition holds and returns the simulated time that took, or infinity after `maxMillis`. */
-  async millisUntil(holds: () => boolean, maxMillis = 5000): Promise<number> {
+  async millisUntil(condition: () => boolean, maxMillis = 5000): Promise<number> {
     for (let millis = 0; millis <= maxMillis; millis += stepMillis) {
-      if (holds()) {
+      if (condition()) {
         return millis;
       }
       await this.run(stepMillis);

@@ -37,7 +37,7 @@ export class SimulatedLink {
     const flows = [...this.#waiting];
     this.#waiting.clear();
     for (const flow of flows) {
-      flow.retransmitHeld();
+      flow.retransmitBlocked();
     }
   }
 
@@ -46,7 +46,7 @@ export class SimulatedLink {
     return this.delayMillis + (this.jitterMillis > 0 ? this.#random.below(this.jitterMillis) : 0);
   }
 
-  hold(flow: SimulatedFlow): void {
+  addBlocked(flow: SimulatedFlow): void {
     this.#waiting.add(flow);
   }
 
@@ -70,7 +70,7 @@ export class SimulatedFlow {
   readonly #unsent: { readonly bytes: number; readonly arrive: () => void }[] = [];
   #isQueueFull = false;
   #lastDue = 0;
-  #held: Disposable | null = null;
+  #stuckTimer: Disposable | null = null;
 
   constructor(link: SimulatedLink) {
     this.#link = link;
@@ -96,7 +96,7 @@ export class SimulatedFlow {
 
   #transmitUnsent(): void {
     const { line, time } = this.#link;
-    while (!this.#isQueueFull && (line === null || this.#held === null)) {
+    while (!this.#isQueueFull && (line === null || this.#stuckTimer === null)) {
       const next = this.#unsent.shift();
       if (next === undefined) {
         return;
@@ -129,27 +129,27 @@ export class SimulatedFlow {
   }
 
   /** The sender has given up: a segment that is held back by a cut is never sent again. */
-  abandonIfHeld(): boolean {
-    const isHeld = this.#held !== null;
-    if (isHeld) {
-      this.#held?.[Symbol.dispose]();
-      this.#held = null;
+  abandonIfBlocked(): boolean {
+    const isBlocked = this.#stuckTimer !== null;
+    if (isBlocked) {
+      this.#stuckTimer?.[Symbol.dispose]();
+      this.#stuckTimer = null;
       this.#link.release(this);
     }
-    return isHeld;
+    return isBlocked;
   }
 
   /** Drops the segments that a cut holds back, as a reset empties the send queue. Later segments are sent as usual. */
-  discardHeld(): void {
-    if (this.abandonIfHeld()) {
+  discardBlocked(): void {
+    if (this.abandonIfBlocked()) {
       this.#segments.length = 0;
     }
   }
 
   /** Retransmits the held segments after the link is restored. */
-  retransmitHeld(): void {
-    this.#held?.[Symbol.dispose]();
-    this.#held = null;
+  retransmitBlocked(): void {
+    this.#stuckTimer?.[Symbol.dispose]();
+    this.#stuckTimer = null;
     this.#arm(this.#link.time.monotonicMillis() + this.#link.latency);
     this.#transmitUnsent();
   }
@@ -158,8 +158,8 @@ export class SimulatedFlow {
     const { time } = this.#link;
     time.after(due - time.monotonicMillis(), () => {
       if (this.#link.isCut) {
-        this.#link.hold(this);
-        this.#held = time.after(timeoutMillis, () => this.onStuck());
+        this.#link.addBlocked(this);
+        this.#stuckTimer = time.after(timeoutMillis, () => this.onStuck());
         return;
       }
       this.#segments[0]?.arrive();

@@ -309,7 +309,7 @@ export class ProcessNetwork implements Network {
       answer(client, back, remote, local);
     });
     return () => {
-      if (there.abandonIfHeld()) {
+      if (there.abandonIfBlocked()) {
         client.forget(false);
         this.#closed(client);
       }

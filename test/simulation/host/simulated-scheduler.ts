@@ -42,10 +42,10 @@ class MachineTimer implements Disposable {
     }
     if (scheduler.isFrozen) {
       // The time that the timer has spent overdue counts towards a stopped clock's lag.
-      const heldSince = this.#time.monotonicMillis();
+      const delayedSince = this.#time.monotonicMillis();
       scheduler.run(scheduler, () => {
-        const held = this.#time.monotonicMillis() - heldSince;
-        this.#lagMillis = Math.min(scheduler.lagMillis, this.#lagMillis + held);
+        const delayed = this.#time.monotonicMillis() - delayedSince;
+        this.#lagMillis = Math.min(scheduler.lagMillis, this.#lagMillis + delayed);
         this.#fire();
       });
     } else if (scheduler.lagMillis > this.#lagMillis) {
@@ -62,7 +62,7 @@ export class SimulatedScheduler implements Timers {
   readonly #time: SimulatedTime;
   readonly #random: SimulatedRandom;
   /** The callbacks that became due during the freeze, by their source. Null unless the machine is frozen. */
-  #held: Map<object, (() => void)[]> | null = null;
+  #delayed: Map<object, (() => void)[]> | null = null;
   #stoppedAt: number | null = null;
   #lagMillis = 0;
   /** Counts the times that the machine's processes have ended. */
@@ -74,7 +74,7 @@ export class SimulatedScheduler implements Timers {
   }
 
   get isFrozen(): boolean {
-    return this.#held !== null;
+    return this.#delayed !== null;
   }
 
   /** How far earlier pauses have put the machine's monotonic clock behind the simulation's. */
@@ -87,20 +87,20 @@ export class SimulatedScheduler implements Timers {
   }
 
   freeze(clock: FrozenClock): void {
-    if (this.#held === null) {
-      this.#held = new Map();
+    if (this.#delayed === null) {
+      this.#delayed = new Map();
       this.#stoppedAt = clock === "stopped" ? this.#time.monotonicMillis() : null;
     }
   }
 
   /** Runs the held callbacks. Each socket, and the timers, keep their own order, but take their turns in a random order. */
   thaw(): void {
-    const sources = [...(this.#held ?? [])];
+    const sources = [...(this.#delayed ?? [])];
     const now = this.#time.monotonicMillis();
     const generation = this.#generation;
     this.#lagMillis += now - (this.#stoppedAt ?? now);
     this.#stoppedAt = null;
-    this.#held = null;
+    this.#delayed = null;
     while (sources.length > 0) {
       for (const [source, actions] of sources.splice(this.#random.below(sources.length), 1)) {
         for (const action of actions) {
@@ -117,16 +117,16 @@ export class SimulatedScheduler implements Timers {
   /** Drops the held callbacks and ends the freeze, because the processes have ended. */
   reset(): void {
     this.#generation++;
-    this.#held?.clear();
+    this.#delayed?.clear();
     this.thaw();
   }
 
   /** Calls `action` now, or after the thaw if the machine is frozen. */
   run(source: object, action: () => void): void {
-    if (this.#held === null) {
+    if (this.#delayed === null) {
       this.call(action);
-    } else if (this.#held.get(source)?.push(action) === undefined) {
-      this.#held.set(source, [action]);
+    } else if (this.#delayed.get(source)?.push(action) === undefined) {
+      this.#delayed.set(source, [action]);
     }
   }
 

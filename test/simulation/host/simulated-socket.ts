@@ -142,7 +142,7 @@ export class SimulatedSocket implements Socket {
   terminate(): void {
     if (!this.#isClosed) {
       this.#flow.discardUnsent();
-      this.#flow.discardHeld();
+      this.#flow.discardBlocked();
       this.#send((peer) => peer.#reset());
       this.#close(undefined);
     }

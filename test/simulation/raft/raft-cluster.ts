@@ -143,7 +143,7 @@ export class RaftCluster {
         if (action.after === 0 || station.isStored(action.after)) {
           this.#send(station.id, action.to, action.message);
         } else {
-          station.held.push(action);
+          station.delayed.push(action);
         }
         break;
       case "apply":

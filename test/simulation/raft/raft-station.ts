@@ -16,7 +16,7 @@ import type { Message } from "../../../src/raft/message.ts";
 import { localPaths, type Paths } from "../../../src/raft/paths.ts";
 import { RaftNode } from "../../../src/raft/raft-node.ts";
 
-export interface HeldSend {
+export interface DelayedSend {
   readonly to: MemberId;
   readonly message: Message;
   readonly after: number;
@@ -53,7 +53,7 @@ export class RaftStation {
   node: RaftNode | null = null;
   /** Written, and not synced. */
   unsynced: Changes[] = [];
-  held: HeldSend[] = [];
+  delayed: DelayedSend[] = [];
   paths: Paths = localPaths;
   state: PlayedState = { index: 0, digest: 0 };
   /** The state on disk, as of the log's snapshot index. */
@@ -86,7 +86,7 @@ export class RaftStation {
     }
     this.node = null;
     this.unsynced = [];
-    this.held = [];
+    this.delayed = [];
   }
 
   isStored(change: number): boolean {
@@ -94,7 +94,7 @@ export class RaftStation {
   }
 
   /** Syncs all writes, and returns the messages that may now be sent. */
-  sync(): readonly HeldSend[] {
+  sync(): readonly DelayedSend[] {
     const synced = this.unsynced;
     this.unsynced = [];
     for (const changes of synced) {
@@ -103,8 +103,8 @@ export class RaftStation {
     const change = synced.at(-1)?.change ?? this.#synced;
     this.#synced = change;
     this.node?.stored(change);
-    const free = this.held.filter(({ after }) => after <= change);
-    this.held = this.held.filter(({ after }) => after > change);
+    const free = this.delayed.filter(({ after }) => after <= change);
+    this.delayed = this.delayed.filter(({ after }) => after > change);
     return free;
   }
 

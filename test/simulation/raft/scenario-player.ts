@@ -39,8 +39,8 @@ const maxLongEntries = 100;
 export class ScenarioPlayer {
   readonly #cluster: RaftCluster;
   readonly #dropped: Set<string> = new Set();
-  readonly #heldWays: Set<string> = new Set();
-  #held: Letter[] = [];
+  readonly #delayedWays: Set<string> = new Set();
+  #delayed: Letter[] = [];
   readonly #slow: Set<MemberId> = new Set();
   #lines: string[] = [];
   /** The entries applied since the last command, and the members that applied them. */
@@ -93,7 +93,7 @@ export class ScenarioPlayer {
       apart: () => this.#apart(words),
       together: () => this.#together(),
       drop: () => this.#dropped.add(way),
-      hold: () => this.#heldWays.add(way),
+      hold: () => this.#delayedWays.add(way),
       free: () => this.#free(way),
       slow: () => this.#slow.add(first),
       sync: () => this.#slow.delete(first),
@@ -201,9 +201,9 @@ export class ScenarioPlayer {
   }
 
   #free(way: string): void {
-    this.#heldWays.delete(way);
-    this.#cluster.letters.unshift(...this.#held.filter((letter) => isOn(letter, way)));
-    this.#held = this.#held.filter((letter) => !isOn(letter, way));
+    this.#delayedWays.delete(way);
+    this.#cluster.letters.unshift(...this.#delayed.filter((letter) => isOn(letter, way)));
+    this.#delayed = this.#delayed.filter((letter) => !isOn(letter, way));
   }
 
   #crash(station: RaftStation): void {
@@ -256,7 +256,7 @@ export class ScenarioPlayer {
         this.#cluster.installSnapshot(to, from);
       }
       const busy = this.#cluster.running.filter(
-        ({ id, unsynced, held }) => !this.#slow.has(id) && unsynced.length + held.length > 0,
+        ({ id, unsynced, delayed }) => !this.#slow.has(id) && unsynced.length + delayed.length > 0,
       );
       for (const station of busy) {
         this.#cluster.sync(station);
@@ -269,8 +269,8 @@ export class ScenarioPlayer {
   }
 
   #arrive(letter: Letter): void {
-    if ([...this.#heldWays].some((way) => isOn(letter, way))) {
-      this.#held.push(letter);
+    if ([...this.#delayedWays].some((way) => isOn(letter, way))) {
+      this.#delayed.push(letter);
     } else if (![...this.#dropped].some((way) => isOn(letter, way))) {
       this.#cluster.deliver(letter);
     }

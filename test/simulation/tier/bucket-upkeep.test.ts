@@ -184,9 +184,9 @@ test.each([
       await world.publish(5);
       cluster.kill(0);
       const putBack = copyDirectory(world);
-      const isHeldBack = ({ method, key }: { method: string; key: string }): boolean =>
+      const isRefused = ({ method, key }: { method: string; key: string }): boolean =>
         isEarly && method === "put" && key.includes("/manifests/");
-      bucket.onRequest = (request) => (isHeldBack(request) ? "unavailable" : null);
+      bucket.onRequest = (request) => (isRefused(request) ? "unavailable" : null);
       cluster.start(0);
       await world.api("STREAM.INFO.S");
       await world.publish(5);

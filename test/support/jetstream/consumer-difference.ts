@@ -50,7 +50,7 @@ function stateOf(state: ConsumerBackup): string {
     [deliveredConsumer, deliveredStream, floorConsumer, floorStream],
     pending,
     again,
-    state.heldBack?.dump().toHex(),
+    state.backlogged?.dump().toHex(),
   ]);
 }
 

@@ -14,7 +14,7 @@ export function keyOrderStatusOf(
   }
   return {
     keysInFlight: countOf(metadata["midge.order.keys_in_flight"]),
-    heldBack: countOf(metadata["midge.order.held"]),
+    backlogged: countOf(metadata["midge.order.held"]),
     blockedKeys: countOf(metadata["midge.order.blocked_keys"]),
     limit: textOf(metadata["midge.order.limit"]),
     longestBlocked: listIn(textOf(metadata["midge.order.longest_blocked"])).map(busyKeyOf),
@@ -38,7 +38,7 @@ function busyKeyOf(value: unknown): BusyKey {
     sequence: countOf(fields.get("seq")),
     state: state === "blocked" || state === "dead_letter" ? state : "in_flight",
     deliveries: countOf(fields.get("deliveries")),
-    heldBack: countOf(fields.get("held")),
+    backlogged: countOf(fields.get("held")),
     seconds: countOf(fields.get("seconds")),
     ackSubject: textOf(fields.get("ack_subject")),
   };

@@ -69,9 +69,9 @@ export class RecorderPair implements LedgerRecorder {
     this.#second.advanced();
   }
 
-  heldBack(first: number, count: number): void {
-    this.#first.heldBack(first, count);
-    this.#second.heldBack(first, count);
+  backlogged(first: number, count: number): void {
+    this.#first.backlogged(first, count);
+    this.#second.backlogged(first, count);
   }
 
   orderChanged(change: OrderChange, sequence: number): void {

@@ -8,7 +8,7 @@ test("without a limit, nothing is ever scarce", () => {
   budget.measured(2 ** 40);
   budget.raftLogBytes = 2 ** 40;
   expect([budget.isTight, budget.isExhausted]).toEqual([false, false]);
-  expect(budget.maxUnheldBacklogBytes).toBe(Number.POSITIVE_INFINITY);
+  expect(budget.backlogThresholdBytes).toBe(Number.POSITIVE_INFINITY);
 });
 
 test("shares shrink as the process approaches the limit, and grow again", () => {
@@ -33,7 +33,7 @@ test("a stream may always have a small backlog, and is held before it is rejecte
   const budget = new MemoryBudget(600 * mebibyte);
   const limitsAt = (others: number): number[] => {
     budget.writeBufferBytes = others * mebibyte;
-    return [budget.maxUnheldBacklogBytes / mebibyte, budget.maxBacklogBytes / mebibyte];
+    return [budget.backlogThresholdBytes / mebibyte, budget.maxBacklogBytes / mebibyte];
   };
   expect([0, 75, 500].map(limitsAt)).toEqual([
     [100, 150],

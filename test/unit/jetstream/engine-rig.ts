@@ -49,10 +49,10 @@ export const plainSettings: EngineSettings = {
 };
 
 /** Memory stores that can delay durability notifications, or fail to save a configuration. */
-class HeldStores extends MemoryStores {
-  isHolding = false;
+class DelayingStores extends MemoryStores {
+  delaysWrites = false;
   refusal: string | null = null;
-  readonly #held: (() => void)[] = [];
+  readonly #delayed: (() => void)[] = [];
 
   override describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void {
     if (this.refusal === null) {
@@ -67,15 +67,15 @@ class HeldStores extends MemoryStores {
   }
 
   release(): void {
-    this.isHolding = false;
-    for (const done of this.#held.splice(0)) {
+    this.delaysWrites = false;
+    for (const done of this.#delayed.splice(0)) {
       done();
     }
   }
 
   #later(done: () => void): void {
-    if (this.isHolding) {
-      this.#held.push(done);
+    if (this.delaysWrites) {
+      this.#delayed.push(done);
     } else {
       done();
     }
@@ -91,7 +91,7 @@ export interface Outcome<T> {
 export class EngineRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly log: KeptLog = new KeptLog();
-  readonly stores: HeldStores;
+  readonly stores: DelayingStores;
   readonly settings: EngineSettings;
   outOfStorage = 0;
   isStorageFull = true;
@@ -114,7 +114,7 @@ export class EngineRig {
       Object.entries(limits).map(([name, some]) => [name, some && { ...noAccountLimits, ...some }]),
     );
     this.settings = { ...plainSettings, ...settings };
-    this.stores = new HeldStores({ wake: () => this.#want() });
+    this.stores = new DelayingStores({ wake: () => this.#want() });
     const { time, log } = this;
     this.#follower = new EngineFollower(
       { clock: time, timers: time, random: new CountingRandom(), log },

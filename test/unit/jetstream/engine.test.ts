@@ -16,7 +16,7 @@ function texts(messages: readonly { readonly body: Uint8Array }[]): readonly obj
 describe("streams of an account", () => {
   test("a create request is answered once the configuration is durable, and the stream accepts messages before that", () => {
     const rig = new EngineRig().start();
-    rig.stores.isHolding = true;
+    rig.stores.delaysWrites = true;
     const made = rig.create({});
     expect(made.isDone).toBe(false);
     rig.client().publish("s.early", "x");
@@ -28,7 +28,7 @@ describe("streams of an account", () => {
 
   test("during creation, an identical request gets the same stream and a different one is rejected", () => {
     const rig = new EngineRig().start();
-    rig.stores.isHolding = true;
+    rig.stores.delaysWrites = true;
     const first = rig.create({});
     const same = rig.create({});
     const other = rig.create({ maxMessages: 5 });
@@ -84,7 +84,7 @@ describe("streams of an account", () => {
   test("while an update is being persisted, the subjects of both configurations stay reserved", () => {
     const rig = new EngineRig().start();
     rig.create({});
-    rig.stores.isHolding = true;
+    rig.stores.delaysWrites = true;
     const update = rig.update("S", { subjects: ["u"] });
     expect(update.isDone).toBe(false);
     const wanted = { name: "T", subjects: ["u"] };
@@ -104,7 +104,7 @@ describe("streams of an account", () => {
     rig.create({});
     rig.client().publish("s.1", "x");
     rig.turn();
-    rig.stores.isHolding = true;
+    rig.stores.delaysWrites = true;
     const removed = rig.remove("S");
     const again = rig.create({});
     await settled(rig);

@@ -95,17 +95,17 @@ describe.each(kinds)("the connection to %s", (_name, own, peer) => {
   test("stays open at both ends while this server holds its input", async () => {
     const pings = "ping_interval: 1s, ping_max: 1";
     const [servers] = await linked(own(pings), `${pings}\n${peer}`);
-    const held = links(servers).map(({ connection }) => connection);
-    expect(held).not.toBeEmpty();
-    for (const connection of held) {
-      connection.hold();
+    const suspended = links(servers).map(({ connection }) => connection);
+    expect(suspended).not.toBeEmpty();
+    for (const connection of suspended) {
+      connection.suspendInput();
     }
     await servers.run(maxBacklogWaitMillis);
-    for (const connection of held) {
+    for (const connection of suspended) {
       connection.resumeInput();
     }
     await servers.run(3000);
-    expect(held.filter(({ isClosed }) => isClosed).length).toBe(0);
+    expect(suspended.filter(({ isClosed }) => isClosed).length).toBe(0);
   });
 
   test("is closed after ping_max unanswered pings, sent every ping_interval", async () => {

@@ -27,11 +27,11 @@ test.each([
 });
 
 test("every topic becomes a literal subject, and comes back unchanged", () => {
-  const holds = (name: string): boolean => {
+  const isValid = (name: string): boolean => {
     const subject = subjectOfTopic(name) ?? "";
     return isValidSubject(subject) && isValidLiteral(subject) && topicOfSubject(subject) === name;
   };
-  fc.assert(fc.property(topic, holds), { seed: 1, numRuns: 2000 });
+  fc.assert(fc.property(topic, isValid), { seed: 1, numRuns: 2000 });
 });
 
 test.each(["", "a/+", "a#", "a\tb", "a\r\nPUB x", "\x7f", "\x85", "\uffff"])(

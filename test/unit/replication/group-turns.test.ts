@@ -26,7 +26,7 @@ test("groups that always have work take turns, and the journal waits for each of
   for (let syncedAt = 0; now < 1000; ) {
     const began = now;
     turns.beforeWrite(began >= syncedAt);
-    if (began >= syncedAt && !turns.holdsJournal) {
+    if (began >= syncedAt && !turns.blocksJournal) {
       batches.push(stored.size);
       stored.clear();
       syncedAt = now + 100;

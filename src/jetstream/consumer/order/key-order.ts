@@ -16,7 +16,7 @@ import { ackPrefix } from "../ack/ack-subject.ts";
 import type { KeySource } from "../config/key-order-config.ts";
 import type { ConsumerCore, CoreOrder } from "../consumer-core.ts";
 import type { CursorOrder } from "../cursor.ts";
-import { maxHeldBackBytes, type OrderState } from "../state/order-state.ts";
+import { maxBackloggedSetBytes, type OrderState } from "../state/order-state.ts";
 import { type Key, KeyQueues } from "./key-queues.ts";
 import { MessageKey } from "./message-key.ts";
 import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./order-status.ts";
@@ -43,15 +43,15 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   readonly #retry: ReadRetry;
   #queues: KeyQueues;
   /** The messages that keep a key busy, oldest first. */
-  readonly #holders: Map<number, Key> = new Map();
+  readonly #occupants: Map<number, Key> = new Map();
   /** The messages that stopped being pending, blocked or given up in this turn. */
   readonly #left: number[] = [];
   /** After a start, the recovered holders whose keys have not been read yet, in descending order. */
-  #unreadHolders: number[] = [];
+  #unreadOccupants: number[] = [];
   /** The keys of the held-back messages from this sequence on have not been read yet. 0 if all have. */
   #unreadFrom = 0;
   /** First deliveries wait until the recovered state, or a purge, is durable. */
-  #phase: "readingHolders" | "syncing" | "running" = "readingHolders";
+  #phase: "readingOccupants" | "syncing" | "running" = "readingOccupants";
   #awaitsPurge = false;
   /** The number of groups of keys that wait to be freed. */
   #releases = 0;
@@ -67,26 +67,26 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     this.#state = core.ledger.orderByKey();
     this.#messageKey = new MessageKey(source, core.deps.random);
     this.#retry = new ReadRetry(core.deps.timers);
-    this.#queues = new KeyQueues(this.#state.heldBack);
+    this.#queues = new KeyQueues(this.#state.backlogged);
     this.#state.onLeft = (sequence): void => this.onLeft(sequence);
   }
 
-  get heldBack(): number {
-    return this.#state.heldBack.size;
+  get backlogged(): number {
+    return this.#state.backlogged.size;
   }
 
   /** Derives the keys from the ledger, after it was recovered or reset. */
   start(): void {
     const { pending, exceeded } = this.#core.ledger;
-    const holders = [...exceeded.keys()];
+    const occupants = [...exceeded.keys()];
     for (let index = pending.first(); index !== -1; index = pending.after(index)) {
-      holders.push(pending.sequence(index));
+      occupants.push(pending.sequence(index));
     }
-    this.#unreadHolders = holders.sort((one, other) => other - one);
-    this.#holders.clear();
-    this.#queues = new KeyQueues(this.#state.heldBack);
-    this.#unreadFrom = this.heldBack > 0 ? 1 : 0;
-    this.#phase = "readingHolders";
+    this.#unreadOccupants = occupants.sort((one, other) => other - one);
+    this.#occupants.clear();
+    this.#queues = new KeyQueues(this.#state.backlogged);
+    this.#unreadFrom = this.backlogged > 0 ? 1 : 0;
+    this.#phase = "readingOccupants";
     this.#work();
   }
 
@@ -108,7 +108,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
         this.#offered = key;
         return result;
       }
-      ledger.dropHeldBack(queues.firstOf(key));
+      ledger.dropBacklogged(queues.firstOf(key));
     }
     this.#offered = null;
     const result = this.#unreadFrom > 0 ? "later" : this.#readNew(view);
@@ -117,7 +117,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
     // A request that does not wait must not end just before a key becomes free.
     const isFreeing = this.#releases > 0 || this.#left.length > 0;
-    const isImminent = queues.isStarved || (isFreeing && this.heldBack > 0);
+    const isImminent = queues.isStarved || (isFreeing && this.backlogged > 0);
     return result === "absent" && isImminent ? "later" : result;
   }
 
@@ -133,18 +133,18 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       }
       this.#offeredHash = this.#messageKey.hashOf(view);
       const key = queues.find(this.#offeredHash);
-      if (key === undefined ? this.#hasTooManyKeys() : this.#holdsBackTooMany()) {
+      if (key === undefined ? this.#hasTooManyKeys() : this.#isBacklogFull()) {
         return "absent";
       }
       if (key === undefined) {
         return "found";
       }
       cursor.advance(view.sequence);
-      ledger.holdBack(view.sequence);
+      ledger.addToBacklog(view.sequence);
       queues.append(key, view.sequence);
       owner.touch();
       if (key.overflow % burstCheckInterval === 1) {
-        this.#holdBackBurst(key, view);
+        this.#addBurstToBacklog(key, view);
       }
     }
     owner.wantPump();
@@ -152,7 +152,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /** If the index shows that the messages on this subject are consecutive, holds back the rest of them without reading them. */
-  #holdBackBurst(key: Key, view: MessageView): void {
+  #addBurstToBacklog(key: Key, view: MessageView): void {
     const { cursor, ledger, deps } = this.#core;
     const { store, visibleSequence } = deps.stream;
     if (!this.#messageKey.followsFromSubject || cursor.resume > 0 || key.overflowFrom === 0) {
@@ -167,7 +167,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const count = Math.min(totals.last, visibleSequence) + 1 - first;
     if (count > 0 && totals.last - totals.first + 1 === totals.messages) {
       cursor.takeRange(first, count);
-      ledger.holdBack(first, count);
+      ledger.addToBacklog(first, count);
       this.#queues.appendOverflow(key, first + count - 1, count);
     }
   }
@@ -184,9 +184,9 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #occupy(key: Key, sequence: number, since: number): void {
-    key.holders++;
+    key.occupants++;
     key.since = since;
-    this.#holders.set(sequence, key);
+    this.#occupants.set(sequence, key);
   }
 
   #mayRead(reads: number): boolean {
@@ -199,12 +199,12 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return this.#queues.size >= maxKeys && this.#reach(`${maxKeys} keys are in use`);
   }
 
-  #holdsBackTooMany(): boolean {
+  #isBacklogFull(): boolean {
     if (++this.#addedSinceCheck < memoryCheckInterval) {
       return false;
     }
-    if (this.#state.heldBack.memoryBytes >= maxHeldBackBytes) {
-      return this.#reach(`the set of held-back messages takes ${maxHeldBackBytes} bytes`);
+    if (this.#state.backlogged.memoryBytes >= maxBackloggedSetBytes) {
+      return this.#reach(`the set of held-back messages takes ${maxBackloggedSetBytes} bytes`);
     }
     this.#addedSinceCheck = 0;
     return false;
@@ -239,9 +239,9 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   #releaseLeft(): void {
     const keys: Key[] = [];
     for (const sequence of this.#left) {
-      const key = this.#holders.get(sequence);
-      if (key !== undefined && !this.#isHolder(sequence)) {
-        this.#holders.delete(sequence);
+      const key = this.#occupants.get(sequence);
+      if (key !== undefined && !this.#isOccupant(sequence)) {
+        this.#occupants.delete(sequence);
         keys.push(key);
       }
     }
@@ -262,7 +262,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     });
   }
 
-  #isHolder(sequence: number): boolean {
+  #isOccupant(sequence: number): boolean {
     const { ledger, owner } = this.#core;
     if (ledger.exceeded.has(sequence)) {
       return this.#state.blocked.has(sequence) || owner.deadLetters?.isOwed(sequence) === true;
@@ -285,10 +285,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
 
   /** Delivers a blocked message again, with a new series of attempts. */
   retry(sequence: number): void {
-    const key = this.#holders.get(sequence);
+    const key = this.#occupants.get(sequence);
     if (this.#state.blocked.has(sequence)) {
-      this.#core.ledger.holdBackAgain(sequence);
-      if (this.#phase === "readingHolders") {
+      this.#core.ledger.returnToBacklog(sequence);
+      if (this.#phase === "readingOccupants") {
         this.#unreadFrom = 1;
       }
       const isReadLater = this.#unreadFrom > 0 && this.#unreadFrom <= sequence;
@@ -345,11 +345,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   #step(): ReadResult | "done" {
-    if (this.#phase === "readingHolders") {
-      return this.#readNextHolder();
+    if (this.#phase === "readingOccupants") {
+      return this.#readNextOccupant();
     }
     if (this.#unreadFrom > 0) {
-      return this.#readNextHeldBack();
+      return this.#readNextBacklogged();
     }
     const { size } = this.#queues;
     const sequence = this.#queues.nextToRefill();
@@ -357,7 +357,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       // Requests may be waiting for a starved key that turned out to have no messages left.
       return this.#queues.size < size ? "absent" : "done";
     }
-    const result = this.#readHeldBack(sequence);
+    const result = this.#readBacklogged(sequence);
     if (result === "found") {
       this.#queues.refill(this.#messageKey.hashOf(passing), sequence);
     }
@@ -365,23 +365,23 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /** Marks the key of the next recovered message as busy. */
-  #readNextHolder(): ReadResult {
+  #readNextOccupant(): ReadResult {
     const core = this.#core;
     const { ledger } = core;
-    const sequence = this.#unreadHolders.at(-1);
+    const sequence = this.#unreadOccupants.at(-1);
     if (sequence === undefined) {
       this.#sync();
       return "absent";
     }
-    const isHolder = this.#isHolder(sequence);
-    const result = isHolder ? this.#readKey(sequence) : "absent";
+    const isOccupant = this.#isOccupant(sequence);
+    const result = isOccupant ? this.#readKey(sequence) : "absent";
     if (result === "found") {
       const hash = this.#messageKey.hashOf(passing);
       const key = this.#queues.find(hash);
       const index = ledger.pending.find(sequence);
       if (key !== undefined && index !== -1) {
         // A server that does not order by key has delivered this message too early.
-        ledger.holdBackAgain(sequence);
+        ledger.returnToBacklog(sequence);
         this.#unreadFrom = 1;
       } else {
         const since = index === -1 ? core.now : Math.min(core.now, ledger.pending.time(index));
@@ -389,7 +389,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       }
     }
     if (result !== "unavailable") {
-      this.#unreadHolders.pop();
+      this.#unreadOccupants.pop();
     }
     return result;
   }
@@ -402,7 +402,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     this.#core.whenDurable(() => {
       if (queues === this.#queues) {
         assert(
-          this.#phase !== "readingHolders",
+          this.#phase !== "readingOccupants",
           "delivery by key begins after all keys are claimed",
         );
         this.#phase = "running";
@@ -412,9 +412,9 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /** Queues the next unread held-back message for its key. */
-  #readNextHeldBack(): ReadResult {
-    const sequence = this.#state.heldBack.nextPresent(this.#unreadFrom);
-    const result = sequence < 0 ? "absent" : this.#readHeldBack(sequence);
+  #readNextBacklogged(): ReadResult {
+    const sequence = this.#state.backlogged.nextPresent(this.#unreadFrom);
+    const result = sequence < 0 ? "absent" : this.#readBacklogged(sequence);
     if (result === "found") {
       const hash = this.#messageKey.hashOf(passing);
       this.#queues.append(this.#queues.find(hash) ?? this.#queues.add(hash), sequence);
@@ -426,14 +426,14 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   }
 
   /** Reads a held-back message into `passing`, and drops it if it no longer exists or no longer matches the filter. */
-  #readHeldBack(sequence: number): ReadResult {
+  #readBacklogged(sequence: number): ReadResult {
     const { ledger, owner } = this.#core;
     const result = this.#readKey(sequence);
     const { bytes, subjectStart, subjectLength } = passing;
     if (result === "absent") {
-      ledger.dropHeldBack(sequence);
+      ledger.dropBacklogged(sequence);
     } else if (result === "found" && !owner.filter.matchesAt(bytes, subjectStart, subjectLength)) {
-      ledger.skipHeldBack(sequence);
+      ledger.skipBacklogged(sequence);
       return "absent";
     }
     return result;
@@ -452,11 +452,11 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     const { blocked } = this.#state;
     const shown: BusyKey[] = [];
     const show = (isWanted: (sequence: number, key: Key) => boolean): void => {
-      for (const [sequence, key] of this.#holders) {
+      for (const [sequence, key] of this.#occupants) {
         if (shown.length === maxKeysShown) {
           return;
         }
-        if (isWanted(sequence, key) && this.#isHolder(sequence)) {
+        if (isWanted(sequence, key) && this.#isOccupant(sequence)) {
           shown.push(this.#describe(sequence, key));
         }
       }
@@ -464,7 +464,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     if (blocked.size > 0) {
       show((sequence) => blocked.has(sequence));
     }
-    if (this.heldBack > 0) {
+    if (this.backlogged > 0) {
       show((sequence, key) => key.listed + key.overflow > 0 && !blocked.has(sequence));
     }
     return { limit: this.#limit, longestBlocked: shown };
@@ -473,7 +473,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   /** Returns the first blocked key whose message has at least this sequence. */
   blockedKeyFrom(from: number): BusyKey | null {
     const sequence = this.#state.blocked.nextPresent(from);
-    return sequence < 0 ? null : this.#describe(sequence, this.#holders.get(sequence));
+    return sequence < 0 ? null : this.#describe(sequence, this.#occupants.get(sequence));
   }
 
   /** After a start, the key is unknown until it has been read. */
@@ -489,7 +489,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       sequence,
       state: index === -1 ? failed : "in_flight",
       deliveries: ledger.exceeded.get(sequence) ?? ledger.pending.deliveries(index),
-      heldBack: key === undefined ? 0 : this.#queues.heldBackOf(key),
+      backlogged: key === undefined ? 0 : this.#queues.backlogOf(key),
       seconds: Math.floor((now - (key?.since ?? now)) / millisPerSecond),
       // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an operator's.
       ackSubject: isBlocked ? `${prefix}0.${sequence}.0.0.0` : "",

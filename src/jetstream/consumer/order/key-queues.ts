@@ -30,7 +30,7 @@ interface SequenceList {
 export class Key implements SequenceList {
   hash = 0;
   /** The number of messages that keep the key busy. It exceeds 1 only after the failure settings were changed. */
-  holders = 0;
+  occupants = 0;
   /** When the key became busy, on the consumer's monotonic clock. */
   since = 0;
   /** A key that is not busy is "ready" if it lists a message, and otherwise "starved" until a refill pass finds one. */
@@ -48,7 +48,7 @@ export class Key implements SequenceList {
 }
 
 export class KeyQueues {
-  readonly #heldBack: SequenceSet;
+  readonly #backlogged: SequenceSet;
   readonly #keys: Map<number, Key> = new Map();
   readonly #unused: Key[] = [];
   readonly #lists: SequenceLists = new SequenceLists();
@@ -65,9 +65,9 @@ export class KeyQueues {
   #passFrom = 0;
   #passAt = 0;
 
-  /** Lists may contain sequences that have left `heldBack`. They are skipped. */
-  constructor(heldBack: SequenceSet) {
-    this.#heldBack = heldBack;
+  /** Lists may contain sequences that have left `backlogged`. They are skipped. */
+  constructor(backlogged: SequenceSet) {
+    this.#backlogged = backlogged;
   }
 
   get size(): number {
@@ -93,7 +93,7 @@ export class KeyQueues {
   }
 
   release(key: Key): void {
-    key.holders--;
+    key.occupants--;
     this.#advance(key);
   }
 
@@ -129,7 +129,7 @@ export class KeyQueues {
         return null;
       }
       const key = this.#offered ?? this.#keys.get(this.#ready.takeNext()) ?? null;
-      if (key !== null && this.#heldBack.has(this.firstOf(key))) {
+      if (key !== null && this.#backlogged.has(this.firstOf(key))) {
         this.#offered = key;
         return key;
       }
@@ -152,11 +152,11 @@ export class KeyQueues {
   }
 
   /** The number of the key's held-back messages. It may be too high if the stream has removed some that were not listed. */
-  heldBackOf(key: Key): number {
-    const heldBack = this.#heldBack;
+  backlogOf(key: Key): number {
+    const backlogged = this.#backlogged;
     const { overflowFrom, overflowTo, overflow } = key;
-    const possible = overflowFrom === 0 ? 0 : heldBack.countBetween(overflowFrom, overflowTo);
-    return this.#lists.count(key, (one) => heldBack.has(one)) + Math.min(overflow, possible);
+    const possible = overflowFrom === 0 ? 0 : backlogged.countBetween(overflowFrom, overflowTo);
+    return this.#lists.count(key, (one) => backlogged.has(one)) + Math.min(overflow, possible);
   }
 
   /** Forgets which messages belong to which key. Busy keys stay busy. */
@@ -178,7 +178,7 @@ export class KeyQueues {
   /** Returns the next held-back message whose key the refill pass needs to know, or 0 if no key needs a refill. */
   nextToRefill(): number {
     for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
-      const sequence = this.#heldBack.nextPresent(this.#passAt);
+      const sequence = this.#backlogged.nextPresent(this.#passAt);
       const hasMissed = target.missedPass === this.#pass;
       if (!hasMissed && target.overflowFrom > 0) {
         if (sequence > 0 && sequence <= target.overflowTo) {
@@ -237,10 +237,10 @@ export class KeyQueues {
 
   /** Unless the key is busy, makes it ready or starved, or removes it. It must not be in the queue of ready keys. */
   #advance(key: Key): void {
-    if (key.holders > 0) {
+    if (key.occupants > 0) {
       return;
     }
-    while (key.listed > 0 && !this.#heldBack.has(this.firstOf(key))) {
+    while (key.listed > 0 && !this.#backlogged.has(this.firstOf(key))) {
       this.#lists.shift(key);
     }
     if (key.listed > 0) {

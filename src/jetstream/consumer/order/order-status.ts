@@ -20,7 +20,7 @@ export interface BusyKey {
   readonly sequence: number;
   readonly state: "in_flight" | "blocked" | "dead_letter";
   readonly deliveries: number;
-  readonly heldBack: number;
+  readonly backlogged: number;
   /** The time since the message was first delivered, or since the consumer was last started. */
   readonly seconds: number;
   /** The subject on which an operator retries or skips a blocked message. "" in the other states. */
@@ -29,7 +29,7 @@ export interface BusyKey {
 
 export interface KeyOrderStatus {
   readonly keysInFlight: number;
-  readonly heldBack: number;
+  readonly backlogged: number;
   readonly blockedKeys: number;
   /** Describes the limit that stops the consumer from reading further, or "". */
   readonly limit: string;
@@ -49,7 +49,7 @@ export function busyKeyJson(one: BusyKey): JsonObject {
     seq: one.sequence,
     state: one.state,
     deliveries: one.deliveries,
-    held: one.heldBack,
+    held: one.backlogged,
     seconds: one.seconds,
     ack_subject: one.ackSubject === "" ? undefined : one.ackSubject,
   };
@@ -59,7 +59,7 @@ export function orderStatusJson(status: KeyOrderStatus): JsonObject {
   return {
     status: "active",
     keys_in_flight: status.keysInFlight,
-    held: status.heldBack,
+    held: status.backlogged,
     blocked_keys: status.blockedKeys,
     limit: omitEmpty(status.limit),
     longest_blocked: omitEmpty(status.longestBlocked.map(busyKeyJson)),
@@ -72,7 +72,7 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
   return {
     [names.status]: "active",
     [names.keysInFlight]: String(status.keysInFlight),
-    [names.heldBack]: String(status.heldBack),
+    [names.backlogged]: String(status.backlogged),
     [names.blockedKeys]: String(status.blockedKeys),
     ...(status.limit === "" ? {} : { [names.limit]: status.limit }),
     ...(keys.length === 0 ? {} : { [names.longestBlocked]: JSON.stringify(keys) }),

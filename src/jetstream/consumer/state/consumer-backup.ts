@@ -24,7 +24,7 @@ export interface ConsumerBackup {
   /** The number of redeliveries by stream sequence. */
   readonly redelivered: ReadonlyMap<number, number>;
   /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
-  readonly heldBack?: SequenceSet;
+  readonly backlogged?: SequenceSet;
   /** Up to this sequence, only the last message of each subject is delivered. */
   readonly resume?: number;
 }
@@ -81,7 +81,7 @@ export function backupOf(
     floorStream: Math.min(ledger.floorStream, lastSequence),
     pending: waiting,
     redelivered,
-    ...(ledger.order === null ? {} : { heldBack: ledger.order.heldBack }),
+    ...(ledger.order === null ? {} : { backlogged: ledger.order.backlogged }),
   };
 }
 
@@ -117,29 +117,33 @@ export function snapshotOfBackup(
       }
     }
   }
-  if (keyOrder !== null && backup.heldBack !== undefined) {
-    holdBackStored(ledger, backup.heldBack, keyOrder.store);
+  if (keyOrder !== null && backup.backlogged !== undefined) {
+    addStoredToBacklog(ledger, backup.backlogged, keyOrder.store);
     // A held-back message that is also pending would become pending twice.
     for (const sequence of [...known, ...ledger.exceeded.keys()]) {
-      ledger.order?.heldBack.remove(sequence);
+      ledger.order?.backlogged.remove(sequence);
     }
   }
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, backup.resume ?? 0);
 }
 
 /** Holds back the members that are stored. A backup may list any number of others, which are skipped without being visited. */
-function holdBackStored(ledger: ConsumerLedger, heldBack: SequenceSet, store: MessageStore): void {
+function addStoredToBacklog(
+  ledger: ConsumerLedger,
+  backlogged: SequenceSet,
+  store: MessageStore,
+): void {
   const last = Math.min(ledger.deliveredStream, store.state.lastSequence);
-  let heldEnd = 0;
+  let backloggedEnd = 0;
   let storedEnd = 0;
-  for (let at = heldBack.nextPresent(1); at > 0 && at <= last; ) {
+  for (let at = backlogged.nextPresent(1); at > 0 && at <= last; ) {
     let next = Math.min(store.nextPresent(at), last + 1);
     if (next === at) {
-      heldEnd = heldEnd > at ? heldEnd : heldBack.nextAbsent(at);
+      backloggedEnd = backloggedEnd > at ? backloggedEnd : backlogged.nextAbsent(at);
       storedEnd = storedEnd > at ? storedEnd : store.index.nextAbsent(at);
-      next = Math.min(heldEnd, storedEnd, last + 1);
-      ledger.holdBack(at, next - at);
+      next = Math.min(backloggedEnd, storedEnd, last + 1);
+      ledger.addToBacklog(at, next - at);
     }
-    at = heldBack.nextPresent(next);
+    at = backlogged.nextPresent(next);
   }
 }

@@ -16,14 +16,19 @@ const operation = {
   waitsFrom: 7,
   time: 8,
   advanced: 9,
-  heldBack: 32,
+  backlogged: 32,
   block: 33,
   unblock: 34,
-  holdBackAgain: 35,
-  skipHeldBack: 36,
+  returnToBacklog: 35,
+  skipBacklogged: 36,
 } as const;
 
-const orderChanges: readonly OrderChange[] = ["block", "unblock", "holdBackAgain", "skipHeldBack"];
+const orderChanges: readonly OrderChange[] = [
+  "block",
+  "unblock",
+  "returnToBacklog",
+  "skipBacklogged",
+];
 
 const shortDelivery = 0x80;
 const longestShort = 0x7f;
@@ -206,7 +211,7 @@ export class ChangeWriter implements LedgerRecorder {
     this.#hasJumped = true;
   }
 
-  heldBack(first: number, count: number): void {
+  backlogged(first: number, count: number): void {
     this.#notify();
     if (this.#runLength === 0 || first !== this.#runFirst + this.#runLength) {
       this.#writeRun();
@@ -233,7 +238,7 @@ export class ChangeWriter implements LedgerRecorder {
 
   #writeRun(): void {
     if (this.#runLength > 0) {
-      this.#write(operation.heldBack, this.#runFirst);
+      this.#write(operation.backlogged, this.#runFirst);
       this.#changes.number(this.#runLength);
       this.#runLength = 0;
     }
@@ -394,7 +399,7 @@ export class Replay {
       case operation.advanced:
         return this.#move(value, reader);
       default:
-        return code >= operation.heldBack
+        return code >= operation.backlogged
           ? this.#applyToOrder(code, value, reader)
           : this.#applyToPending(code, ledger.pending.find(value), reader);
     }
@@ -405,7 +410,7 @@ export class Replay {
     if (ledger.order === null) {
       return false;
     }
-    if (code !== operation.heldBack) {
+    if (code !== operation.backlogged) {
       const change = orderChanges.find((one) => operation[one] === code);
       if (change !== undefined) {
         ledger[change](sequence);
@@ -419,7 +424,7 @@ export class Replay {
     // A replica may have applied a purge that the leader had not seen yet.
     const first = Math.max(sequence, ledger.deliveredStream + 1);
     if (first < sequence + count) {
-      ledger.holdBack(first, sequence + count - first);
+      ledger.addToBacklog(first, sequence + count - first);
     }
     return true;
   }
@@ -452,7 +457,7 @@ export class Replay {
 
   #deliver(sequence: number): boolean {
     const ledger = this.#ledger;
-    if (sequence <= ledger.deliveredStream && !ledger.order?.heldBack.has(sequence)) {
+    if (sequence <= ledger.deliveredStream && !ledger.order?.backlogged.has(sequence)) {
       return this.#deliverRemoved();
     }
     ledger.deliver(sequence, this.#time);

@@ -7,7 +7,7 @@ import { Redelivery } from "../ack/redelivery.ts";
 import { OrderState } from "./order-state.ts";
 
 /** The changes to a single message that only a consumer with ordering per key makes. They are named after the ledger's methods. */
-export type OrderChange = "block" | "unblock" | "holdBackAgain" | "skipHeldBack";
+export type OrderChange = "block" | "unblock" | "returnToBacklog" | "skipBacklogged";
 
 /** Receives the ledger's changes in order. `time` is on the consumer's monotonic clock. */
 export interface LedgerRecorder {
@@ -27,7 +27,7 @@ export interface LedgerRecorder {
   advanced(): void;
   /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
-  heldBack(first: number, count: number): void;
+  backlogged(first: number, count: number): void;
   orderChanged(change: OrderChange, sequence: number): void;
 }
 
@@ -54,7 +54,7 @@ export class ConsumerLedger {
 
   /** The sequence after the last one that was delivered or held back. */
   get nextInStream(): number {
-    return Math.max(this.deliveredStream, this.order?.lastHeldBack ?? 0) + 1;
+    return Math.max(this.deliveredStream, this.order?.lastBacklogged ?? 0) + 1;
   }
 
   /**
@@ -89,7 +89,7 @@ export class ConsumerLedger {
   deliver(sequence: number, time: number): void {
     const previous = this.deliveredStream;
     this.deliveredConsumer++;
-    this.order?.heldBack.remove(sequence);
+    this.order?.backlogged.remove(sequence);
     const index = this.pending.add(sequence, this.deliveredConsumer, time);
     if (sequence > previous) {
       this.deliveredStream = sequence;
@@ -261,7 +261,7 @@ export class ConsumerLedger {
     }
     this.#dropExceeded(0, first - 1);
     if (this.order !== null) {
-      this.order.heldBack.removeBelow(first);
+      this.order.backlogged.removeBelow(first);
       this.#raiseOrderedFloor(this.order);
     }
   }
@@ -308,7 +308,7 @@ export class ConsumerLedger {
 
   /** Whether the consumer still needs this message, which matches its filter. */
   needs(sequence: number, awaitsAcks: boolean): boolean {
-    if (sequence > this.deliveredStream || this.order?.heldBack.has(sequence)) {
+    if (sequence > this.deliveredStream || this.order?.backlogged.has(sequence)) {
       return true;
     }
     if (sequence > this.floorStream) {
@@ -334,22 +334,22 @@ export class ConsumerLedger {
   }
 
   /** Passes over consecutive messages without delivering them, because their key is busy. */
-  holdBack(first: number, count = 1): void {
+  addToBacklog(first: number, count = 1): void {
     const order = this.orderByKey();
     const last = first + count - 1;
     if (count === 1) {
-      order.heldBack.add(first);
+      order.backlogged.add(first);
     } else {
-      order.heldBack.addRange(first, last);
+      order.backlogged.addRange(first, last);
     }
-    order.lastHeldBack = Math.max(order.lastHeldBack, last);
-    this.recorder?.heldBack(first, count);
+    order.lastBacklogged = Math.max(order.lastBacklogged, last);
+    this.recorder?.backlogged(first, count);
   }
 
   /** Drops a message that the stream has removed, and returns whether it was held back. Like a purge, this is not recorded. */
-  dropHeldBack(sequence: number): boolean {
+  dropBacklogged(sequence: number): boolean {
     const { order } = this;
-    if (order === null || !order.heldBack.remove(sequence)) {
+    if (order === null || !order.backlogged.remove(sequence)) {
       return false;
     }
     this.#raiseOrderedFloor(order);
@@ -357,25 +357,25 @@ export class ConsumerLedger {
   }
 
   /** Drops a held-back message that no longer matches the filter. */
-  skipHeldBack(sequence: number): void {
-    if (this.dropHeldBack(sequence)) {
-      this.recorder?.orderChanged("skipHeldBack", sequence);
+  skipBacklogged(sequence: number): void {
+    if (this.dropBacklogged(sequence)) {
+      this.recorder?.orderChanged("skipBacklogged", sequence);
     }
   }
 
   /** Makes a pending or exceeded message undelivered again. */
-  holdBackAgain(sequence: number): void {
+  returnToBacklog(sequence: number): void {
     const index = this.pending.find(sequence);
     if (index === -1 && !this.exceeded.delete(sequence)) {
       return;
     }
-    this.orderByKey().heldBack.add(sequence);
+    this.orderByKey().backlogged.add(sequence);
     if (index === -1) {
       this.#left(sequence);
     } else {
       this.#remove(index);
     }
-    this.recorder?.orderChanged("holdBackAgain", sequence);
+    this.recorder?.orderChanged("returnToBacklog", sequence);
   }
 
   /** Gives up on a pending message and blocks its key. The ack floor stays below it. */

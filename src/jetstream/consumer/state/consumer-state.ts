@@ -132,8 +132,8 @@ function writeTail(writer: VarintWriter, { exceeded, order }: ConsumerLedger): v
     writer.number(deliveries);
   }
   if (order !== null) {
-    writer.number(order.lastHeldBack);
-    for (const bytes of [order.heldBack.dump(), order.blocked.dump()]) {
+    writer.number(order.lastBacklogged);
+    for (const bytes of [order.backlogged.dump(), order.blocked.dump()]) {
       writer.range(bytes, 0, bytes.length);
     }
   }
@@ -268,13 +268,13 @@ export function* readSnapshotInSteps(
     ledger.exceeded.set(reader.number(), reader.number());
   }
   if (version === orderedVersion) {
-    const lastHeldBack = reader.number();
-    const heldBack = SequenceSet.load(reader.range());
+    const lastBacklogged = reader.number();
+    const backlogged = SequenceSet.load(reader.range());
     const blocked = SequenceSet.load(reader.range());
-    if (heldBack === null || blocked === null) {
+    if (backlogged === null || blocked === null) {
       return null;
     }
-    ledger.order = new OrderState(heldBack, blocked, lastHeldBack);
+    ledger.order = new OrderState(backlogged, blocked, lastBacklogged);
   }
   return reader.isBroken ? null : resume;
 }

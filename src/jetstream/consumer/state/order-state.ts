@@ -4,52 +4,52 @@
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
 /** The most memory for an ordered consumer's set of held-back messages, which takes about one bit per sequence that it spans. */
-export const maxHeldBackBytes: number = 16 * 1024 * 1024;
+export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
 export class OrderState {
   /** The messages that were passed over because their key was busy. They are neither delivered nor acknowledged. */
-  readonly heldBack: SequenceSet;
+  readonly backlogged: SequenceSet;
   /** The messages that ran out of deliveries and block their key. The ledger also lists them as exceeded. */
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever held back. It may be above the highest delivered one. */
-  lastHeldBack: number;
+  lastBacklogged: number;
   /** Called when a message stops being pending, blocked or exceeded. */
   onLeft: ((sequence: number) => void) | null = null;
 
   constructor(
-    heldBack: SequenceSet = new SequenceSet(),
+    backlogged: SequenceSet = new SequenceSet(),
     blocked: SequenceSet = new SequenceSet(),
-    lastHeldBack = 0,
+    lastBacklogged = 0,
   ) {
-    this.heldBack = heldBack;
+    this.backlogged = backlogged;
     this.blocked = blocked;
-    this.lastHeldBack = lastHeldBack;
+    this.lastBacklogged = lastBacklogged;
   }
 
   /** Returns the lowest held-back or blocked sequence at or after `from`, or Infinity if there is none. */
   firstFrom(from: number): number {
-    return Math.min(firstIn(this.heldBack, from), firstIn(this.blocked, from));
+    return Math.min(firstIn(this.backlogged, from), firstIn(this.blocked, from));
   }
 
   clear(): void {
-    this.heldBack.clear();
+    this.backlogged.clear();
     this.blocked.clear();
-    this.lastHeldBack = 0;
+    this.lastBacklogged = 0;
   }
 
   /** Forgets the messages above `last`. */
   cutTo(last: number): void {
     // The kept part is copied, because a restored set may have any number of members above the stream's end.
     const kept: (readonly [number, number])[] = [];
-    this.heldBack.eachRun(
+    this.backlogged.eachRun(
       (first, end) => first <= last && kept.push([first, Math.min(end, last)]) > 0,
     );
-    this.heldBack.clear();
+    this.backlogged.clear();
     for (const [first, end] of kept) {
-      this.heldBack.addRange(first, end);
+      this.backlogged.addRange(first, end);
     }
     this.blocked.removeRange(last + 1, Number.MAX_SAFE_INTEGER);
-    this.lastHeldBack = Math.min(this.lastHeldBack, last);
+    this.lastBacklogged = Math.min(this.lastBacklogged, last);
   }
 }
 

@@ -30,7 +30,7 @@ export function applyRemoval(
   observer?: RemovalObserver,
 ): boolean {
   const { pending } = ledger;
-  const isDelivered = !ledger.dropHeldBack(sequence) && sequence <= ledger.deliveredStream;
+  const isDelivered = !ledger.dropBacklogged(sequence) && sequence <= ledger.deliveredStream;
   const index = isDelivered ? pending.find(sequence) : -1;
   const isExceeded = isDelivered && ledger.exceeded.has(sequence);
   if (index !== -1) {
@@ -146,22 +146,22 @@ function dropMissingPending(
 }
 
 /** For a consumer with ordering per key, drops the missing held-back messages at or after `from`. */
-export function dropMissingHeldBack(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
-  const heldBack = ledger.order?.heldBack;
+export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
+  const backlogged = ledger.order?.backlogged;
   const { deleted, firstSequence } = store.state;
   const end = deleted > 0 ? store.state.lastSequence + 1 : firstSequence;
-  for (let at = heldBack?.nextPresent(from) ?? -1; at >= 0 && at < end; ) {
+  for (let at = backlogged?.nextPresent(from) ?? -1; at >= 0 && at < end; ) {
     if (isMissing(store, at)) {
-      ledger.dropHeldBack(at);
+      ledger.dropBacklogged(at);
     }
-    at = heldBack?.nextPresent(at + 1) ?? -1;
+    at = backlogged?.nextPresent(at + 1) ?? -1;
   }
 }
 
 /** For a consumer with ordering per key, drops the missing messages that are held back or were given up. */
 function dropMissingOrdered(ledger: ConsumerLedger, store: MessageStore): void {
   if (ledger.order !== null) {
-    dropMissingHeldBack(ledger, store);
+    dropMissingBacklogged(ledger, store);
     for (const sequence of ledger.exceeded.keys()) {
       if (sequence <= store.state.lastSequence && isMissing(store, sequence)) {
         ledger.forget(sequence);

@@ -165,13 +165,13 @@ export function decide(
   states: readonly SequenceState[],
   hasSeenDamage: readonly boolean[],
 ): "keep" | "remove" | "undecided" {
-  const holders = hasSeenDamage.filter((_, at) => states[at] === "present");
+  const keepers = hasSeenDamage.filter((_, at) => states[at] === "present");
   const removers = hasSeenDamage.filter((_, at) => states[at] === "removed");
-  const areHoldersDamaged = !holders.includes(false) && !removers.includes(true);
-  const isRemoverDamaged = removers.includes(true) && !holders.includes(true);
-  if (isRemoverDamaged || holders.length > removers.length) {
+  const areKeepersDamaged = !keepers.includes(false) && !removers.includes(true);
+  const isRemoverDamaged = removers.includes(true) && !keepers.includes(true);
+  if (isRemoverDamaged || keepers.length > removers.length) {
     return "keep";
   }
-  const isOutvoted = holders.length === 1 && removers.length > 1;
-  return (areHoldersDamaged || isOutvoted) && !states.includes("lost") ? "remove" : "undecided";
+  const isOutvoted = keepers.length === 1 && removers.length > 1;
+  return (areKeepersDamaged || isOutvoted) && !states.includes("lost") ? "remove" : "undecided";
 }

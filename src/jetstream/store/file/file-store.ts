@@ -283,7 +283,7 @@ export class FileStore implements MessageStore {
 
   /** Holds back all writes until `described` is called. */
   hold(): void {
-    this.#log.isHeld = true;
+    this.#log.isPaused = true;
   }
 
   /**
@@ -291,7 +291,7 @@ export class FileStore implements MessageStore {
    * `onFailed`.
    */
   described(failure: string | null): void {
-    this.#log.isHeld = false;
+    this.#log.isPaused = false;
     if (failure === null) {
       this.#deps.group.mark(this.#log);
     } else {
@@ -520,7 +520,7 @@ export class FileStore implements MessageStore {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.removalLoads.close();
-    if (this.#log.isHeld) {
+    if (this.#log.isPaused) {
       // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");
     }

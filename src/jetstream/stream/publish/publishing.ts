@@ -61,10 +61,10 @@ export interface PublishingDeps {
 }
 
 /** Publishers are held above this many uncommitted bytes, which is half of what a Raft leader accepts. */
-const maxUnheldBytes = 32 * 1024 * 1024;
+const maxBytesBeforeSuspend = 32 * 1024 * 1024;
 
 /** Publishers are also held while this many bytes wait for a search or a load. */
-const maxUnheldSearchBytes = 4 * 1024 * 1024;
+const maxSearchBytesBeforeSuspend = 4 * 1024 * 1024;
 
 export class Publishing implements Backlog {
   readonly admission: Admission;
@@ -107,11 +107,11 @@ export class Publishing implements Backlog {
   get isHigh(): boolean {
     const { failure, settings, committer } = this.#stream;
     const isHigh =
-      committer.waitingBytes > maxUnheldBytes ||
+      committer.waitingBytes > maxBytesBeforeSuspend ||
       this.waiting.isHigh ||
-      this.waiting.bytes > maxUnheldSearchBytes ||
+      this.waiting.bytes > maxSearchBytesBeforeSuspend ||
       this.#visibility.waitingBytes > settings.maxBufferedBytes / 2 ||
-      this.#backlogBytes > settings.memory.maxUnheldBacklogBytes;
+      this.#backlogBytes > settings.memory.backlogThresholdBytes;
     return isHigh && failure === null;
   }
 

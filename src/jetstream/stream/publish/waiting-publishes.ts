@@ -18,7 +18,7 @@ const immediateSteps = 3;
 /** The estimated memory of a waiting publish besides its bytes. */
 const overheadBytes = 256;
 /** From this many waiting publishes and requests on, publishers are held until none waits. */
-const maxUnheldWaiting = 2048;
+const maxWaitingBeforeSuspend = 2048;
 /** While this many bytes wait, further requests overtake the publishes. */
 const maxBytesBeforeRequest = 32 * 1024 * 1024;
 
@@ -161,7 +161,7 @@ export class WaitingPublishes {
     }
     this.#queue.push(waiting);
     this.bytes += sizeOf(waiting);
-    this.isHigh ||= this.isLoading && this.size >= maxUnheldWaiting;
+    this.isHigh ||= this.isLoading && this.size >= maxWaitingBeforeSuspend;
     this.#schedule();
   }
 

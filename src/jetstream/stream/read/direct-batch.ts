@@ -226,7 +226,7 @@ class BatchSender {
   readonly #hasMetadata: boolean;
   readonly #progress: BatchProgress = { pending: 0, lastSequence: 0 };
   #bytesLeft: number;
-  #isHeld = false;
+  #awaitsSync = false;
 
   constructor(responder: DirectResponder, to: ReplyTo, request: DirectGetRequest) {
     this.#responder = responder;
@@ -239,11 +239,11 @@ class BatchSender {
   send(message: MessageView, pending: number): boolean {
     this.#progress.pending = pending;
     // Once one message waits to become durable, all later ones must wait too, to keep the order.
-    this.#isHeld ||= this.#responder.isHeld(message.sequence);
+    this.#awaitsSync ||= this.#responder.awaitsSync(message.sequence);
     if (this.#hasMetadata) {
-      this.#responder.sendStored(this.#to, message, this.#isHeld);
+      this.#responder.sendStored(this.#to, message, this.#awaitsSync);
     } else {
-      this.#responder.send(this.#to, noHeaders, message, this.#isHeld);
+      this.#responder.send(this.#to, noHeaders, message, this.#awaitsSync);
     }
     this.sent++;
     this.#progress.lastSequence = message.sequence;
@@ -252,7 +252,7 @@ class BatchSender {
   }
 
   status(status: string): void {
-    this.#responder.sendStatus(this.#to, status, this.#isHeld);
+    this.#responder.sendStatus(this.#to, status, this.#awaitsSync);
   }
 
   /** Sends the end-of-batch status. `more` holds further header lines. */

@@ -67,7 +67,7 @@ export class DirectGet {
   #hasEnded = false;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
   /** The requests of this turn that must wait for the read gate. */
-  #held: HeldRequests | null = null;
+  #buffered: BufferedRequests | null = null;
 
   constructor(stream: StreamCore, queue: AckQueue) {
     this.#stream = stream;
@@ -174,21 +174,24 @@ export class DirectGet {
   #take(passing: PassingMessage, lastOfStart: number): void {
     const { readGate, waitingGets, publishing, isReplicated } = this.#stream;
     const followsWrites = publishing.waiting.isLoading && !isReplicated;
-    const isHeld = followsWrites || this.#held !== null || readGate.mustWait();
+    const mustWait = followsWrites || this.#buffered !== null || readGate.mustWait();
     if (waitingGets.has(passing.origin)) {
       waitingGets.applyBackPressure(passing.origin);
-    } else if (!isHeld && lastOfStart > 0 && this.#serveRun(passing, lastOfStart)) {
+    } else if (!mustWait && lastOfStart > 0 && this.#serveRun(passing, lastOfStart)) {
       return;
     }
     const lastOf = lastOfStart === 0 ? null : subjectAfter(passing, lastOfStart);
     if (lastOf === "") {
       this.#refuse(passing, badRequest);
     } else if (followsWrites) {
-      this.#holdAfterWrites(passing, lastOf);
-    } else if (isHeld) {
-      this.#held ??= this.#beginHolding(readGate);
-      this.#held.add(passing, lastOf);
-      if (this.#held.count >= maxRequestsPerWait || this.#held.byteLength >= maxBytesPerWait) {
+      this.#serveAfterWrites(passing, lastOf);
+    } else if (mustWait) {
+      this.#buffered ??= this.#beginBuffering(readGate);
+      this.#buffered.add(passing, lastOf);
+      if (
+        this.#buffered.count >= maxRequestsPerWait ||
+        this.#buffered.byteLength >= maxBytesPerWait
+      ) {
         this.#passToGate(readGate);
       }
     } else {
@@ -236,34 +239,34 @@ export class DirectGet {
   }
 
   /** On an unreplicated stream, a get sees all earlier publishes, including those that wait for the disk. */
-  #holdAfterWrites(passing: DirectRequest, lastOf: string | null): void {
+  #serveAfterWrites(passing: DirectRequest, lastOf: string | null): void {
     const { readGate, publishing } = this.#stream;
-    const held = new HeldRequests();
-    held.add(passing, lastOf);
+    const buffered = new BufferedRequests();
+    buffered.add(passing, lastOf);
     this.#passToGate(readGate);
-    publishing.waiting.afterLoads(initialBytes + held.byteLength, (isRunning) =>
+    publishing.waiting.afterLoads(initialBytes + buffered.byteLength, (isRunning) =>
       isRunning && readGate.mustWait()
-        ? readGate.wait(held, (mayServe) => this.#release(held, mayServe))
-        : this.#release(held, isRunning),
+        ? readGate.wait(buffered, (mayServe) => this.#release(buffered, mayServe))
+        : this.#release(buffered, isRunning),
     );
   }
 
-  #release(held: HeldRequests, mayServe: boolean): void {
-    held.each((request, lastOf) =>
+  #release(buffered: BufferedRequests, mayServe: boolean): void {
+    buffered.each((request, lastOf) =>
       mayServe ? this.#respond(request, lastOf) : this.#passOn(request, lastOf),
     );
   }
 
-  #beginHolding(gate: ReadGate): HeldRequests {
+  #beginBuffering(gate: ReadGate): BufferedRequests {
     this.#stream.timers.endOfTurn(() => this.#passToGate(gate));
-    return new HeldRequests();
+    return new BufferedRequests();
   }
 
   #passToGate(gate: ReadGate): void {
-    const held = this.#held;
-    this.#held = null;
-    if (held !== null) {
-      gate.wait(held, (mayServe) => this.#release(held, mayServe));
+    const buffered = this.#buffered;
+    this.#buffered = null;
+    if (buffered !== null) {
+      gate.wait(buffered, (mayServe) => this.#release(buffered, mayServe));
     }
   }
 
@@ -418,7 +421,9 @@ export class DirectGet {
 
   /** Whether the message that was just read will never be durable, because the store has failed. */
   #isRejected(result: ReadResult, { sequence }: MessageView): boolean {
-    return result === "found" && this.#responder.isHeld(sequence) && this.#stream.failure !== null;
+    return (
+      result === "found" && this.#responder.awaitsSync(sequence) && this.#stream.failure !== null
+    );
   }
 
   #read(request: DirectGetRequest | string, message: MessageView): ReadResult {
@@ -474,7 +479,7 @@ export class DirectGet {
     } else if (hasMetadata) {
       responder.sendStored(passing, message);
     } else {
-      responder.send(passing, noHeaders, message, responder.isHeld(message.sequence));
+      responder.send(passing, noHeaders, message, responder.awaitsSync(message.sequence));
     }
   }
 }
@@ -531,7 +536,7 @@ class OriginService implements Disposable {
 }
 
 /** Copies the direct gets of one turn into one buffer, so that they can wait for the same read index. */
-class HeldRequests {
+class BufferedRequests {
   #bytes: Uint8Array = new Uint8Array(initialBytes);
   #length = 0;
   #subjectBytes = 0;

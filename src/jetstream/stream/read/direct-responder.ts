@@ -38,7 +38,7 @@ export class DirectResponder {
   }
 
   /** Whether the message must become durable before it is sent. */
-  isHeld(sequence: number): boolean {
+  awaitsSync(sequence: number): boolean {
     return !this.stream.isReplicated && sequence > this.stream.visibleSequence;
   }
 
@@ -63,13 +63,13 @@ export class DirectResponder {
   sendStored(
     to: ReplyTo,
     message: MessageView,
-    isHeld: boolean = this.isHeld(message.sequence),
+    awaitsSync: boolean = this.awaitsSync(message.sequence),
   ): void {
     const metadata = this.#metadata;
     const { bytes, headerStart, headerLength } = message;
     const { batchProgress } = to;
     const purpose = batchProgress === undefined ? "get" : "batch";
-    if (!isHeld) {
+    if (!awaitsSync) {
       const lines = metadata.firstLines(bytes, headerStart, headerLength, purpose);
       this.stream.accountClient.queueStoredReply(to, lines, message);
       this.#queuedBytes += lines.length + message.bodyLength;
@@ -108,15 +108,15 @@ export class DirectResponder {
     );
   }
 
-  sendStatus(to: ReplyTo, status: string, isHeld = false): void {
-    this.send(to, utf8Bytes(`NATS/1.0 ${status}\r\n\r\n`), noBody, isHeld);
+  sendStatus(to: ReplyTo, status: string, awaitsSync = false): void {
+    this.send(to, utf8Bytes(`NATS/1.0 ${status}\r\n\r\n`), noBody, awaitsSync);
   }
 
-  send(to: ReplyTo, headers: Uint8Array, body: Body, isHeld: boolean): void {
+  send(to: ReplyTo, headers: Uint8Array, body: Body, awaitsSync: boolean): void {
     const { accountClient, store } = this.stream;
     const { bytes, bodyStart, bodyLength } = body;
     this.#sendQueued();
-    if (isHeld && store.durable < store.written) {
+    if (awaitsSync && store.durable < store.written) {
       if (store.failure !== null) {
         this.sendStatus(to, missingStatus.unavailable);
         return;

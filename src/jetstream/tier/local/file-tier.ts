@@ -184,17 +184,17 @@ export class FileTier {
           index.countBetween(old.firstSequence, firstSequence - 1) > 0 ||
           index.countBetween(lastSequence + 1, old.lastSequence) > 0,
       );
-    const held = isOutdated ? null : this.#decode(object, encoded);
-    if (held !== null) {
-      this.#insert(object, held, none);
+    const contents = isOutdated ? null : this.#decode(object, encoded);
+    if (contents !== null) {
+      this.#insert(object, contents, none);
     }
   }
 
   /** Throws UnreadableError if a message that has to be removed cannot be read. */
   adopt(object: RemoteObject, encoded: Uint8Array, removed: SequenceView): void {
     const { index, store } = this.#deps;
-    const held = this.#decode(object, encoded);
-    if (held === null) {
+    const contents = this.#decode(object, encoded);
+    if (contents === null) {
       return;
     }
     const { firstSequence, lastSequence } = object;
@@ -217,12 +217,12 @@ export class FileTier {
       }
     } else {
       for (let at = store.nextPresent(from); at <= lastSequence; at = store.nextPresent(at + 1)) {
-        if (removed.has(at) || held.find(at) < 0) {
+        if (removed.has(at) || contents.find(at) < 0) {
           store.remove(at, false);
         }
       }
     }
-    this.#insert(object, held, removed);
+    this.#insert(object, contents, removed);
   }
 
   // --- called by the store
@@ -230,7 +230,7 @@ export class FileTier {
   /** Reads a present remote message. Returns false if no object has it. Throws UnreadableError. */
   read(sequence: number, into: MessageView, filter: SubjectFilter | undefined): boolean {
     const object = this.remote.objectFrom(sequence);
-    if (object === null || !this.remote.holds(sequence)) {
+    if (object === null || !this.remote.contains(sequence)) {
       return false;
     }
     this.reader.read(object, sequence, into, filter);
@@ -286,7 +286,7 @@ export class FileTier {
   onErased(sequence: number): void {
     this.#owner.onErased(sequence);
     this.assumeErased(sequence);
-    if (this.#mayBeHeld(sequence) && this.#pendingErasures.add(sequence)) {
+    if (this.#mayBeInObject(sequence) && this.#pendingErasures.add(sequence)) {
       this.saving.changed();
       this.#notify();
     }
@@ -302,7 +302,10 @@ export class FileTier {
   /** Switches to the uploaded copy of a message whose record is damaged. Returns false if there is none. */
   switchToUploaded(sequence: number): boolean {
     const { remote } = this;
-    if (sequence > remote.uploadedSequence || attemptRead(() => remote.holds(sequence)) === false) {
+    if (
+      sequence > remote.uploadedSequence ||
+      attemptRead(() => remote.contains(sequence)) === false
+    ) {
       return false;
     }
     this.#giveUpSegmentOf(sequence);
@@ -360,10 +363,10 @@ export class FileTier {
     if (all.countBetween(firstSequence, lastSequence) === 0) {
       return 0;
     }
-    const held = remote.indexes.isMissing(object)
+    const contents = remote.indexes.isMissing(object)
       ? "unavailable"
       : attemptRead(() => remote.indexes.get(object));
-    if (held === "unavailable") {
+    if (contents === "unavailable") {
       integrity.awaitsIndex = true;
       all.eachRun((first, end) => {
         integrity.awaited.addRange(first, Math.min(end, lastSequence));
@@ -378,8 +381,8 @@ export class FileTier {
         integrity.awaited.remove(at);
         last = at;
       }
-      const next = held.findFrom(at + 1);
-      at = next < held.messages ? all.nextPresent(held.sequenceAt(next)) : -1;
+      const next = contents.findFrom(at + 1);
+      at = next < contents.messages ? all.nextPresent(contents.sequenceAt(next)) : -1;
     }
     if (!context.isReplayable) {
       integrity.awaited.removeRange(firstSequence, lastSequence);
@@ -388,15 +391,15 @@ export class FileTier {
   }
 
   #decode(object: RemoteObject, encoded: Uint8Array): ObjectIndex | null {
-    const held = ObjectIndex.decode(encoded.slice());
-    if (held?.messages !== object.messages) {
+    const contents = ObjectIndex.decode(encoded.slice());
+    if (contents?.messages !== object.messages) {
       this.#deps.log.fail(`the index of object ${object.name} is malformed or of a newer release`);
       return null;
     }
-    return held;
+    return contents;
   }
 
-  #insert(object: RemoteObject, held: ObjectIndex, removed: SequenceView): void {
+  #insert(object: RemoteObject, contents: ObjectIndex, removed: SequenceView): void {
     const { remote, objects } = this;
     const { index } = this.#deps;
     const { firstSequence, lastSequence } = object;
@@ -404,12 +407,12 @@ export class FileTier {
     const isNew = old[0]?.name !== object.name;
     const from = Math.min(firstSequence, remote.uploadedSequence + 1);
     assert(
-      firstSequence <= lastSequence && held.sequenceAt(0) >= firstSequence,
+      firstSequence <= lastSequence && contents.sequenceAt(0) >= firstSequence,
       "an object's messages are within its range",
     );
     if (isNew) {
       remote.objects.splice(positionOf(remote.objects, firstSequence), old.length, object);
-      remote.indexes.add(object, held);
+      remote.indexes.add(object, contents);
       remote.uploadedSequence = Math.max(remote.uploadedSequence, lastSequence);
       const start = positionOf(objects, firstSequence);
       const count = old.filter(
@@ -425,7 +428,7 @@ export class FileTier {
       }
     }
     if (lastSequence > index.state.lastSequence) {
-      this.#append(object, held, removed);
+      this.#append(object, contents, removed);
     }
     const isSettled = this.#settleErasures(from, lastSequence);
     if (isNew || isSettled) {
@@ -438,14 +441,20 @@ export class FileTier {
   }
 
   /** Makes the object's messages after the store's last sequence present. */
-  #append(object: RemoteObject, held: ObjectIndex, removed: SequenceView): void {
+  #append(object: RemoteObject, contents: ObjectIndex, removed: SequenceView): void {
     const { index, log } = this.#deps;
     const { state } = index;
     this.saving.adopted();
-    this.remote.appendHeld(index, held, state.lastSequence + 1, object.lastSequence, removed);
+    this.remote.appendContents(
+      index,
+      contents,
+      state.lastSequence + 1,
+      object.lastSequence,
+      removed,
+    );
     index.skipTo(object.lastSequence + 1);
     const last = new MessageView();
-    held.describe(held.messages - 1, last);
+    contents.describe(contents.messages - 1, last);
     if (last.timeMicros > state.lastTimeMicros) {
       state.lastTimeMicros = last.timeMicros;
       state.lastRestNanos = last.restNanos;
@@ -466,21 +475,21 @@ export class FileTier {
       at >= 0 && at <= last;
       at = pending.nextPresent(at + 1)
     ) {
-      if (!this.#mayBeHeld(at)) {
+      if (!this.#mayBeInObject(at)) {
         pending.remove(at);
       }
     }
     return pending.size < size;
   }
 
-  #mayBeHeld(sequence: number): boolean {
+  #mayBeInObject(sequence: number): boolean {
     const { remote, objects } = this;
     if (sequence > remote.uploadedSequence) {
       return sequence <= this.#deps.index.state.lastSequence;
     }
     const isListed =
       (objects[positionOf(objects, sequence)]?.firstSequence ?? sequence + 1) <= sequence;
-    return isListed && attemptRead(() => remote.holds(sequence)) !== false;
+    return isListed && attemptRead(() => remote.contains(sequence)) !== false;
   }
 
   /** An object that may hold a lost message is kept too. */

@@ -90,7 +90,7 @@ export class LocalRetention {
 
   #review(): void {
     const { log, index, evict } = this.#deps;
-    if (this.#isClosed || log.failure !== null || log.isBlocked || log.isHeld) {
+    if (this.#isClosed || log.failure !== null || log.isBlocked || log.isPaused) {
       return;
     }
     const due = this.#countDue();

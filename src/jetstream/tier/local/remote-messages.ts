@@ -79,16 +79,16 @@ export class RemoteMessages implements RemoteSearch {
   }
 
   /** Whether an object has the message, even if it was removed. */
-  holds(sequence: number): boolean {
+  contains(sequence: number): boolean {
     return (this.#indexWith(sequence)?.find(sequence) ?? -1) >= 0;
   }
 
   /** Returns false if no object has the message. */
   describe(sequence: number, into: MessageView): boolean {
-    const held = this.#indexWith(sequence);
-    const position = held?.find(sequence) ?? -1;
+    const contents = this.#indexWith(sequence);
+    const position = contents?.find(sequence) ?? -1;
     if (position >= 0) {
-      held?.describe(position, into);
+      contents?.describe(position, into);
     }
     return position >= 0;
   }
@@ -96,14 +96,14 @@ export class RemoteMessages implements RemoteSearch {
   /** See `ChainSource.backLink`. */
   backLink(subject: TextBytes, sequence: number): number {
     const view = this.#view;
-    const held = this.#indexWith(sequence);
-    const position = held?.find(sequence) ?? -1;
-    if (held === null || position < 0) {
+    const contents = this.#indexWith(sequence);
+    const position = contents?.find(sequence) ?? -1;
+    if (contents === null || position < 0) {
       return noRecord;
     }
-    held.describe(position, view);
+    contents.describe(position, view);
     const isSame = subject.equalsAt(view.bytes, view.subjectStart, view.subjectLength);
-    return isSame ? held.previousAt(position) : noRecord;
+    return isSame ? contents.previousAt(position) : noRecord;
   }
 
   // --- searching
@@ -116,10 +116,14 @@ export class RemoteMessages implements RemoteSearch {
       if (matches === null || matches.last < start) {
         continue;
       }
-      const held = this.indexes.get(object);
-      for (let at = held.findFrom(Math.max(start, matches.first)); at < held.messages; at++) {
-        if (matches.ids[held.subjectAt(at)] === 1 && index.isPresent(held.sequenceAt(at))) {
-          return Math.min(held.sequenceAt(at), upTo + 1);
+      const contents = this.indexes.get(object);
+      for (
+        let at = contents.findFrom(Math.max(start, matches.first));
+        at < contents.messages;
+        at++
+      ) {
+        if (matches.ids[contents.subjectAt(at)] === 1 && index.isPresent(contents.sequenceAt(at))) {
+          return Math.min(contents.sequenceAt(at), upTo + 1);
         }
       }
     }
@@ -156,10 +160,14 @@ export class RemoteMessages implements RemoteSearch {
         count += Math.min(present, matches.messages);
         continue;
       }
-      const held = this.indexes.get(object);
-      for (let at = held.findFrom(first); at < held.messages && held.sequenceAt(at) <= last; at++) {
-        const isMatch = matches.ids[held.subjectAt(at)] === 1;
-        count += isMatch && index.isPresent(held.sequenceAt(at)) ? 1 : 0;
+      const contents = this.indexes.get(object);
+      for (
+        let at = contents.findFrom(first);
+        at < contents.messages && contents.sequenceAt(at) <= last;
+        at++
+      ) {
+        const isMatch = matches.ids[contents.subjectAt(at)] === 1;
+        count += isMatch && index.isPresent(contents.sequenceAt(at)) ? 1 : 0;
       }
     }
     return count;
@@ -194,56 +202,60 @@ export class RemoteMessages implements RemoteSearch {
     for (const object of this.between(start, below - 1)) {
       const first = removed.nextAbsent(Math.max(start, object.firstSequence));
       const last = Math.min(object.lastSequence, below - 1);
-      const held = first > last ? null : attemptRead(() => this.indexes.get(object));
-      if (held === "unavailable") {
+      const contents = first > last ? null : attemptRead(() => this.indexes.get(object));
+      if (contents === "unavailable") {
         missing.addRange(first, last);
         removed.eachRun((gap, end) => {
           missing.removeRange(gap, Math.min(end, last));
           return end < last;
         }, first);
-      } else if (held !== null) {
-        this.appendHeld(index, held, first, last, removed);
+      } else if (contents !== null) {
+        this.appendContents(index, contents, first, last, removed);
       }
     }
     index.skipTo(below);
   }
 
   /** Appends one object's messages from `first` to `last`, except for those in `removed`. */
-  appendHeld(
+  appendContents(
     index: MessageIndex,
-    held: ObjectIndex,
+    contents: ObjectIndex,
     first: number,
     last: number,
     removed: SequenceView,
   ): void {
-    for (let at = held.findFrom(first); at < held.messages && held.sequenceAt(at) <= last; at++) {
-      if (!removed.has(held.sequenceAt(at))) {
-        index.added(this.#messageAt(held, at), this.#subject, costOf(this.#view));
+    for (
+      let at = contents.findFrom(first);
+      at < contents.messages && contents.sequenceAt(at) <= last;
+      at++
+    ) {
+      if (!removed.has(contents.sequenceAt(at))) {
+        index.added(this.#messageAt(contents, at), this.#subject, costOf(this.#view));
       }
     }
   }
 
   /** Adds a lost message back. Returns false if no object has it. */
   restoreTo(index: MessageIndex, sequence: number): boolean {
-    const held = this.#indexWith(sequence);
-    const position = held?.find(sequence) ?? -1;
-    if (held === null || position < 0) {
+    const contents = this.#indexWith(sequence);
+    const position = contents?.find(sequence) ?? -1;
+    if (contents === null || position < 0) {
       return false;
     }
-    const message = this.#messageAt(held, position);
+    const message = this.#messageAt(contents, position);
     index.restored({ ...message, subject: this.#subject.text }, costOf(this.#view));
     return true;
   }
 
   /** Removes a present message. Returns false, and changes nothing, if no object has it. The first time is left outdated. */
   removeFrom(index: MessageIndex, sequence: number): boolean {
-    const held = this.#indexWith(sequence);
-    const position = held?.find(sequence) ?? -1;
-    if (held === null || position < 0) {
+    const contents = this.#indexWith(sequence);
+    const position = contents?.find(sequence) ?? -1;
+    if (contents === null || position < 0) {
       return false;
     }
-    held.describe(position, this.#view);
-    index.removed(this.#view, costOf(this.#view), held.previousAt(position));
+    contents.describe(position, this.#view);
+    index.removed(this.#view, costOf(this.#view), contents.previousAt(position));
     return true;
   }
 
@@ -265,15 +277,15 @@ export class RemoteMessages implements RemoteSearch {
     if (index.isObserved || (!isWhole && present < minBulkMessages)) {
       return false;
     }
-    const held = this.indexes.get(object);
-    const totals = isWhole ? held.subjects : this.#totalsBelow(index, held, end);
+    const contents = this.indexes.get(object);
+    const totals = isWhole ? contents.subjects : this.#totalsBelow(index, contents, end);
     if (totals.messages.reduce((sum, count) => sum + count, 0) !== present) {
       return false;
     }
-    const { starts, lengths } = held.subjects;
+    const { starts, lengths } = contents.subjects;
     for (const [id, count] of totals.messages.entries()) {
       if (count > 0) {
-        const subject = this.#subject.point(held.bytes, starts[id] ?? 0, lengths[id] ?? 0);
+        const subject = this.#subject.point(contents.bytes, starts[id] ?? 0, lengths[id] ?? 0);
         index.uncountBelow(end, subject, count, totals.costs[id] ?? 0);
       }
     }
@@ -289,31 +301,31 @@ export class RemoteMessages implements RemoteSearch {
   }
 
   /** Also sets the scratch view and subject. */
-  #messageAt(held: ObjectIndex, position: number): NewMessage {
+  #messageAt(contents: ObjectIndex, position: number): NewMessage {
     const view = this.#view;
     const message = this.#message;
-    held.describe(position, view);
+    contents.describe(position, view);
     message.sequence = view.sequence;
     message.timeMicros = view.timeMicros;
     message.restNanos = view.restNanos;
     message.expiresMicros = view.expiresMicros;
-    message.tags = held.tagsAt(position);
+    message.tags = contents.tagsAt(position);
     this.#subject.point(view.bytes, view.subjectStart, view.subjectLength);
     return message;
   }
 
   #totalsBelow(
     index: MessageIndex,
-    held: ObjectIndex,
+    contents: ObjectIndex,
     below: number,
   ): { readonly messages: Uint32Array; readonly costs: Float64Array } {
-    const messages = new Uint32Array(held.subjects.count);
-    const costs = new Float64Array(held.subjects.count);
-    let at = held.findFrom(index.state.firstSequence);
-    for (; at < held.messages && held.sequenceAt(at) < below; at++) {
-      if (index.isPresent(held.sequenceAt(at))) {
-        const id = held.subjectAt(at);
-        held.describe(at, this.#view);
+    const messages = new Uint32Array(contents.subjects.count);
+    const costs = new Float64Array(contents.subjects.count);
+    let at = contents.findFrom(index.state.firstSequence);
+    for (; at < contents.messages && contents.sequenceAt(at) < below; at++) {
+      if (index.isPresent(contents.sequenceAt(at))) {
+        const id = contents.subjectAt(at);
+        contents.describe(at, this.#view);
         messages[id] = (messages[id] ?? 0) + 1;
         costs[id] = (costs[id] ?? 0) + costOf(this.#view);
       }
@@ -328,11 +340,11 @@ export class RemoteMessages implements RemoteSearch {
     upTo: number,
   ): number {
     const matches = this.#matchesOf(object, matcher);
-    const held = this.indexes.get(object);
-    const end = matches.first > upTo ? 0 : held.findFrom(Math.min(upTo, matches.last) + 1);
+    const contents = this.indexes.get(object);
+    const end = matches.first > upTo ? 0 : contents.findFrom(Math.min(upTo, matches.last) + 1);
     for (let at = end - 1; at >= 0; at--) {
-      if (matches.ids[held.subjectAt(at)] === 1 && index.isPresent(held.sequenceAt(at))) {
-        return held.sequenceAt(at);
+      if (matches.ids[contents.subjectAt(at)] === 1 && index.isPresent(contents.sequenceAt(at))) {
+        return contents.sequenceAt(at);
       }
     }
     return 0;

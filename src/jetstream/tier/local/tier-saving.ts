@@ -112,7 +112,7 @@ export class TierSaving implements RemoteHead {
     }
   }
 
-  /** Wakes a waiting round. Call this when the log fails or `log.isHeld` is cleared. */
+  /** Wakes a waiting round. Call this when the log fails or `log.isPaused` is cleared. */
   wake(): void {
     this.#wake();
   }
@@ -201,7 +201,7 @@ export class TierSaving implements RemoteHead {
       isSynced = true;
       this.#wake();
     });
-    while (!isSynced && log.failure === null && (log.isHeld || !log.isBlocked)) {
+    while (!isSynced && log.failure === null && (log.isPaused || !log.isBlocked)) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

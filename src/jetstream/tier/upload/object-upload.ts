@@ -62,7 +62,7 @@ export async function uploadObject(
   if (obstacle !== null) {
     return obstacle;
   }
-  const slot = await term.hold((granted) => storage.uploads.take(range.bytes, granted));
+  const slot = await term.acquire((granted) => storage.uploads.take(range.bytes, granted));
   const name = keeper.uploading(range.first, id);
   let [mayExist, committed]: [boolean, RemoteObject | null] = [false, null];
   try {

@@ -294,10 +294,10 @@ export class StreamTiering implements Disposable {
     const uploader = this.#uploader;
     for (const erasure of this.#erasures) {
       const { sequence, attempt } = erasure;
-      const isHeld =
+      const isInObject =
         (attempt !== null && attempt === uploader?.attempt) ||
         (sequence <= tier.uploadedSequence && tier.pendingErasures.has(sequence));
-      if (!(isHeld || erasure.isFlushing) && uploader?.keeper) {
+      if (!(isInObject || erasure.isFlushing) && uploader?.keeper) {
         erasure.isFlushing = true;
         void uploader.keeper.flush().then(erasure.conclude);
       }

@@ -38,25 +38,25 @@ export class UploadTerm {
 
   /** Waits for a callback. What `begin` returns is disposed of when the wait ends. */
   async until(begin: (done: () => void) => Disposable | undefined): Promise<void> {
-    const waiting = await this.hold(begin);
+    const waiting = await this.acquire(begin);
     waiting?.[Symbol.dispose]();
     this.check();
   }
 
   /** Like `until`, but the caller disposes of the result unless the term has ended. */
-  async hold<Held extends Disposable | undefined>(
-    begin: (done: () => void) => Held,
-  ): Promise<Held> {
+  async acquire<Resource extends Disposable | undefined>(
+    begin: (done: () => void) => Resource,
+  ): Promise<Resource> {
     this.check();
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#interrupt = resolve;
-    const held = begin(() => resolve());
+    const resource = begin(() => resolve());
     await promise;
     if (this.isOver) {
-      held?.[Symbol.dispose]();
+      resource?.[Symbol.dispose]();
     }
     this.check();
-    return held;
+    return resource;
   }
 
   pause(millis: number): Promise<void> {

@@ -469,7 +469,7 @@ export class Uploader implements Disposable {
       return `uploads are paused at ${room.limit}`;
     }
     const bytes = Math.min(maxObjectBytes, 2 * wanted + growthBytes, room.bytes);
-    using _held = budget?.hold(Math.min(wanted, room.bytes));
+    using _reservation = budget?.reserve(Math.min(wanted, room.bytes));
     const range = { first, last: awaited < 0 ? never : last, bytes, isRewrite: false };
     const result = await this.#upload(upload, range);
     budget?.setStored(tier.remoteBytes);

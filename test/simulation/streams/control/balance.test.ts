@@ -349,15 +349,15 @@ test("a new server gets its share of the replicas that their tags allow, and of 
     }
     expect(await plan()).toEqual([]);
     await cluster.pause(5000);
-    const holders: string[] = [];
+    const replicaServers: string[] = [];
     for (const name of [...replicated, ...single]) {
       const { state, cluster: { leader = "", replicas = [] } = {} } = await infoOf(cluster, name);
       const servers = [leader, ...replicas.map((replica) => replica.name)];
       expect(state?.messages).toBe(1);
       expect(tagged.includes(name) && servers.includes("four")).toBe(false);
-      holders.push(...servers);
+      replicaServers.push(...servers);
     }
-    expect(counts(holders)).toEqual([8, 8, 8, 8]);
+    expect(counts(replicaServers)).toEqual([8, 8, 8, 8]);
     using _load = load(cluster, replicated);
     await cluster.pause(50_000);
     expect(counts(await leadersOf(cluster, replicated))).toEqual([2, 2, 2, 2]);

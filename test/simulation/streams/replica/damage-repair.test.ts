@@ -229,16 +229,16 @@ async function loseTombstones(
   await untilHealthy(cluster);
   await create(cluster, replicas);
   await publish(cluster, all);
-  const holders = cluster.alive.filter((at) => onDisk(cluster, at).length > 0);
-  const disks = holders.slice(0, faulty).map((at) => cluster.machine(at).disk);
+  const replicaServers = cluster.alive.filter((at) => onDisk(cluster, at).length > 0);
+  const disks = replicaServers.slice(0, faulty).map((at) => cluster.machine(at).disk);
   const sizes = disks.map((disk) => disk.size(segments(disk).at(-1) ?? ""));
   await remove(cluster);
-  for (const [index, at] of holders.slice(0, faulty).entries()) {
+  for (const [index, at] of replicaServers.slice(0, faulty).entries()) {
     await cluster.stop(at);
     removeIndex(cluster.machine(at).disk);
     truncate(cluster.machine(at).disk, -1, () => sizes[index] ?? 0);
   }
-  return holders;
+  return replicaServers;
 }
 
 test.each([
@@ -247,12 +247,14 @@ test.each([
 ])("tombstones that %d of %d replicas lost are restored", async (faulty, replicas, servers) => {
   const cluster = new StreamCluster(59, servers);
   await cluster.play(async () => {
-    const holders = await loseTombstones(cluster, replicas, faulty);
-    for (const at of holders.slice(0, faulty)) {
+    const replicaServers = await loseTombstones(cluster, replicas, faulty);
+    for (const at of replicaServers.slice(0, faulty)) {
       cluster.start(at);
     }
     await cluster.pause(45_000);
-    expect(holders.map((at) => present(cluster, at))).toEqual(holders.map(() => kept));
+    expect(replicaServers.map((at) => present(cluster, at))).toEqual(
+      replicaServers.map(() => kept),
+    );
   });
 });
 

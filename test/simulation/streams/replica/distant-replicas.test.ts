@@ -55,14 +55,14 @@ class Stretched {
     expect(replies.filter((reply) => sequenceOf(reply) === 0)).toEqual([]);
   }
 
-  held(at: number): number {
+  stored(at: number): number {
     return localReplicas(this.cluster, "S").get(at)?.store.state.messages ?? 0;
   }
 
   /** Returns the time until the distant server has this many messages. */
-  async untilHeld(count: number): Promise<number> {
+  async untilStored(count: number): Promise<number> {
     const began = this.now;
-    while (this.held(far) < count) {
+    while (this.stored(far) < count) {
       await this.cluster.pause(10);
     }
     return this.now - began;
@@ -105,7 +105,7 @@ story(
       publishes.push(world.publish(1, 60_000));
       await cluster.pause(20);
     }
-    expect(world.held(0) - world.held(far)).toBeLessThan(20);
+    expect(world.stored(0) - world.stored(far)).toBeLessThan(20);
     await Promise.all(publishes);
   },
 );
@@ -121,9 +121,9 @@ for (const [roundTripMillis, bitsPerSecond, count] of [
     async (world) => {
       await world.create();
       await world.miss(count, 50_000);
-      await world.untilHeld(1);
-      const bits = (count - world.held(far)) * 50_000 * 8;
-      const seconds = (await world.untilHeld(count)) / 1000;
+      await world.untilStored(1);
+      const bits = (count - world.stored(far)) * 50_000 * 8;
+      const seconds = (await world.untilStored(count)) / 1000;
       expect(bits / seconds / bitsPerSecond).toBeGreaterThan(0.85);
     },
   );
@@ -135,14 +135,14 @@ story(
   async (world, cluster) => {
     await world.create();
     await world.publish(100, 50_000);
-    await world.untilHeld(100);
+    await world.untilStored(100);
     await cluster.stop(far);
     for (const seq of [1, 40, 41, 100]) {
       await cluster.ask(0, `${api}.MSG.DELETE.S`, { seq, no_erase: true }, success);
     }
     const before = world.line.carriedBytes;
     await world.miss(40, 50_000);
-    await world.untilHeld(136);
+    await world.untilStored(136);
     expect((await untilReplicasAgree(cluster, "S")).length).toBe(136);
     expect(world.line.carriedBytes - before).toBeLessThan(2_200_000);
     expect(cluster.complaintsOf(far).filter((line) => line.includes("comparison"))).toEqual([]);
@@ -155,17 +155,17 @@ story(
   async (world, cluster) => {
     await world.create();
     await world.miss(120, 50_000);
-    await world.untilHeld(30);
+    await world.untilStored(30);
     cluster.simulation.network.breakConnections(
       cluster.machine(0).address,
       cluster.machine(far).address,
     );
-    await world.untilHeld(60);
+    await world.untilStored(60);
     await cluster.stop(far);
     cluster.start(far);
-    await world.untilHeld(90);
+    await world.untilStored(90);
     await cluster.stop(0);
-    await world.untilHeld(120);
+    await world.untilStored(120);
     expect(world.line.carriedBytes).toBeLessThan(7_200_000);
     await untilReplicasAgree(cluster, "S");
   },
@@ -181,7 +181,7 @@ story(
     await cluster.pause(3000);
     const [before, bytes] = [await world.info(), world.line.carriedBytes];
     const large = world.publish(3, 900_000);
-    while (world.held(far) < 3) {
+    while (world.stored(far) < 3) {
       const began = world.now;
       await world.publish(1, 10, "T");
       expect(world.now - began).toBeLessThan(thin.roundTripMillis + 1000);
@@ -245,7 +245,7 @@ story(
     };
     await world.create();
     await world.miss(50, 50_000);
-    await world.untilHeld(35);
+    await world.untilStored(35);
     expect(await replica()).toMatchObject({ current: false, lag: expect.any(Number) });
     expect((await replica())?.active).toBeLessThan(1e9);
     expect(problems()).toMatch(/its replica on three is \d+ entr\w+ behind$/m);
@@ -271,14 +271,14 @@ for (const [conditions, count, maxMillis] of [
     async (world, cluster) => {
       await world.create();
       await world.publish(count, 50_000);
-      await world.untilHeld(count);
+      await world.untilStored(count);
       const integrity = localReplicas(cluster, "S").get(far)?.store.integrity;
       for (let sequence = 1; sequence <= count; sequence++) {
         integrity?.discard(sequence);
       }
       const before = world.line.carriedBytes;
-      expect(world.held(far)).toBe(0);
-      expect(await world.untilHeld(count)).toBeLessThan(maxMillis);
+      expect(world.stored(far)).toBe(0);
+      expect(await world.untilStored(count)).toBeLessThan(maxMillis);
       await untilReplicasAgree(cluster, "S");
       expect(world.line.carriedBytes - before).toBeLessThan(count * 50_000 * 2.1);
     },
@@ -305,7 +305,7 @@ story(
     }
     // 2 MB need 27 seconds on the 60% of the line that the publisher leaves.
     expect(world.now - began).toBeLessThan(33_000);
-    expect(world.line.carriedBytes - before).toBeLessThan(world.held(0) * 50_000 * 1.1);
+    expect(world.line.carriedBytes - before).toBeLessThan(world.stored(0) * 50_000 * 1.1);
   },
 );
 
@@ -324,7 +324,7 @@ story(
     }
     await Promise.all(publishes);
     expect((await reply)?.body).toContain('"success":true');
-    expect([(await world.info()).leader, world.held(far)]).toEqual(["three", 120]);
+    expect([(await world.info()).leader, world.stored(far)]).toEqual(["three", 120]);
   },
 );
 
@@ -338,11 +338,11 @@ story(
       await world.publish(1, 50_000);
     }
     await world.miss(0, 0);
-    for (const held of [12, 30, 48]) {
-      await world.untilHeld(held);
+    for (const stored of [12, 30, 48]) {
+      await world.untilStored(stored);
       await cluster.pause(500);
       const { lag } = (await world.info()).replicas.find(({ name }) => name === "three") ?? {};
-      expect(lag).toBeWithin(60 - held, 63 - held);
+      expect(lag).toBeWithin(60 - stored, 63 - stored);
       cluster.simulation.network.breakConnections(
         cluster.machine(0).address,
         cluster.machine(far).address,
@@ -391,10 +391,10 @@ story("a new leader reports only the missing entries as lag", thin, async (world
   for (let count = 0; count < 100; count++) {
     await world.publish(1, 10);
   }
-  await world.untilHeld(100);
+  await world.untilStored(100);
   await world.miss(40, 50_000);
   await cluster.ask(0, `${api}.LEADER.STEPDOWN.S`, { placement: { preferred: "two" } }, success);
-  await world.untilHeld(101);
+  await world.untilStored(101);
   const { lag } = (await world.info()).replicas.find(({ name }) => name === "three") ?? {};
   expect(lag).toBeWithin(2, 45);
 });

@@ -51,7 +51,7 @@ export async function checkBusyCatchUp(cluster: StreamCluster, line: DrawnLine):
   const near = far === 0 ? 1 : 0;
   const body = "x".repeat(messageBytes);
   const pauseMillis = (1000 * messageBytes) / Math.min(maxBytesPerSecond, line.bitsPerSecond / 16);
-  const held = (at: number): number =>
+  const stored = (at: number): number =>
     localReplicas(cluster, bulkName).get(at)?.store.state.messages ?? 0;
   const config = { name: bulkName, num_replicas: 3 };
   await cluster.ask(near, `$JS.API.STREAM.CREATE.${bulkName}`, config, success);
@@ -63,10 +63,10 @@ export async function checkBusyCatchUp(cluster: StreamCluster, line: DrawnLine):
   cluster.start(far);
   const maxLag = 3 + (line.roundTripMillis + 100) / pauseMillis;
   const maxMessages = 2 * missedMessages + rejoinMillis / pauseMillis;
-  for (let sent = 0; held(near) - held(far) > maxLag; sent++) {
+  for (let sent = 0; stored(near) - stored(far) > maxLag; sent++) {
     if (sent > maxMessages) {
       throw new Error(
-        `server ${far} does not catch up: it has ${held(far)} of ${held(near)} messages`,
+        `server ${far} does not catch up: it has ${stored(far)} of ${stored(near)} messages`,
       );
     }
     cluster.client(near).publish(bulkName, body);

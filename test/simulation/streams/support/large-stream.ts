@@ -126,13 +126,13 @@ export class LargeStream {
   }
 
   /** The names of the stream's servers other than the first, which the clients use, and of a server without a replica. */
-  async peers(): Promise<{ held: string; free: string }> {
+  async peers(): Promise<{ used: string; free: string }> {
     const info = await this.#until("STREAM.INFO.S", '"leader"');
     const { leader, replicas } = JSON.parse(info).cluster;
     const all = [leader, ...replicas.map(({ name }: { name: string }) => name)];
     const names = this.cluster.alive.map((at) => this.cluster.options(at).serverName);
     return {
-      held: names.findLast((name) => all.includes(name)) ?? "",
+      used: names.findLast((name) => all.includes(name)) ?? "",
       free: names.find((name) => !all.includes(name)) ?? "",
     };
   }
@@ -175,7 +175,7 @@ async function moving(
   stream: LargeStream,
   start: (peer: string) => Promise<unknown>,
 ): Promise<void> {
-  await start((await stream.peers()).held);
+  await start((await stream.peers()).used);
   await stream.settled();
 }
 
@@ -274,7 +274,7 @@ export const routeRequests: Readonly<Record<string, Story>> = {
     stream.rejected("ACCOUNT.STREAM.CANCEL_MOVE.$G.S", "", true),
   "SERVER.REBALANCE.PLAN": (stream) => stream.system("SERVER.REBALANCE.PLAN"),
   "SERVER.REBALANCE.MOVE.*.*": async (stream) => {
-    const { held: from, free: to } = await stream.peers();
+    const { used: from, free: to } = await stream.peers();
     await stream.system("SERVER.REBALANCE.MOVE.$G.S", { from, to });
     await stream.settled();
   },

@@ -41,7 +41,7 @@ function openScene(
 }
 
 /** Publishes until the publisher is stalled, at most `max` times. Returns the number of publishes. */
-function publishUntilHeld({ publisher }: Scene, max: number): number {
+function publishUntilSuspended({ publisher }: Scene, max: number): number {
   for (let count = 0; count < max; count++) {
     if (publisher.socket.isPaused) {
       return count;
@@ -54,35 +54,35 @@ function publishUntilHeld({ publisher }: Scene, max: number): number {
 describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   test("stalls its publisher until it has read", () => {
     const scene = openScene(makeFabric);
-    const held = publishUntilHeld(scene, 100);
-    expect(held).toBeGreaterThan(10);
-    expect(held).toBeLessThan(30);
+    const published = publishUntilSuspended(scene, 100);
+    expect(published).toBeGreaterThan(10);
+    expect(published).toBeLessThan(30);
     expect(scene.rig.broker.status().stalledClients).toBe(1);
     // The publisher's further input is held too.
     expect(scene.publisher.say("PING\r\n")).toBe("");
     scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
     expect(scene.publisher.hear()).toBe("PONG\r\n");
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    expect(scene.slow.socket.take().length).toBeGreaterThan(held * body.length);
+    expect(scene.slow.socket.take().length).toBeGreaterThan(published * body.length);
     expect(scene.rig.broker.connections.open.size).toBe(3);
   });
 
   test("that reads nothing stalls publishers only briefly", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     expect(scene.publisher.socket.isPaused).toBeTrue();
     scene.rig.time.advance(pauseMillis - 1);
     expect(scene.publisher.socket.isPaused).toBeTrue();
     scene.rig.time.advance(pauseMillis);
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // At first the receiver counts as merely pausing, and a limited amount is buffered for it.
-    const kept = publishUntilHeld(scene, 1000) * body.length;
+    const kept = publishUntilSuspended(scene, 1000) * body.length;
     expect(kept).toBeGreaterThan(maxPauseBytes / 2);
     expect(kept).toBeLessThan(maxPauseBytes);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // The receiver now counts as stuck, so it no longer stalls the publisher.
-    expect(publishUntilHeld(scene, 50)).toBe(50);
+    expect(publishUntilSuspended(scene, 50)).toBe(50);
     expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
   });
 
@@ -144,23 +144,23 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       other.say("SUB a 1\r\n");
       other.socket.room = 0;
     }
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(2 * pauseMillis);
-    expect(publishUntilHeld(scene, 1000)).toBeLessThan(1000);
+    expect(publishUntilSuspended(scene, 1000)).toBeLessThan(1000);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeTrue();
     scene.rig.time.advance(4 * stuckGraceMillis);
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    expect(publishUntilHeld(scene, 50)).toBe(50);
+    expect(publishUntilSuspended(scene, 50)).toBe(50);
   });
 
   test("that reads nothing is retried periodically, not for every message", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(2 * pauseMillis);
     const writes = (count: number): number => {
       const before = scene.slow.socket.writes;
-      expect(publishUntilHeld(scene, count)).toBe(count);
+      expect(publishUntilSuspended(scene, count)).toBe(count);
       return scene.slow.socket.writes - before;
     };
     expect(writes(100)).toBeLessThan(5);
@@ -173,36 +173,36 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("that resumes reading stalls its publishers again", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // A single accepted write may be due to kernel buffering, and does not count as recovery.
     scene.slow.socket.makeRoom(1000);
-    expect(publishUntilHeld(scene, 50)).toBe(50);
+    expect(publishUntilSuspended(scene, 50)).toBe(50);
     for (let millis = 0; millis <= recoveryMillis; millis++) {
       scene.slow.socket.makeRoom(1000);
       scene.rig.time.advance(1);
     }
-    expect(publishUntilHeld(scene, 50)).toBeLessThan(5);
+    expect(publishUntilSuspended(scene, 50)).toBeLessThan(5);
   });
 
   test("stalls its publishers again even if only the probe sees it read", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(untilStuck);
-    expect(publishUntilHeld(scene, 50)).toBe(50);
+    expect(publishUntilSuspended(scene, 50)).toBe(50);
     for (let millis = 0; millis <= 4 * recoveryMillis; millis++) {
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(1);
     }
-    expect(publishUntilHeld(scene, 50)).toBeLessThan(5);
+    expect(publishUntilSuspended(scene, 50)).toBeLessThan(5);
   });
 
   test("with slow but steady progress is never marked as stuck", () => {
     const scene = openScene(makeFabric);
     let sent = 0;
     for (let round = 0; round < 20; round++) {
-      sent += publishUntilHeld(scene, 1000);
+      sent += publishUntilSuspended(scene, 1000);
       expect(scene.publisher.socket.isPaused).toBeTrue();
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(stuckGraceMillis - 5);
@@ -213,9 +213,9 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("is not disconnected for a short pause, however small max_pending is", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(2 * pauseMillis);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     expect(scene.publisher.socket.isPaused).toBeTrue();
     expect(scene.slow.socket.isEnded).toBeFalse();
   });
@@ -228,7 +228,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         scene.slow.socket.makeRoom(2 * body.length);
       }
       for (let step = 0; step < 8; step++) {
-        publishUntilHeld(scene, 2);
+        publishUntilSuspended(scene, 2);
         scene.rig.time.advance(5);
       }
     }
@@ -240,26 +240,26 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
     scene.healthy.socket.hangUp();
     for (let millis = 0; millis < lowTrafficGraceMillis - 100; millis += 50) {
-      publishUntilHeld(scene, 100);
+      publishUntilSuspended(scene, 100);
       scene.rig.time.advance(50);
     }
     expect(scene.publisher.socket.isPaused).toBeTrue();
     expect(scene.slow.socket.isEnded).toBeFalse();
     scene.rig.time.advance(200);
-    expect(publishUntilHeld(scene, 100)).toBe(100);
+    expect(publishUntilSuspended(scene, 100)).toBe(100);
     expect(scene.slow.socket.isEnded).toBeTrue();
   });
 
   test("that has caught up after a pause survives pauses of that length under any load", () => {
     const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
-    publishUntilHeld(scene, 10);
+    publishUntilSuspended(scene, 10);
     scene.rig.time.advance(100);
     for (let round = 0; round < 3; round++) {
       scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
       scene.rig.time.advance(1);
       scene.slow.socket.room = 0;
       for (let step = 0; step < 10; step++) {
-        publishUntilHeld(scene, 100);
+        publishUntilSuspended(scene, 100);
         scene.rig.time.advance(10);
       }
       expect(scene.publisher.socket.isPaused).toBeTrue();
@@ -269,9 +269,9 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("is disconnected when more than max_pending is buffered", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.rig.time.advance(untilStuck);
-    publishUntilHeld(scene, 40);
+    publishUntilSuspended(scene, 40);
     expect(scene.slow.socket.isEnded).toBeTrue();
     expect(scene.rig.broker.connections.closed().map((record) => record.reason)).toEqual([
       "Slow Consumer (Pending Bytes)",
@@ -296,7 +296,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("that is disconnected releases the publishers that it stalled", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.slow.socket.hangUp();
     scene.rig.time.turn();
     expect(scene.publisher.socket.isPaused).toBeFalse();
@@ -305,7 +305,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("stalls no publisher if no_fast_producer_stall is set", () => {
     const scene = openScene(makeFabric, { noFastProducerStall: true });
-    expect(publishUntilHeld(scene, 60)).toBe(60);
+    expect(publishUntilSuspended(scene, 60)).toBe(60);
     expect(scene.rig.broker.status().stalledClients).toBe(0);
   });
 
@@ -321,7 +321,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
 
   test("causes no harm when its stalled publisher disconnects", () => {
     const scene = openScene(makeFabric);
-    publishUntilHeld(scene, 100);
+    publishUntilSuspended(scene, 100);
     scene.publisher.socket.hangUp();
     scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
     scene.rig.time.advance(100);

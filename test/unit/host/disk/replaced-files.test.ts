@@ -17,10 +17,10 @@ test.each([false, true])(
     const [from, to] = [join(directory, "new"), join(directory, "old")];
     writeFileSync(from, "new");
     writeFileSync(to, new Uint8Array(2_000_000));
-    using hold = spyOn(FileRemoval.prototype, "hold");
+    using keepOpen = spyOn(FileRemoval.prototype, "keepOpen");
     disk.rename(from, to);
     disk.queue?.close();
-    expect(hold).not.toHaveBeenCalled();
+    expect(keepOpen).not.toHaveBeenCalled();
     expect(readFileSync(to, "utf8")).toBe("new");
   },
 );

@@ -223,9 +223,9 @@ describe("sockets with a lot of input", () => {
     loop.turn([peer]);
     loop.turn([peer]);
     expect(peer.taken).toBeLessThanOrEqual(taken * 3);
-    const held = peer.taken;
+    const takenBefore = peer.taken;
     loop.turn([peer]);
-    expect(peer.taken).toBe(held);
+    expect(peer.taken).toBe(takenBefore);
     expect(peer.reading.resume()).toBe(false);
     for (let turn = 0; turn < 5; turn++) {
       loop.turn([peer]);

@@ -132,7 +132,7 @@ test("an acknowledgement with a reply subject is confirmed once it is durable", 
   const rig = new ConsumerRig().start().store(1);
   const inbox = rig.inbox("in");
   const [first] = fetched(rig, 1);
-  rig.isHolding = true;
+  rig.delaysWrites = true;
   rig.ack(first, "+ACK", inbox);
   expect(inbox.take()).toEqual([]);
   rig.settle();

@@ -98,7 +98,7 @@ export class ConsumerRig {
   readonly failures: string[] = [];
   inactive = 0;
   /** While set, writes do not become durable automatically. */
-  isHolding = false;
+  delaysWrites = false;
   journal: MemoryJournal;
   consumer: Consumer;
   #config: ConsumerConfig;
@@ -235,7 +235,7 @@ export class ConsumerRig {
   }
 
   settle(): void {
-    this.isHolding = false;
+    this.delaysWrites = false;
     this.journal.settle();
     this.time.turn();
   }
@@ -252,7 +252,7 @@ export class ConsumerRig {
       recovered,
       onWritten: (journal) =>
         this.time.endOfTurn(() => {
-          if (!this.isHolding) {
+          if (!this.delaysWrites) {
             journal.settle();
           }
         }),

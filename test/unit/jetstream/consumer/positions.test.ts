@@ -180,7 +180,7 @@ test("nothing is delivered before it is durable", () => {
   const rig = new ConsumerRig().start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 5, expires: 60 * second });
-  rig.rig.isHolding = true;
+  rig.rig.delaysWrites = true;
   rig.store(2);
   expect(inbox.brief()).toEqual([]);
   rig.rig.release();
@@ -385,7 +385,7 @@ test("a journal failure is reported, and acknowledgements are not confirmed", ()
   const rig = new ConsumerRig().start().store(1);
   const [message] = fetched(rig, 1);
   const inbox = rig.inbox("in");
-  rig.isHolding = true;
+  rig.delaysWrites = true;
   rig.ack(message, "", inbox);
   rig.journal.onFailed("disk full");
   rig.settle();

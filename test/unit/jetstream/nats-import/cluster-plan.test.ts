@@ -10,8 +10,8 @@ import {
 } from "../../../../src/jetstream/nats-import/cluster-plan.ts";
 import type {
   Assignments,
-  HeldConsumer,
-  HeldStream,
+  FoundConsumer,
+  FoundStream,
 } from "../../../../src/jetstream/nats-import/inventory.ts";
 import {
   encodeStreamDescription,
@@ -47,7 +47,7 @@ function assigned(
 
 function server(
   peer: string,
-  held: Partial<HeldStream> | null,
+  found: Partial<FoundStream> | null,
   assignments = assigned(1),
 ): ServerInventory {
   const stream = {
@@ -67,11 +67,11 @@ function server(
     serverName: peer,
     peers,
     assignments,
-    streams: held === null ? [] : [{ ...stream, ...held }],
+    streams: found === null ? [] : [{ ...stream, ...found }],
   };
 }
 
-function consumer(deliveries: number, pending: number, logIndex = 0): HeldConsumer {
+function consumer(deliveries: number, pending: number, logIndex = 0): FoundConsumer {
   return {
     name: "C",
     description: ofConsumer,
@@ -107,14 +107,14 @@ const expiring = encodeStreamDescription({
   createdNanos: 1n,
 });
 
-function content(sum: number, lastSequence = 10): Partial<HeldStream> {
+function content(sum: number, lastSequence = 10): Partial<FoundStream> {
   const checkpoints = [8, 10].flatMap((at) =>
     at > lastSequence ? [] : { sequence: at, messages: at, sum },
   );
   return { lastSequence, messages: lastSequence, checkpoints };
 }
 
-test.each<[string, Partial<HeldStream>[], string, string]>([
+test.each<[string, Partial<FoundStream>[], string, string]>([
   ["one lost messages", [{ messages: 5 }, {}, {}], "b", "warning"],
   ["one missed a purge", [{}, { messages: 5 }, { messages: 5 }], "b", "warning"],
   ["one is damaged", [{ messages: 1, isDamaged: true }, {}], "b", "warning"],
@@ -127,7 +127,7 @@ test.each<[string, Partial<HeldStream>[], string, string]>([
   ["one is behind with other content", [content(1, 8), content(2)], "b", "error"],
   ["the latest lacks messages", [{}, { lastSequence: 11, messages: 6 }, {}], "b", "error"],
 ])("replicas that differ because %s", (_, replicas, peer, severity) => {
-  expect(chosen(...replicas.map((held, at) => server(peers[at] ?? "", held)))).toEqual({
+  expect(chosen(...replicas.map((found, at) => server(peers[at] ?? "", found)))).toEqual({
     peer,
     problems: expect.stringContaining(`${severity}: its replicas differ`),
   });
@@ -135,13 +135,13 @@ test.each<[string, Partial<HeldStream>[], string, string]>([
 
 const logged = { unstoredMessages: 1 };
 
-test.each<[string, (Partial<HeldStream> | null)[], boolean]>([
+test.each<[string, (Partial<FoundStream> | null)[], boolean]>([
   ["a quorum has logged it", [logged, logged, {}], true],
   ["one replica has logged it and another has no files", [logged, null, {}], true],
   ["only one replica has logged it", [logged, {}, {}], false],
   ["one replica has stored it", [logged, logged, { lastSequence: 11, messages: 11 }], false],
 ])("whether a message in a Raft log needs a decision if %s", (_, replicas, isNeeded) => {
-  const { problems } = chosen(...replicas.map((held, at) => server(peers[at] ?? "", held)));
+  const { problems } = chosen(...replicas.map((found, at) => server(peers[at] ?? "", found)));
   expect(problems.startsWith("error: messages after sequence 10 may have been")).toBe(isNeeded);
 });
 
@@ -218,11 +218,11 @@ test("a consumer has its most advanced state, even from another server than the 
   );
 });
 
-function skipping(state: HeldConsumer): HeldConsumer {
+function skipping(state: FoundConsumer): FoundConsumer {
   return { ...state, deliveredSequence: 9, snapshot: Uint8Array.of(9) };
 }
 
-function chosenState(...states: readonly HeldConsumer[]): Uint8Array | null | undefined {
+function chosenState(...states: readonly FoundConsumer[]): Uint8Array | null | undefined {
   const servers = states.map((state, index) => server(peers[index] ?? "", { consumers: [state] }));
   return planCluster(servers, () => undefined).streams[0]?.consumers[0]?.snapshot;
 }

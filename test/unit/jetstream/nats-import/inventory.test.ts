@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { decode, encode } from "../../../../src/jetstream/codec.ts";
 import { inventoryCodec, namesByPeer } from "../../../../src/jetstream/nats-import/inventory.ts";
 
-const held = {
+const found = {
   account: "A",
   name: "S",
   description: Uint8Array.of(7),
@@ -26,13 +26,13 @@ test("an inventory of release 1.0.0 is read, without sizes and checkpoints", () 
   expect(decode(inventoryCodec, Uint8Array.fromHex("0101016100010141015301070a090000"))).toEqual({
     peers: ["a"],
     assignments: null,
-    streams: [{ ...held, bytes: 0, checkpoints: [], unstoredMessages: 0 }],
+    streams: [{ ...found, bytes: 0, checkpoints: [], unstoredMessages: 0 }],
   });
 });
 
 test("an inventory keeps each stream's size, checkpoints and unstored messages, and the Raft terms", () => {
   const streams = [1, 2].map((bytes) => ({
-    ...held,
+    ...found,
     bytes,
     unstoredMessages: 20 + bytes,
     consumers: [{ ...consumer, logTerm: 10 + bytes }],

@@ -8,7 +8,7 @@ import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { type Headers, StreamRig } from "../stream/stream-rig.ts";
-import { HeldRig } from "./held-rig.ts";
+import { ManualCommitRig } from "./manual-commit-rig.ts";
 
 const second = 1_000_000_000n;
 const retryMillis = 15_000;
@@ -65,8 +65,8 @@ for (const kind of ["an unreplicated", "a replicated"]) {
     for (const seed of seeds(12)) {
       const random = new SimulatedRandom(seed);
       const config = configOf(random);
-      const held = kind === "a replicated" ? new HeldRig(config) : null;
-      const rig = held ?? new StreamRig(config);
+      const replicated = kind === "a replicated" ? new ManualCommitRig(config) : null;
+      const rig = replicated ?? new StreamRig(config);
       const { store } = rig;
       // A replica whose disk works applies the same removals earlier, and sees them proposed more than once.
       endFollowing(rig.stream);
@@ -75,12 +75,12 @@ for (const kind of ["an unreplicated", "a replicated"]) {
         store.failsQueries = random.below(2) === 0;
         act(rig, random);
         if (random.below(4) === 0) {
-          held?.commit();
+          replicated?.commit();
         }
       }
       store.isUnreadable = false;
       for (let round = 0; round < 3; round++) {
-        held?.commit();
+        replicated?.commit();
         rig.time.advance(retryMillis);
       }
       const { maxMessages, maxMessagesPerSubject, maxAgeNanos } = rig.stream.config;
@@ -95,7 +95,7 @@ for (const kind of ["an unreplicated", "a replicated"]) {
 }
 
 test("a purge whose entry is applied while the disk fails reports an error and is finished later", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   rig.send("s.a");
   rig.send("s.b");
   rig.commit();
@@ -110,7 +110,7 @@ test("a purge whose entry is applied while the disk fails reports an error and i
 });
 
 test("a replicated stream backs off when it cannot remove an expired message", () => {
-  const rig = new HeldRig({ allowMessageTtl: true });
+  const rig = new ManualCommitRig({ allowMessageTtl: true });
   rig.send("s.a", "", { "Nats-TTL": "1s" });
   rig.commit();
   rig.store.isUnreadable = true;

@@ -6,7 +6,7 @@ import type { StreamConfig } from "../../../../src/jetstream/stream/config/strea
 import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import { MessageDraft } from "../../../../src/jetstream/stream/publish/message-draft.ts";
 import { StreamRig, TestListener } from "../stream/stream-rig.ts";
-import { HeldRig } from "./held-rig.ts";
+import { ManualCommitRig } from "./manual-commit-rig.ts";
 
 const subjects = 2400;
 const perSubject = 3;
@@ -28,7 +28,7 @@ const updates: readonly (readonly [string, Partial<StreamConfig>, number, number
 ];
 
 function commit(rig: StreamRig): void {
-  if (rig instanceof HeldRig) {
+  if (rig instanceof ManualCommitRig) {
     rig.committer.committed(rig.entries.length);
   }
 }
@@ -62,7 +62,7 @@ function countExamined({ store }: StreamRig): () => number {
 
 describe.each([
   ["an unreplicated stream", StreamRig],
-  ["a replicated stream", HeldRig],
+  ["a replicated stream", ManualCommitRig],
 ])("%s", (_kind, Rig) => {
   test.each(updates)("enforces %s over several turns", (_name, update, kept, maxRemoved) => {
     const rig = new Rig();
@@ -93,7 +93,7 @@ describe.each([
     });
     rig.time.turn();
     expect(Math.max(...turns.map(({ removed }) => removed))).toBeLessThanOrEqual(
-      Rig === HeldRig ? Math.max(maxRemoved, maxRemovedPerCommit) : maxRemoved,
+      Rig === ManualCommitRig ? Math.max(maxRemoved, maxRemovedPerCommit) : maxRemoved,
     );
     expect(Math.max(...turns.map((turn) => turn.examined))).toBeLessThanOrEqual(maxExamined);
     expect(keptWhenConfirmed).toBe(kept);

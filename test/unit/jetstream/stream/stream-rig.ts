@@ -365,7 +365,7 @@ export class StreamRig extends AccountRig {
   );
   readonly budget: StreamBudget;
   /** While set, nothing becomes durable. */
-  isHolding = false;
+  delaysWrites = false;
   readonly settings: StreamSettings;
   stream: Stream;
 
@@ -408,7 +408,7 @@ export class StreamRig extends AccountRig {
 
   /** Makes the writes durable and stops holding them back. */
   release(): void {
-    this.isHolding = false;
+    this.delaysWrites = false;
     this.#settle();
     this.time.turn();
   }
@@ -422,7 +422,7 @@ export class StreamRig extends AccountRig {
   }
 
   #settle(): void {
-    if (!this.isHolding) {
+    if (!this.delaysWrites) {
       this.store.settle();
     }
   }

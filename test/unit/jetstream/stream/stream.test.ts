@@ -29,7 +29,7 @@ describe("a publish", () => {
 
   test("is not acknowledged before it is durable", () => {
     const rig = new StreamRig();
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     const heard = rig.ask("s.a", "one");
     rig.time.turn();
     expect(heard).toEqual([]);
@@ -72,7 +72,7 @@ describe("a publish", () => {
 
   test("is rejected immediately only if it exceeds the buffer limit", () => {
     const rig = new StreamRig({}, { maxBufferedMessages: 2 });
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     const waiting = [rig.ask("s.a"), rig.ask("s.a")];
     const late = rig.ask("s.a");
     expect(late).toEqual([
@@ -106,7 +106,7 @@ describe("a publish", () => {
 describe("a store that fails", () => {
   test("rejects waiting publishes, reports the failure once, and accepts no more messages", () => {
     const rig = new StreamRig();
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     const waiting = rig.ask("s.a");
     const done: unknown[] = [];
     rig.stream.removeMessage(1, false, (failure) => done.push(failure?.errCode));
@@ -148,7 +148,7 @@ describe("duplicates", () => {
 
   test("are not acknowledged before the original is durable", () => {
     const rig = new StreamRig();
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.ask("s.a", "", id);
     const heard = rig.ask("s.a", "", id);
     rig.time.turn();
@@ -204,7 +204,7 @@ describe("listeners", () => {
     rig.stream.listen(some);
     rig.stream.setAwake(all, true);
     rig.stream.setAwake(some, true);
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.ask("s.a");
     rig.ask("s.a");
     rig.time.turn();
@@ -221,7 +221,7 @@ describe("listeners", () => {
     const rig = new StreamRig();
     const listener = new TestListener();
     rig.stream.listen(listener);
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.ask("s.a");
     rig.stream.setAwake(listener, true);
     rig.release();

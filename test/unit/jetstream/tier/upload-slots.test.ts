@@ -6,8 +6,8 @@ const mebibyte = 1024 * 1024;
 function request(sizes: readonly number[]): { granted: number[]; release(at: number): void } {
   const slots = new UploadSlots();
   const granted: number[] = [];
-  const held = sizes.map((bytes, at) => slots.take(bytes, () => granted.push(at)));
-  return { granted, release: (at) => held[at]?.[Symbol.dispose]() };
+  const taken = sizes.map((bytes, at) => slots.take(bytes, () => granted.push(at)));
+  return { granted, release: (at) => taken[at]?.[Symbol.dispose]() };
 }
 
 test("only 16 of many small uploads run at once", () => {

@@ -115,7 +115,7 @@ describe("freeing a key", () => {
   test("it stays busy until the acknowledgement is durable", () => {
     const workers = new Workers().publish("aa");
     workers.take();
-    workers.rig.isHolding = true;
+    workers.rig.delaysWrites = true;
     expect(workers.reply(1)).toEqual([]);
     expect(workers.publish("b").take()).toEqual([3]);
     workers.rig.settle();
@@ -126,7 +126,7 @@ describe("freeing a key", () => {
     const workers = new Workers().publish("aa");
     const { rig } = workers.rig;
     workers.take();
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.stream.removeMessage(1, false, () => undefined);
     expect(workers.take()).toEqual([]);
     rig.release();
@@ -139,7 +139,7 @@ describe("freeing a key", () => {
     rig.pull(inbox, { batch: 5, no_wait: true });
     const [first, end] = inbox.take();
     expect([first?.stream, end?.status]).toEqual([1, "404 No Messages"]);
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.ack(first);
     rig.pull(inbox, { batch: 1, no_wait: true });
     rig.settle();
@@ -194,10 +194,10 @@ describe("on_failure: block", () => {
     const { ackFloor, keyOrder } = blocked().status;
     expect(ackFloor.streamSequence).toBe(0);
     const ackSubject = "$JS.ACK.S.C.0.1.0.0.0";
-    const key = { key: "s.a", sequence: 1, deliveries: 1, heldBack: 21, seconds: 0, ackSubject };
+    const key = { key: "s.a", sequence: 1, deliveries: 1, backlogged: 21, seconds: 0, ackSubject };
     expect(keyOrder).toEqual({
       keysInFlight: 0,
-      heldBack: 21,
+      backlogged: 21,
       blockedKeys: 1,
       limit: "",
       longestBlocked: [{ ...key, state: "blocked" }],
@@ -249,7 +249,7 @@ describe("held-back messages", () => {
   test("backlogs longer than a key's list are delivered in order, while a stuck key waits", () => {
     const workers = new Workers().publish("xaab".repeat(1200));
     const out = workers.take().filter((sequence) => sequence !== 1);
-    expect(workers.status.keyOrder?.longestBlocked[0]).toMatchObject({ heldBack: 1199 });
+    expect(workers.status.keyOrder?.longestBlocked[0]).toMatchObject({ backlogged: 1199 });
     const done: number[] = [];
     for (let next = out.shift(); next !== undefined; next = out.shift()) {
       done.push(next);
@@ -336,15 +336,15 @@ describe("held-back messages", () => {
 
   test("a backup of a long backlog stays small, and restarts nats-server at the ack floor", () => {
     const { consumer } = new Workers().rig;
-    const heldBack = new SequenceSet();
-    heldBack.addRange(6, 1_000_000);
+    const backlogged = new SequenceSet();
+    backlogged.addRange(6, 1_000_000);
     const position = { deliveredStream: 1_000_001, floorStream: 4 };
-    const state = { ...consumer.backup(0), ...position, heldBack };
+    const state = { ...consumer.backup(0), ...position, backlogged };
     const bytes = consumerRecordJson({ config: consumer.config, state });
     expect(bytes.length).toBeLessThan(2000);
     expect(JSON.parse(utf8Text(bytes)).state.delivered.stream_seq).toBe(4);
     const read = readConsumerRecord("C", bytes).state;
-    expect([read.deliveredStream, read.heldBack?.size]).toEqual([1_000_001, 999_995]);
+    expect([read.deliveredStream, read.backlogged?.size]).toEqual([1_000_001, 999_995]);
     const damaged = utf8Text(bytes).replace('"midge_held_back":"', '"midge_held_back":"!');
     expect(() => readConsumerRecord("C", utf8Bytes(damaged))).toThrow("invalid held-back");
   });
@@ -354,11 +354,11 @@ describe("held-back messages", () => {
     const last = 2 ** 50;
     workers.rig.rig.stream.skipTo(last);
     workers.publish("a").take();
-    const heldBack = new SequenceSet();
-    heldBack.addRange(2, last);
-    workers.restore({ ...workers.rig.consumer.backup(last), deliveredStream: last, heldBack });
+    const backlogged = new SequenceSet();
+    backlogged.addRange(2, last);
+    workers.restore({ ...workers.rig.consumer.backup(last), deliveredStream: last, backlogged });
     workers.pull();
-    expect(workers.status.keyOrder?.heldBack).toBe(2);
+    expect(workers.status.keyOrder?.backlogged).toBe(2);
     expect([workers.reply(1), workers.reply(2)]).toEqual([[2], [last]]);
   });
 
@@ -371,11 +371,11 @@ describe("held-back messages", () => {
       { length: 1 + 2 * 400_000 },
       (_, at) => ((at + 1) >> 1) * 2 ** 17,
     );
-    const heldBack = new Uint8Array(runs.buffer).toBase64();
+    const backlogged = new Uint8Array(runs.buffer).toBase64();
     const text = JSON.stringify({
       ...record,
       midge_state: record.state,
-      midge_held_back: heldBack,
+      midge_held_back: backlogged,
     });
     expect(() => readConsumerRecord("C", utf8Bytes(text))).toThrow("invalid held-back");
   });

@@ -9,8 +9,8 @@ const messages = 20_000;
 
 class Run {
   readonly #random: SimulatedRandom;
-  readonly #heldBack: SequenceSet = new SequenceSet();
-  readonly #queues: KeyQueues = new KeyQueues(this.#heldBack);
+  readonly #backlogged: SequenceSet = new SequenceSet();
+  readonly #queues: KeyQueues = new KeyQueues(this.#backlogged);
   readonly #keyOf: number[] = [-1];
   readonly #model: number[][];
   readonly #busy: Key[] = [];
@@ -22,7 +22,7 @@ class Run {
 
   play(): void {
     const random = this.#random;
-    for (let step = 0; this.#keyOf.length < messages || this.#heldBack.size > 0; step++) {
+    for (let step = 0; this.#keyOf.length < messages || this.#backlogged.size > 0; step++) {
       if (step > 100 * messages) {
         throw new Error("held-back messages are never delivered");
       }
@@ -30,7 +30,7 @@ class Run {
         this.#publish(random.below(6000));
       }
       if (random.isOne(50)) {
-        this.#heldBack.remove(random.below(this.#keyOf.length));
+        this.#backlogged.remove(random.below(this.#keyOf.length));
       }
       for (const key of this.#busy.splice(random.below(3), 1)) {
         this.#queues.release(key);
@@ -44,7 +44,7 @@ class Run {
     for (let left = count; left > 0; left--) {
       const hash = this.#random.below(1 + this.#random.below(this.#model.length));
       const sequence = this.#keyOf.push(hash) - 1;
-      this.#heldBack.add(sequence);
+      this.#backlogged.add(sequence);
       this.#model[hash]?.push(sequence);
       this.#queues.append(this.#queues.find(hash) ?? this.#queues.add(hash), sequence);
     }
@@ -66,14 +66,14 @@ class Run {
     }
     const waiting = this.#model[key.hash] ?? [];
     let expected = waiting.shift();
-    while (expected !== undefined && !this.#heldBack.remove(expected)) {
+    while (expected !== undefined && !this.#backlogged.remove(expected)) {
       expected = waiting.shift();
     }
     if (this.#queues.firstOf(key) !== expected || this.#busy.includes(key)) {
       throw new Error(`key ${key.hash} offers ${this.#queues.firstOf(key)}, not ${expected}`);
     }
     this.#queues.take(key);
-    key.holders++;
+    key.occupants++;
     this.#busy.push(key);
   }
 }
@@ -83,14 +83,14 @@ test.each([1, 2, 3, 4, 5, 6])("every key offers its messages in order (seed %d)"
 });
 
 test("a key with a million held-back messages lists only the first 1,024", () => {
-  const heldBack = new SequenceSet();
-  const queues = new KeyQueues(heldBack);
+  const backlogged = new SequenceSet();
+  const queues = new KeyQueues(backlogged);
   const key = queues.add(1);
-  key.holders++;
+  key.occupants++;
   for (let sequence = 1; sequence <= 1_000_000; sequence++) {
-    heldBack.add(sequence);
+    backlogged.add(sequence);
     queues.append(key, sequence);
   }
-  expect([key.listed, queues.heldBackOf(key)]).toEqual([1024, 1_000_000]);
-  expect(heldBack.memoryBytes).toBeLessThan(1024);
+  expect([key.listed, queues.backlogOf(key)]).toEqual([1024, 1_000_000]);
+  expect(backlogged.memoryBytes).toBeLessThan(1024);
 });

@@ -10,7 +10,7 @@ import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts
 import { sequenceOfId } from "../../../../support/jetstream/stream-difference.ts";
 import { ConsumerRig } from "../../consumer/consumer-rig.ts";
 import { type Headers, TestListener, type TogetherPublished } from "../../stream/stream-rig.ts";
-import { HeldRig } from "../held-rig.ts";
+import { ManualCommitRig } from "../manual-commit-rig.ts";
 
 function puts(count: number, headersOf: (at: number) => Headers = () => ({})): TogetherPublished[] {
   return Array.from({ length: count }, (_, at) => ({
@@ -29,7 +29,7 @@ const mixedHeaders = (at: number): Headers =>
 test.each([{}, { maxMessagesPerSubject: 1 }, { maxMessagesPerSubject: 3 }, { maxMessages: 25 }])(
   "a turn's publishes with ids, headers and different subjects are one entry, with %j",
   (limits) => {
-    const [shared, separate] = [new HeldRig(limits), new HeldRig(limits, false)];
+    const [shared, separate] = [new ManualCommitRig(limits), new ManualCommitRig(limits, false)];
     for (const rig of [shared, separate]) {
       rig.askTogether(puts(100, mixedHeaders));
       rig.commit();
@@ -43,7 +43,7 @@ test.each([{}, { maxMessagesPerSubject: 1 }, { maxMessagesPerSubject: 3 }, { max
 );
 
 test("a run of ids recognizes duplicates of messages that are not committed yet", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   const acks = rig.listen("acks");
   rig.askTogether(puts(10, (at) => ({ "Nats-Msg-Id": `${at}` })));
   rig.time.turn();
@@ -54,7 +54,7 @@ test("a run of ids recognizes duplicates of messages that are not committed yet"
 });
 
 test("a put with a history of one looks nothing up before it is committed", () => {
-  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  const rig = new ManualCommitRig({ maxMessagesPerSubject: 1 });
   rig.askTogether(puts(10));
   rig.commit();
   const reads = [spyOn(rig.store, "read"), spyOn(rig.store, "nextOf")];
@@ -71,7 +71,7 @@ test.each([
   ["a bucket's size limit", { maxMessagesPerSubject: 2, discard: "new", maxBytes: 1e6 }],
   ["a message limit", { maxMessages: 25 }],
 ] as const)("ids and changing subjects need no string on any replica, with %s", (_, limits) => {
-  const rig = new HeldRig(limits);
+  const rig = new ManualCommitRig(limits);
   const listener = new TestListener("s.*");
   rig.stream.listen(listener);
   // Every string that is made from a message's bytes comes from this method.
@@ -91,7 +91,7 @@ test.each([
 });
 
 test("a subject with a literal wildcard replaces only its own message", () => {
-  const rig = new HeldRig({ maxMessagesPerSubject: 1 });
+  const rig = new ManualCommitRig({ maxMessagesPerSubject: 1 });
   for (const subject of ["s.a", "s.*", "s.*"]) {
     rig.send(subject);
   }
@@ -100,7 +100,7 @@ test("a subject with a literal wildcard replaces only its own message", () => {
 });
 
 test("a large turn is split into several entries", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   for (const put of puts(16)) {
     rig.askTogether([{ ...put, body: "x".repeat(40_000) }]);
   }
@@ -110,7 +110,7 @@ test("a large turn is split into several entries", () => {
 });
 
 test("a long run that does not fit in the entry's buffer begins a new entry", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   rig.askTogether(puts(8).map((put) => ({ ...put, body: "x".repeat(100_000) })));
   rig.commit();
   expect(rig.entries).toHaveLength(8);
@@ -118,29 +118,29 @@ test("a long run that does not fit in the entry's buffer begins a new entry", ()
 });
 
 test("an unconfirmed acknowledgement may wait for the next entry, but a confirmed one may not", () => {
-  const held = new HeldRig({ retention: "workqueue" });
-  const rig = new ConsumerRig({}, {}, held);
+  const replicated = new ManualCommitRig({ retention: "workqueue" });
+  const rig = new ConsumerRig({}, {}, replicated);
   rig.start();
-  held.askTogether(puts(2));
-  held.commit();
+  replicated.askTogether(puts(2));
+  replicated.commit();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 2, no_wait: true });
   const [first, second] = inbox.take();
-  held.commit();
-  held.mayWait = true;
-  const before = held.entries.length;
+  replicated.commit();
+  replicated.mayWait = true;
+  const before = replicated.entries.length;
   rig.ack(first, "+ACK");
-  held.time.turn();
-  expect(held.entries).toHaveLength(before);
+  replicated.time.turn();
+  expect(replicated.entries).toHaveLength(before);
   rig.ack(second, "+ACK", inbox);
-  held.time.turn();
-  expect(held.entries).toHaveLength(before + 1);
-  held.commit();
-  expect(held.sequences).toEqual([]);
+  replicated.time.turn();
+  expect(replicated.entries).toHaveLength(before + 1);
+  replicated.commit();
+  expect(replicated.sequences).toEqual([]);
 });
 
 test("reading a damaged entry never throws and never points outside the entry", () => {
-  const rig = new HeldRig({ maxMessagesPerSubject: 2 });
+  const rig = new ManualCommitRig({ maxMessagesPerSubject: 2 });
   rig.askTogether(puts(30, mixedHeaders));
   rig.commit();
   const [whole = new Uint8Array()] = rig.entries;

@@ -6,7 +6,7 @@ import type { StreamConfig } from "../../../../../src/jetstream/stream/config/st
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { seeds } from "../../../../support/seeds.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../../stream/stream-rig.ts";
-import { HeldRig } from "../held-rig.ts";
+import { ManualCommitRig } from "../manual-commit-rig.ts";
 
 /** The low five bits of the seed select the limits, so every combination is drawn. */
 function limitsOf(seed: number, random: SimulatedRandom): Partial<StreamConfig> {
@@ -43,8 +43,8 @@ test.each(seeds(64, 0))(
   (seed) => {
     const random = new SimulatedRandom(seed + 1);
     const limits = limitsOf(seed, random);
-    const [local, held] = [new StreamRig(limits), new HeldRig(limits, seed % 5 > 0)];
-    const [localAcks, heldAcks] = [local.listen("acks"), held.listen("acks")];
+    const [local, replicated] = [new StreamRig(limits), new ManualCommitRig(limits, seed % 5 > 0)];
+    const [localAcks, replicatedAcks] = [local.listen("acks"), replicated.listen("acks")];
     const keys = 1 + random.below(12);
     /** The log position after each operation, and what the unreplicated stream held then. */
     const states: [index: number, sequences: readonly number[]][] = [];
@@ -55,7 +55,7 @@ test.each(seeds(64, 0))(
       const filter = random.pick(["", "s.*", `s.${random.below(keys)}`]);
       const below = Math.min(sequence, local.store.state.lastSequence + 1);
       const isPresent = local.store.isPresent(sequence);
-      for (const rig of [local, held]) {
+      for (const rig of [local, replicated]) {
         if (choice === 0) {
           rig.stream.propose({ kind: "purge", filter, below, isFew: false });
         } else if (choice === 1 && isPresent) {
@@ -65,24 +65,24 @@ test.each(seeds(64, 0))(
         }
         rig.time.turn();
       }
-      held.committer.appendChanges();
-      states.push([held.entries.length, local.sequences]);
+      replicated.committer.appendChanges();
+      states.push([replicated.entries.length, local.sequences]);
       if (random.below(3) === 0) {
         const [index, sequences] = states.splice(0, 1 + random.below(states.length)).at(-1) ?? [];
-        held.committer.committed(index ?? 0);
-        expect({ limits, kept: held.sequences }).toEqual({ limits, kept: sequences ?? [] });
+        replicated.committer.committed(index ?? 0);
+        expect({ limits, kept: replicated.sequences }).toEqual({ limits, kept: sequences ?? [] });
       }
     }
-    held.commit();
-    expect(held.stored()).toEqual(local.stored());
+    replicated.commit();
+    expect(replicated.stored()).toEqual(local.stored());
     const texts = (acks: typeof localAcks): string[] =>
       acks.map(({ body }) => new TextDecoder().decode(body));
-    expect(texts(heldAcks)).toEqual(texts(localAcks));
+    expect(texts(replicatedAcks)).toEqual(texts(localAcks));
   },
 );
 
-function filled(count: number): HeldRig {
-  const rig = new HeldRig();
+function filled(count: number): ManualCommitRig {
+  const rig = new ManualCommitRig();
   for (let sent = 0; sent < count; sent += 100) {
     rig.askTogether(
       Array.from({ length: 100 }, (_, at) => ({ subject: `s.${at % 7}`, body: "", reply: "" })),
@@ -108,7 +108,7 @@ test("a purge that is under way proposes nothing after the leadership has ended"
 });
 
 test("a committed removal that the disk cannot read is applied again later, without a new entry", () => {
-  const rig = new HeldRig({ maxMessages: 1 });
+  const rig = new ManualCommitRig({ maxMessages: 1 });
   rig.send("s.a");
   rig.send("s.b");
   const proposed = rig.entries.length;
@@ -122,7 +122,7 @@ test("a committed removal that the disk cannot read is applied again later, with
 });
 
 test("a per-subject limit evicts a stored message without decoding its subject", () => {
-  const rig = new HeldRig({ maxMessagesPerSubject: 1 }, false);
+  const rig = new ManualCommitRig({ maxMessagesPerSubject: 1 }, false);
   rig.send("s.a");
   rig.commit();
   const read = rig.store.read.bind(rig.store);

@@ -9,12 +9,12 @@ import {
 import { endFollowing } from "../../../../support/jetstream/replica-gate.ts";
 import { ConsumerRig } from "../../consumer/consumer-rig.ts";
 import type { Answer, TogetherPublished } from "../../stream/stream-rig.ts";
-import { HeldRig } from "../held-rig.ts";
+import { ManualCommitRig } from "../manual-commit-rig.ts";
 
 const bodies = (answers: readonly Answer[]): readonly string[] => answers.map(({ body }) => body);
 
 test("the acknowledgement and all readers wait until the message is committed", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   const answers = [rig.ask("s.a", "1")];
   rig.time.turn();
   answers.push(rig.ask("s.b", "2"));
@@ -30,7 +30,7 @@ test("the acknowledgement and all readers wait until the message is committed", 
 });
 
 test("publish checks take uncommitted messages into account", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   const first = rig.ask("s.a", "1", { "Nats-Msg-Id": "one" });
   const again = rig.ask("s.a", "1", { "Nats-Msg-Id": "one" });
   const next = rig.ask("s.a", "2", { "Nats-Expected-Last-Subject-Sequence": "1" });
@@ -45,7 +45,7 @@ test("publish checks take uncommitted messages into account", () => {
 });
 
 test("stream limits count uncommitted messages", () => {
-  const rig = new HeldRig({ maxMessages: 2, discard: "new" });
+  const rig = new ManualCommitRig({ maxMessages: 2, discard: "new" });
   const answers = ["s.a", "s.b", "s.c"].map((subject) => rig.ask(subject));
   rig.commit();
   expect(answers.flatMap(bodies)[2]).toContain("maximum messages exceeded");
@@ -53,7 +53,7 @@ test("stream limits count uncommitted messages", () => {
 });
 
 test("a publish is rejected while the log is full, and gets no responders during a leader change", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   rig.log.refusal = "full";
   const [full] = rig.ask("s.a");
   expect(full?.body).toContain("too many requests");
@@ -84,7 +84,7 @@ test.each([
         headers: turn === 2 && at > 5 ? { "Nats-Msg-Id": `${at % 4}` } : {},
       }));
     const told = [true, false].map((isTogether) => {
-      const rig = new HeldRig(config, isTogether);
+      const rig = new ManualCommitRig(config, isTogether);
       const heard = rig.listen("inbox.>");
       for (let turn = 0; turn < 6; turn++) {
         const all = publishes(turn);
@@ -112,14 +112,14 @@ test.each([
 );
 
 test("counters continue from uncommitted totals", () => {
-  const rig = new HeldRig({ allowCounter: true });
+  const rig = new ManualCommitRig({ allowCounter: true });
   const answers = ["1", "2", "-5"].map((step) => rig.ask("s.a", "", { "Nats-Incr": step }));
   rig.commit();
   expect(answers.flatMap(bodies).map((text) => JSON.parse(text).val)).toEqual(["1", "3", "-2"]);
 });
 
 test("a purge is answered once committed, and does not remove messages published after it", () => {
-  const rig = new HeldRig();
+  const rig = new ManualCommitRig();
   rig.ask("s.a");
   rig.ask("s.b");
   rig.commit();
@@ -138,7 +138,7 @@ test("a purge is answered once committed, and does not remove messages published
 test.each([{ maxMessages: 3 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3 * 33 }])(
   "the limits %j are enforced by follow-up entries",
   (limits) => {
-    const rig = new HeldRig(limits);
+    const rig = new ManualCommitRig(limits);
     for (let round = 0; round < 5; round++) {
       for (let count = 0; count < 10; count++) {
         rig.ask("s.a");
@@ -151,7 +151,7 @@ test.each([{ maxMessages: 3 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3 * 33 
 );
 
 test("an expired message leaves one delete marker, however long the commit takes", () => {
-  const rig = new HeldRig({
+  const rig = new ManualCommitRig({
     maxAgeNanos: 1_000_000_000n,
     allowMessageTtl: true,
     allowRollup: true,
@@ -165,41 +165,41 @@ test("an expired message leaves one delete marker, however long the commit takes
 });
 
 test("an acknowledgement is confirmed once the Raft log has it, regardless of the consumer's journal", () => {
-  const held = new HeldRig();
-  const rig = new ConsumerRig({}, {}, held);
+  const replicated = new ManualCommitRig();
+  const rig = new ConsumerRig({}, {}, replicated);
   rig.consumer.start();
   let isCreated = false;
   rig.consumer.whenDurable(() => {
     isCreated = true;
   });
-  held.time.turn();
+  replicated.time.turn();
   expect(isCreated).toBe(false);
-  held.commit();
+  replicated.commit();
   expect(isCreated).toBe(true);
-  held.ask("s.a", "1");
-  held.commit();
+  replicated.ask("s.a", "1");
+  replicated.commit();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1, no_wait: true });
   const [message] = inbox.take();
   rig.ack(message, "+ACK", inbox);
-  held.time.advance(1000);
+  replicated.time.advance(1000);
   expect(rig.journal.durable).toBe(rig.journal.written);
   expect(inbox.take()).toEqual([]);
-  held.commit();
+  replicated.commit();
   expect(inbox.take()).toMatchObject([{ body: "", status: "" }]);
 });
 
 test("a work queue acknowledgement is logged before the removal that it causes", () => {
-  const held = new HeldRig({ retention: "workqueue" });
-  const rig = new ConsumerRig({}, {}, held);
+  const replicated = new ManualCommitRig({ retention: "workqueue" });
+  const rig = new ConsumerRig({}, {}, replicated);
   rig.start();
-  held.ask("s.a", "1");
-  held.commit();
+  replicated.ask("s.a", "1");
+  replicated.commit();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1, no_wait: true });
   rig.ack(inbox.take()[0], "+ACK", inbox);
-  held.time.turn();
-  const reader = new ChangesReader().open(held.entries.at(-1) ?? new Uint8Array());
+  replicated.time.turn();
+  const reader = new ChangesReader().open(replicated.entries.at(-1) ?? new Uint8Array());
   const changes: Change[] = [];
   for (let change = reader.next(); change !== null; change = reader.next()) {
     changes.push(change);
@@ -207,28 +207,28 @@ test("a work queue acknowledgement is logged before the removal that it causes",
   const [acknowledged, removed] = changes.slice(-2);
   expect(acknowledged).toMatchObject({ kind: "consumer", name: "C" });
   expect(removed).toMatchObject({ kind: "remove", sequence: 1, isAcknowledged: true });
-  held.commit();
-  expect(held.sequences).toEqual([]);
+  replicated.commit();
+  expect(replicated.sequences).toEqual([]);
   expect(inbox.take()).toHaveLength(1);
 });
 
 test("a deposed leader acknowledges none of its proposals, and starts clean when it is elected again", () => {
-  const held = new HeldRig({ maxMessages: 2 });
-  const lost = held.ask("s.a", "lost");
+  const replicated = new ManualCommitRig({ maxMessages: 2 });
+  const lost = replicated.ask("s.a", "lost");
   const failures: (string | undefined)[] = [];
-  held.stream.purge({ filter: "", sequence: 0, keep: 0 }, (failure) =>
+  replicated.stream.purge({ filter: "", sequence: 0, keep: 0 }, (failure) =>
     failures.push(failure?.description),
   );
-  held.committer.abandon();
-  held.stream.stop();
+  replicated.committer.abandon();
+  replicated.stream.stop();
   expect(failures).toEqual(["JetStream system temporarily unavailable"]);
   // These log indexes now belong to another leader's entries.
-  held.committer.committed(held.entries.length);
-  held.stream.start();
-  const answers = ["1", "2", "3"].map((body) => held.ask("s.a", body));
-  held.commit();
+  replicated.committer.committed(replicated.entries.length);
+  replicated.stream.start();
+  const answers = ["1", "2", "3"].map((body) => replicated.ask("s.a", body));
+  replicated.commit();
   expect(answers.flatMap(bodies)).toEqual([1, 2, 3].map((seq) => `{"stream":"S","seq":${seq}}`));
   expect(bodies(lost)).toEqual([]);
-  expect(held.sequences).toEqual([2, 3]);
-  endFollowing(held.stream);
+  expect(replicated.sequences).toEqual([2, 3]);
+  endFollowing(replicated.stream);
 });

@@ -124,15 +124,15 @@ test("a file truncated inside a batch has none of the batch, and one truncated a
     const stores = openStores(path);
     const store = openMessages(stores);
     const view = new MessageView();
-    const held = [1, 2, 3, 4, 5, 6].filter((sequence) => store.read(sequence, view));
-    found.add(held.join(" "));
+    const stored = [1, 2, 3, 4, 5, 6].filter((sequence) => store.read(sequence, view));
+    found.add(stored.join(" "));
     await store.close();
     await stores.close();
     rmSync(path, { recursive: true });
   }
   // The removal of the first message is written after the batch, so it may be missing.
-  for (const held of found) {
-    expect(["1 2", "1 2 3 4 5", "1 2 3 4 5 6", "2 3 4 5 6"]).toContain(held);
+  for (const stored of found) {
+    expect(["1 2", "1 2 3 4 5", "1 2 3 4 5 6", "2 3 4 5 6"]).toContain(stored);
   }
   expect(found).toContain("1 2");
   expect(found).toContain("2 3 4 5 6");

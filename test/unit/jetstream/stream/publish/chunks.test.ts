@@ -13,7 +13,7 @@ import {
   randomPublishes,
 } from "../../../../support/jetstream/random-publishes.ts";
 import { seeds } from "../../../../support/seeds.ts";
-import { HeldRig } from "../../replica/held-rig.ts";
+import { ManualCommitRig } from "../../replica/manual-commit-rig.ts";
 import { StreamRig, TestListener } from "../stream-rig.ts";
 
 /** Starts to watch a stream. The returned function describes all that clients and consumers can observe. */
@@ -70,7 +70,7 @@ test.each(seeds(150))("chunks and entries in flight are not observable: seed %i"
   };
   const single = new StreamRig(config);
   const chunked = new StreamRig(config);
-  const replicated = new HeldRig(config, !random.isOne(5));
+  const replicated = new ManualCommitRig(config, !random.isOne(5));
   limitStorage([single, chunked, replicated], random);
   const [ofSingle, ofChunked, ofReplicated] = [watch(single), watch(chunked), watch(replicated)];
   const publishes = randomPublishes(random, random.pick([60, 60, 300]));
@@ -105,7 +105,7 @@ test.each(seeds(40))("the limits on buffered publishes count every message: seed
   ]);
   const isReplicated = random.isOne(2);
   const open = (): StreamRig => {
-    const rig = isReplicated ? new HeldRig(config) : new StreamRig(config);
+    const rig = isReplicated ? new ManualCommitRig(config) : new StreamRig(config);
     rig.stream.reconfigure({ ...rig.settings, ...settings });
     return rig;
   };
@@ -113,16 +113,16 @@ test.each(seeds(40))("the limits on buffered publishes count every message: seed
   const [ofSingle, ofChunked] = [watch(single), watch(chunked)];
   const chunks = randomChunks(random, randomPublishes(random, 100));
   for (const chunk of chunks) {
-    const isHolding = chunk !== chunks.at(-1) && random.isOne(2);
+    const delaysWrites = chunk !== chunks.at(-1) && random.isOne(2);
     chunked.askTogether(chunk);
     for (const publish of chunk) {
       single.askTogether([publish]);
     }
     for (const rig of [single, chunked]) {
-      rig.isHolding = isHolding;
+      rig.delaysWrites = delaysWrites;
       rig.time.turn();
-      if (!isHolding) {
-        if (rig instanceof HeldRig) {
+      if (!delaysWrites) {
+        if (rig instanceof ManualCommitRig) {
           rig.commit();
         } else {
           rig.release();
@@ -151,14 +151,14 @@ test("a stream that admits one message at a time does not collect a long run for
 
 test.each([
   ["an unreplicated", StreamRig],
-  ["a replicated", HeldRig],
+  ["a replicated", ManualCommitRig],
 ])("on %s stream, a rollup that no consumer wants still removes messages", (_, Rig) => {
   const rig = new Rig({ retention: "interest", allowRollup: true });
   rig.stream.listen(new TestListener("s.a"));
   rig.send("s.a");
   rig.send("s.b", "", { "Nats-Rollup": "all" });
   rig.send("s.a");
-  if (rig instanceof HeldRig) {
+  if (rig instanceof ManualCommitRig) {
     rig.commit();
   }
   expect(rig.sequences).toEqual([3]);

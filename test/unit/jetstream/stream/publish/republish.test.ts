@@ -43,7 +43,7 @@ test("headers-only republishing reports the size of the omitted body", () => {
 test("a message is republished once durable, before the acknowledgement, and only if it matches", () => {
   const rig = new StreamRig({ republish: { src: "s.a", dest: "copy", headersOnly: false } });
   const heard = rig.listen("copy");
-  rig.isHolding = true;
+  rig.delaysWrites = true;
   rig.ask("s.a");
   rig.ask("s.b");
   rig.time.turn();
@@ -55,7 +55,7 @@ test("a message is republished once durable, before the acknowledgement, and onl
 test("a failed store republishes nothing", () => {
   const rig = new StreamRig({ republish: { src: "s.a", dest: "copy", headersOnly: false } });
   const heard = rig.listen("copy");
-  rig.isHolding = true;
+  rig.delaysWrites = true;
   rig.ask("s.a");
   rig.store.break("gone");
   expect(heard).toHaveLength(0);

@@ -118,7 +118,7 @@ describe("a direct get of one message", () => {
   test("waits for a message that is not yet durable, and answers immediately otherwise", () => {
     const rig = new StreamRig({ allowDirect: true });
     rig.publish("s.a", "old");
-    rig.isHolding = true;
+    rig.delaysWrites = true;
     rig.ask("s.b", "new");
     const waiting = rig.ask(`${get}.s.b`);
     const known = rig.ask(`${get}.s.a`);

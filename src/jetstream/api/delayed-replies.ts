@@ -9,9 +9,9 @@ import { nextSubject } from "../consumer/receive/next-handler.ts";
 import type { ApiContext } from "./api-context.ts";
 
 /** The reply is sent anyway after this long, for example if link permissions keep the interest out. */
-const maxReplyHoldMillis = 500;
+const maxReplyDelayMillis = 500;
 /** Further replies are sent at once. */
-const maxHeldReplies = 10_000;
+const maxDelayedReplies = 10_000;
 
 interface NamedSubject {
   readonly subject: string;
@@ -51,9 +51,9 @@ function namedSubjects(type: string, json: string): readonly NamedSubject[] {
     : [];
 }
 
-type HeldRepliesDeps = Pick<ApiContext, "timers" | "flushLinksTo">;
+type DelayedRepliesDeps = Pick<ApiContext, "timers" | "flushLinksTo">;
 
-export interface ReplyToHold {
+export interface ReplyToDelay {
   /** The `type` of the API route. */
   readonly type: string;
   readonly json: string;
@@ -63,29 +63,29 @@ export interface ReplyToHold {
 }
 
 /** Whether the reply names a subject whose interest has not reached this server yet. */
-export function lacksInterest({ type, json, account }: ReplyToHold): boolean {
+export function lacksInterest({ type, json, account }: ReplyToDelay): boolean {
   return namedSubjects(type, json).some(
     ({ subject, queue }) => !account.hasListener(subject, queue),
   );
 }
 
-export class HeldReplies {
-  readonly #deps: HeldRepliesDeps;
+export class DelayedReplies {
+  readonly #deps: DelayedRepliesDeps;
   #count = 0;
 
-  constructor(deps: HeldRepliesDeps) {
+  constructor(deps: DelayedRepliesDeps) {
     this.#deps = deps;
   }
 
   /** Calls `send` exactly once. */
-  hold({ type, json, account, clientServer }: ReplyToHold, send: () => void): void {
+  delay({ type, json, account, clientServer }: ReplyToDelay, send: () => void): void {
     const { timers, flushLinksTo } = this.#deps;
     const named = namedSubjects(type, json);
     const isThere = ({ subject, queue }: NamedSubject): boolean =>
       account.hasListener(subject, queue);
     let awaited = named.filter((one) => !isThere(one));
     const isReady = named.length === 0 || (awaited.length === 0 && clientServer === "");
-    if (isReady || this.#count >= maxHeldReplies) {
+    if (isReady || this.#count >= maxDelayedReplies) {
       send();
       return;
     }
@@ -106,7 +106,7 @@ export class HeldReplies {
       resources.use(timers.after(0, proceed));
     };
     this.#count += 1;
-    resources.use(timers.after(maxReplyHoldMillis, release));
+    resources.use(timers.after(maxReplyDelayMillis, release));
     if (awaited.length === 0) {
       passOn();
       return;

@@ -5,7 +5,7 @@ import type { FilterGroups } from "./filter-groups.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 /** While this many messages are held, expiry pauses and the stream keeps its other expired messages. */
-const maxHeld = 1000;
+const maxProtected = 1000;
 
 /** Lets a listener delay the removal of a message that matches its filter. */
 export interface RemovalGuard {
@@ -13,15 +13,15 @@ export interface RemovalGuard {
    * Called for an expired message that matches the listener's filter. Returning true keeps it until it is released or checked
    * again.
    */
-  holds(sequence: number): boolean;
+  protects(sequence: number): boolean;
 }
 
-export class HeldMessages {
+export class ProtectedMessages {
   /** Called when a message is released. It may be removed unless another guard holds it. */
   onReleased: (sequence: number) => void = () => undefined;
   readonly #groups: FilterGroups;
   readonly #guards: Map<StreamListener, RemovalGuard> = new Map();
-  readonly #held: Set<number> = new Set();
+  readonly #sequences: Set<number> = new Set();
 
   constructor(groups: FilterGroups) {
     this.#groups = groups;
@@ -33,19 +33,19 @@ export class HeldMessages {
   }
 
   get isFull(): boolean {
-    return this.#held.size >= maxHeld;
+    return this.#sequences.size >= maxProtected;
   }
 
   get size(): number {
-    return this.#held.size;
+    return this.#sequences.size;
   }
 
   get sequences(): readonly number[] {
-    return [...this.#held];
+    return [...this.#sequences];
   }
 
   has(sequence: number): boolean {
-    return this.#held.has(sequence);
+    return this.#sequences.has(sequence);
   }
 
   /** Registers a guard until the result is disposed. Messages that it still holds then are removed at their next check. */
@@ -55,29 +55,29 @@ export class HeldMessages {
   }
 
   /** Calls every matching guard, without stopping at the first that holds the message, so that none waits for another. */
-  holds(sequence: number, subject: string): boolean {
-    let isHeld = false;
+  protects(sequence: number, subject: string): boolean {
+    let isProtected = false;
     for (const group of this.#groups.matching(subject)) {
       for (const listener of [...group.listeners]) {
-        isHeld = (this.#guards.get(listener)?.holds(sequence) ?? false) || isHeld;
+        isProtected = (this.#guards.get(listener)?.protects(sequence) ?? false) || isProtected;
       }
     }
-    if (isHeld) {
-      this.#held.add(sequence);
+    if (isProtected) {
+      this.#sequences.add(sequence);
     } else {
-      this.#held.delete(sequence);
+      this.#sequences.delete(sequence);
     }
-    return isHeld;
+    return isProtected;
   }
 
   release(sequence: number): void {
-    if (this.#held.delete(sequence)) {
+    if (this.#sequences.delete(sequence)) {
       this.onReleased(sequence);
     }
   }
 
   /** Stops tracking a message that has been removed for any reason. */
   forget(sequence: number): void {
-    this.#held.delete(sequence);
+    this.#sequences.delete(sequence);
   }
 }

@@ -6,38 +6,38 @@ import type { AwaitedQueue } from "../storage/file/group-commit.ts";
 import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
 
 /** The snapshot chunks that wait for a stalled disk. A transfer that loses a further one resumes later. */
-const maxHeldChunkBytes = 32 * 1024 * 1024;
+const maxBufferedChunkBytes = 32 * 1024 * 1024;
 /** The cost of holding a chunk, beside its data. */
 const chunkOverheadBytes = 1024;
 
 export type SnapshotItem = ChunkRequest | SnapshotRequest | SnapshotChunk | SnapshotStatus;
 type Deliver = (item: SnapshotItem) => void;
 
-interface HeldChunksDeps {
+interface BufferedChunksDeps {
   readonly disk: { readonly queue?: AwaitedQueue | undefined };
   readonly timers: Pick<Timers, "scheduler">;
 }
 
-export class HeldChunks {
-  readonly #deps: HeldChunksDeps;
-  readonly #held: { readonly chunk: SnapshotChunk; readonly deliver: Deliver }[] = [];
+export class BufferedChunks {
+  readonly #deps: BufferedChunksDeps;
+  readonly #buffered: { readonly chunk: SnapshotChunk; readonly deliver: Deliver }[] = [];
   #bytes = 0;
 
-  constructor(deps: HeldChunksDeps) {
+  constructor(deps: BufferedChunksDeps) {
     this.#deps = deps;
   }
 
   pass(item: SnapshotItem, deliver: Deliver): void {
-    const isHolding = this.#held.length > 0;
-    if (item.kind === "chunk" && (isHolding || this.#deps.disk.queue?.isStalled === true)) {
-      if (this.#bytes < maxHeldChunkBytes) {
-        this.#held.push({ chunk: { ...item, bytes: item.bytes.slice() }, deliver });
+    const isBuffering = this.#buffered.length > 0;
+    if (item.kind === "chunk" && (isBuffering || this.#deps.disk.queue?.isStalled === true)) {
+      if (this.#bytes < maxBufferedChunkBytes) {
+        this.#buffered.push({ chunk: { ...item, bytes: item.bytes.slice() }, deliver });
         this.#bytes += item.bytes.length + chunkOverheadBytes;
       }
-      if (!isHolding) {
+      if (!isBuffering) {
         this.#release();
       }
-    } else if (!(isHolding && item.kind === "snapshotStatus")) {
+    } else if (!(isBuffering && item.kind === "snapshotStatus")) {
       // A status that overtook the held chunks would report them as lost.
       deliver(item);
     }
@@ -49,8 +49,8 @@ export class HeldChunks {
       disk.queue.whenWritten(this.#release);
       return;
     }
-    const next = this.#held.shift();
-    if (this.#held.length > 0) {
+    const next = this.#buffered.shift();
+    if (this.#buffered.length > 0) {
       timers.scheduler.replication.addOnce("snapshot", this.#release);
     }
     if (next !== undefined) {

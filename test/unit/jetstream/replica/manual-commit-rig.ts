@@ -7,7 +7,7 @@ import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import { followEntries } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 
-export class HeldRig extends StreamRig {
+export class ManualCommitRig extends StreamRig {
   readonly entries: Uint8Array[] = [];
   readonly committer: LogCommitter;
   /** Whether changes that no reply waits for may stay out of the log at the end of a turn. */
