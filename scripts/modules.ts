@@ -49,7 +49,7 @@ const debug: Build = {
   outputs: outputsOf(".debug.wasm", "--enable", "simd"),
 };
 
-/** The file next to the modules that holds the digests of their sources and their contents. */
+/** The file next to the modules that contains the digests of their sources and their contents. */
 const sumsName = "sums.txt";
 
 function digestOf(bytes: Uint8Array | string): string {

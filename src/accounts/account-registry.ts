@@ -1,4 +1,4 @@
-// Holds all accounts of the server. Configured accounts are validated together: every import must match an export. Single
+// Keeps all accounts of the server. Configured accounts are validated together: every import must match an export. Single
 // accounts can also be added, changed and removed at run time. Only the accounts that a change affects are recompiled.
 
 import { assert } from "../base/assert.ts";

@@ -317,7 +317,7 @@ export class Authenticator {
       return refused(violation.authorization);
     }
     if (identity.token !== null) {
-      // The decision of an auth callout holds as long as the same service is configured and the server's tags are unchanged.
+      // The decision of an auth callout stays valid as long as the same service is configured and the server's tags are unchanged.
       const isSame =
         callout?.isSame(former.#deps.callout) === true &&
         hasSameTags(former.#options, this.#options);

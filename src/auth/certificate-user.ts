@@ -16,7 +16,7 @@ interface Named {
   readonly name: string;
 }
 
-/** `users` holds the users allowed for this connection type, by name. */
+/** `users` contains the users allowed for this connection type, by name. */
 export function userOfCertificate<User extends Named>(
   certificate: PeerCertificate,
   users: ReadonlyMap<string, User>,

@@ -1,4 +1,4 @@
-// Holds configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
+// Wraps configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
 // plaintext secrets are compared in constant time.
 
 import { utf8Bytes } from "../base/text.ts";

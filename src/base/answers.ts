@@ -1,7 +1,7 @@
-// Defines a queue of server-generated replies, each held back until its ticket (an ordered number) is released. The caller
+// Defines a queue of server-generated replies, each delayed until its ticket (an ordered number) is released. The caller
 // decides what a ticket represents, for example a write that must be synced first.
 
-/** What happens to a held reply if the operation that it waits for fails. */
+/** What happens to a delayed reply if the operation that it waits for fails. */
 export const answerFate = {
   /** The reply reports success, so its body is replaced with an error. */
   promise: 1,
@@ -20,9 +20,9 @@ export interface ReplyRows {
   replyLength(row: number): number;
 }
 
-/** Held replies are sent in order. All bytes passed in are copied. Disposing drops the held replies and any added later. */
+/** Delayed replies are sent in order. All bytes passed in are copied. Disposing drops the delayed replies and any added later. */
 export interface Answers extends Disposable {
-  /** The number of held replies. */
+  /** The number of delayed replies. */
   readonly count: number;
   /** Sets the text that precedes the number in replies added with `addNumber`. */
   setText(text: Uint8Array): void;
@@ -43,6 +43,6 @@ export interface Answers extends Disposable {
   subjectsByNumber(maxCount: number): ReadonlyMap<number, string>;
   /** Sends all replies up to this ticket. Delivery to subscribers inside the server is deferred. */
   release(ticket: number): void;
-  /** Handles every held reply according to its `AnswerFate`. Replies with the fate `promise` are sent with this body. */
+  /** Handles every delayed reply according to its `AnswerFate`. Replies with the fate `promise` are sent with this body. */
   fail(body: Uint8Array): void;
 }

@@ -5,7 +5,7 @@ export class AssertionError extends Error {
   override name = "AssertionError";
 }
 
-/** The message is built even when the assertion holds, so use a constant string on hot paths. */
+/** The message is built even when the assertion passes, so use a constant string on hot paths. */
 export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) {
     throw new AssertionError(what);

@@ -45,7 +45,7 @@ export class BufferPool {
     return copy;
   }
 
-  /** Returns an array of at least `length` bytes, which may hold old data. */
+  /** Returns an array of at least `length` bytes, which may contain old data. */
   take(length: number): Uint8Array {
     if (!isPooled(length)) {
       return new Uint8Array(length);

@@ -28,7 +28,7 @@ export class ByteQueue {
     return this.#parts[0]?.subarray(0, wanted) ?? new Uint8Array(0);
   }
 
-  /** Removes and returns `length` bytes. The queue must hold at least that many. */
+  /** Removes and returns `length` bytes. The queue must contain at least that many. */
   take(length: number): Uint8Array {
     const taken = this.peek(length);
     this.#removeParts(length);

@@ -35,7 +35,7 @@ export class DeadlineQueue {
     this.#counts = counts;
   }
 
-  /** Entries held, dead ones included. */
+  /** Entries in the queue, dead ones included. */
   get size(): number {
     return this.#size;
   }

@@ -1,4 +1,4 @@
-// Describes consecutive records of a store block that the fabric delivers for a consumer in one call, and holds the result. The
+// Describes consecutive records of a store block that the fabric delivers for a consumer in one call, and receives the result. The
 // object is reused for every call.
 
 import { wholeNumber } from "./whole-number.ts";
@@ -50,7 +50,7 @@ export class DeliveryBatch implements RecordRange {
   end = 0;
   /** The sequence of the first record. */
   firstSequence = 0;
-  /** The number of consecutive sequences, from `firstSequence` on, that hold a message and may be delivered. */
+  /** The number of consecutive sequences, from `firstSequence` on, that have a message and may be delivered. */
   sequenceCount = 0;
   /** Subject patterns separated by spaces. Messages that match none are skipped. Empty if all messages are wanted. */
   filter: Uint8Array = none;

@@ -1,6 +1,6 @@
-// Selects the first N items of a large sequence in a given order, without holding or sorting all of them.
+// Selects the first N items of a large sequence in a given order, without storing or sorting all of them.
 
-/** The buffer is sorted and truncated when it holds twice the requested number of items plus this many. */
+/** The buffer is sorted and truncated when it contains twice the requested number of items plus this many. */
 const spare = 1000;
 
 export class FirstInOrder<Item> {

@@ -4,7 +4,7 @@
 /** Decides whether a gap between two signs of life was a freeze. */
 export type FreezeRule = (gapMillis: number) => boolean;
 
-/** Replication ticks are 100 ms apart, or 400 ms at rest. After a longer gap than this, the peers' silence is not held against them. */
+/** Replication ticks are 100 ms apart, or 400 ms at rest. After a longer gap than this, the peers' silence does not count against them. */
 export const missedHeartbeats: FreezeRule = (gapMillis) => gapMillis > 700;
 
 /** The other servers may have changed a leader after this long, because this server's last heartbeat was sent before the gap. */

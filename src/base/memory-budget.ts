@@ -39,7 +39,7 @@ const maxReserveShare = 1 / 8;
 const maxReserveBytes: number = 256 * 1024 * 1024;
 /** Many memory streams may grow at once, so each leaves this multiple of its messages free, up to half of the largest reserve. */
 const reservePerMessageByte = 4;
-/** However large the other streams' backlogs are, a stream's publishers are not held below this backlog. */
+/** However large the other streams' backlogs are, a stream's publishers are not suspended below this backlog. */
 const minBacklogThresholdBytes: number = 64 * 1024;
 /** The same for rejections. It leaves space for the input that is still processed after a publisher was told to wait. */
 const minRejectedBacklogBytes: number = 2 * 1024 * 1024;
@@ -118,8 +118,8 @@ export class MemoryBudget {
   }
 
   /**
-   * The backlog above which a stream's publishers are held. It is the unused part of the share, so a stream that cannot write takes
-   * at most half of the share, and the largest backlogs are held first.
+   * The backlog above which a stream's publishers are suspended. It is the unused part of the share, so a stream that cannot write takes
+   * at most half of the share, and the publishers of the largest backlogs are suspended first.
    */
   get backlogThresholdBytes(): number {
     return Math.max(minBacklogThresholdBytes, this.share("writes") - this.#backlogBytes);

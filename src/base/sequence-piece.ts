@@ -49,7 +49,7 @@ export function fullPiece(key: number, spans: number): SequencePiece {
   return { key, spans, count: spans * pieceSize, runs: null, runCount: 0, bits: null };
 }
 
-/** Returns a piece that holds every sequence of one key as a single run, so that sequences can be removed from it. */
+/** Returns a piece that contains every sequence of one key as a single run, so that sequences can be removed from it. */
 export function wholeRun(key: number): SequencePiece {
   const runs = Uint16Array.of(0, lastLow);
   return { key, spans: 1, count: pieceSize, runs, runCount: 1, bits: null };

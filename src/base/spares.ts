@@ -16,7 +16,7 @@ export class Spares<Item> {
     return this.#items.pop() ?? this.#create();
   }
 
-  /** The caller must hold the only reference, and must not use it again. */
+  /** The caller must have the only reference, and must not use it again. */
   give(item: Item): void {
     if (this.#items.length < maxSpares) {
       this.#items.push(item);

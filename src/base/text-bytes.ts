@@ -1,5 +1,5 @@
-// Holds a subject or message ID as a range of bytes, so that the publish path needs no string for it. The object is reused: it
-// either points into a buffer of its owner or holds a copy, and a receiver must not keep it beyond the call.
+// Represents a subject or message ID as a range of bytes, so that the publish path needs no string for it. The object is reused: it
+// either points into a buffer of its owner or has a copy, and a receiver must not keep it beyond the call.
 
 import { textAt, utf8Bytes, writeAscii } from "./text.ts";
 

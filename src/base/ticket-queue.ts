@@ -1,4 +1,4 @@
-// Holds items, usually callbacks, that each wait until a ticket is durable or committed. The owner adds them in ticket order and
+// Queues items, usually callbacks, that each wait until a ticket is durable or committed. The owner adds them in ticket order and
 // takes them out as its position advances.
 
 const nothing: readonly never[] = [];

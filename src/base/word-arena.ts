@@ -1,5 +1,5 @@
 // Allocates many small records of 32-bit words outside the object heap. Records refer to each other by integer reference. Memory
-// is held in pages, with one free list per record size. A record never crosses a page boundary.
+// is stored in pages, with one free list per record size. A record never crosses a page boundary.
 
 import { ArenaSnapshot } from "./arena-snapshot.ts";
 import { assert } from "./assert.ts";

@@ -109,7 +109,7 @@ export class Broker {
   readonly rejections: RecentRejections;
   readonly accountListeners: Set<AccountListener> = new Set();
   readonly #deps: BrokerDeps;
-  /** Shared by reference, so that every holder sees a change of the cluster name. */
+  /** Shared by reference, so that every component sees a change of the cluster name. */
   readonly #names: { readonly server: string; cluster: string; alternates: readonly string[] };
   readonly #publishing: JobQueue;
   readonly #lingering: Lingering;

@@ -495,7 +495,7 @@ function finish(request: PendingRequest | undefined, reply: PassingMessage | nul
   request?.onReply(reply);
 }
 
-/** Holds the server's internal clients, one per account, created on first use. */
+/** Keeps the server's internal clients, one per account, created on first use. */
 export class InternalClients {
   readonly #delivery: InternalDelivery;
   readonly #shadowsOf: InternalShadowsOf;

@@ -92,7 +92,7 @@ export class DeadLetterStream {
     const own = withoutHeaders(Uint8Array.fromBase64(message.headers), (key) =>
       key.startsWith(headerPrefix),
     );
-    // The ID makes a retry harmless. It differs from the dead letter's, because one stream may hold both messages.
+    // The ID makes a retry harmless. It differs from the dead letter's, because one stream may contain both messages.
     const id = `resent.${this.#stream}.${sequence}.${message.time}`;
     const reason = await publishToStream(this.#client, {
       subject: letter.subject,

@@ -43,7 +43,7 @@ export interface StoreToExamine {
   readonly isThorough: boolean;
 }
 
-/** Throws DiskError unless the directory holds a Midge store. */
+/** Throws DiskError unless the directory contains a Midge store. */
 export function requireOwnStore({ disk }: Host, directory: string): void {
   const problem = natsServerStoreProblem(disk, directory);
   if (problem !== null) {

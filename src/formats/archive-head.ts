@@ -22,7 +22,7 @@ interface MessageHead extends ArchiveHead {
   readonly restNanos?: number;
 }
 
-/** The number of values that the first two bytes of a varint hold. */
+/** The number of values that the first two bytes of a varint can represent. */
 const lowRange = 1 << 14;
 /** Zigzag encoding doubles a positive number of nanoseconds. */
 const zigzagPerMicro = 2000;

@@ -4,7 +4,7 @@
 import { utf8Bytes } from "../base/text.ts";
 import { goQuote, goQuoteCharacter } from "./go-quote.ts";
 
-/** An integer is a number if a double holds it exactly, otherwise a bigint. Keys keep their order from the text. */
+/** An integer is a number if a double represents it exactly, otherwise a bigint. Keys keep their order from the text. */
 export type JsonValue =
   | string
   | number
@@ -96,7 +96,7 @@ export function parseJsonText(text: string): JsonTexts {
   });
 }
 
-/** The message for a syntax error in a text that must hold exactly one value. */
+/** The message for a syntax error in a text that must be true exactly one value. */
 export function syntaxErrorText(error: JsonProblem): string {
   return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }

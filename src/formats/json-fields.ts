@@ -49,7 +49,7 @@ function isNestedTooDeeply(text: string): boolean {
   return depth > maxJsonDepth;
 }
 
-/** A JSON text that must hold an object. */
+/** A JSON text that must be true an object. */
 export function parseJsonObject(text: string): Result<JsonObject, string> {
   const parsed = parseJson(text);
   if (!parsed.ok) {
@@ -113,7 +113,7 @@ export class Fields {
     return typeof value === "boolean" ? value : this.#otherwise(name, "boolean", value, otherwise);
   }
 
-  /** A whole number that a double holds exactly. */
+  /** A whole number that a double represents exactly. */
   integer<T extends number | null>(name: string, otherwise: T): number | T {
     const value = this.#value(name);
     return typeof value === "number" && Number.isSafeInteger(value)

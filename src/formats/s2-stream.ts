@@ -320,7 +320,7 @@ export function crc32c(bytes: Uint8Array): number {
   return ~sum >>> 0;
 }
 
-/** Builds the slicing-by-4 tables: table n holds the effect of a byte that is followed by n more bytes. */
+/** Builds the slicing-by-4 tables: table n contains the effect of a byte that is followed by n more bytes. */
 function makeTables(): readonly Uint32Array[] {
   const first = Uint32Array.from({ length: 256 }, (_, byte) => {
     let sum = byte;

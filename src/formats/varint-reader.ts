@@ -10,7 +10,7 @@ const longestNumber = 8;
 export class VarintReader {
   #bytes: Uint8Array;
   #at = 0;
-  /** Set when the input is truncated or holds an invalid number. Numbers read after that are 0. */
+  /** Set when the input is truncated or contains an invalid number. Numbers read after that are 0. */
   isBroken = false;
 
   constructor(bytes: Uint8Array) {

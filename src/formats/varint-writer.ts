@@ -6,7 +6,7 @@ import { utf8Bytes, writeAscii } from "../base/text.ts";
 import type { TextBytes } from "../base/text-bytes.ts";
 
 const firstCapacity = 256;
-/** `endRange` pads the length to this many bytes, which hold any 32-bit number. */
+/** `endRange` pads the length to this many bytes, which fit any 32-bit number. */
 const paddedBytes = 5;
 /** Up to this length, a loop is faster than calls of `copyWithin`. */
 const maxLoopedBytes = 256;

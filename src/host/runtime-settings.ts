@@ -62,7 +62,7 @@ function inheritedDescriptors(): number[] {
     });
 }
 
-/** Calls the C library, because `process.execve` closes inherited descriptors. They may hold a lock, or the file of `-c <(...)`. */
+/** Calls the C library, because `process.execve` closes inherited descriptors. They may refer to a lock, or the file of `-c <(...)`. */
 function replaceProcess(path: string, variables: string): void {
   const { i32, ptr: pointer } = FFIType;
   const library = cFunctions({

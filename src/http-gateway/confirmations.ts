@@ -1,5 +1,5 @@
 // Finds out whether the server has accepted each operation of a connection. A PING follows every operation, so an error belongs to
-// the operation whose PONG is next. A PING can overtake a publish that a rate limit holds back, and is then repeated.
+// the operation whose PONG is next. A PING can overtake a publish that a rate limit delays, and is then repeated.
 
 import { Timer } from "../base/timer.ts";
 import { goQuote } from "../formats/go-quote.ts";

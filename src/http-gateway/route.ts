@@ -19,7 +19,7 @@ export interface Route {
   readonly status?: 201;
   /** The forms of a successful response. A file has a content type of its own. */
   readonly returns: readonly ("bytes" | "file" | "events" | SchemaName)[];
-  /** Rate limits do not hold this request back. */
+  /** Rate limits do not delay this request. */
   readonly isUnmetered?: true;
   handle(call: Call): Promise<Reply>;
 }

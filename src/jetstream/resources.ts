@@ -1,4 +1,4 @@
-// Enforces the storage limits of the server and of each account. It counts the bytes that streams hold locally and the bytes that they
+// Enforces the storage limits of the server and of each account. It counts the bytes that streams store locally and the bytes that they
 // reserve with `max_bytes`.
 
 import type { Clock } from "../ports/clock.ts";
@@ -125,7 +125,7 @@ export class AccountResources {
       : (tiers[tierNames[Math.max(replicas, 0)] ?? `R${replicas}`] ?? null);
   }
 
-  /** Each stream has its own budget, so that deleting the stream releases exactly what it held. */
+  /** Each stream has its own budget, so that deleting the stream releases exactly what it used. */
   budgetFor(storage: Storage): StreamBudget {
     return new StreamBudget(this, storage);
   }
@@ -190,7 +190,7 @@ export class AccountResources {
 /** The disk space of one stream: that of its volume, or of a quorum of its replicas. */
 export type StreamSpace = Pick<DiskBudget, "roomBytes" | "availableFor">;
 
-/** Counts the bytes that one stream holds and reserves towards the totals of its account and the server. */
+/** Counts the bytes that one stream stores and reserves towards the totals of its account and the server. */
 export class StreamBudget implements StorageBudget, Disposable {
   readonly remote: RemoteBudget;
   /** Whether the messages are in this process's memory. It must be set before the first change. */

@@ -32,7 +32,7 @@ export class LinkBacklog {
   /** Has no connection. The fabric writes the leaving link's frames to its outbox. */
   readonly #slot: SlotIndex;
   readonly #collecting: Disposable;
-  /** Each holds whole frames. */
+  /** Each contains whole frames. */
   readonly #chunks: Uint8Array[] = [];
   #bytes = 0;
   #latest: MovingLink;

@@ -42,7 +42,7 @@ const acceptorProbeMillis = 1250;
 const bulkBytes = 64 * 1024;
 /** Input counts as flowing for this long after its last byte, which covers a few retransmissions. */
 const maxInputGapMillis = 3000;
-/** A link that this server holds keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
+/** A link that this server has suspended keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
 const maxSuspendedProbingMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
@@ -236,7 +236,7 @@ export abstract class LinkSession implements Link {
     switch (op.kind) {
       case opKind.linkLine:
         this.#take(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
-        // The line may have started an asynchronous check, which holds the connection.
+        // The line may have started an asynchronous check, which suspends the connection.
         return this.connection.isSuspended ? opResult.stop : opResult.resume;
       case opKind.publishDenied: {
         const { subjectStart, subjectLength } = op;

@@ -235,7 +235,7 @@ export class PeerIdentities {
     return lastMillis - firstMillis < renameDelayMillis;
   }
 
-  /** Without a meta leader, the servers may disagree on the holder, so none of them makes a server stop. */
+  /** Without a meta leader, the servers may disagree on the owner, so none of them makes a server stop. */
   #refuse(link: MeshSession, info: LinkInfo, owner: string): false {
     this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, owner };
     const text = conflictText(info.serverName, owner);

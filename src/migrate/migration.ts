@@ -1,6 +1,6 @@
 // Runs the steps of a migration over all of its streams. A copy opens only after the origin has recorded that it may, and the origin
 // reopens only after that record is withdrawn, so the two never accept writes at once. A guard keeps other clients from opening
-// the closed side: the origin's holds the subjects before that record is written, and the target's releases them after it.
+// the closed side: the origin's reserves the subjects before that record is written, and the target's releases them after it.
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
@@ -378,7 +378,7 @@ function republishOrder(moves: readonly StreamMove[]): readonly (readonly Stream
   return [moves.filter((move) => move.republishes), moves.filter((move) => !move.republishes)];
 }
 
-/** Puts each stream into a later wave than the streams that it reads and for which `matters` holds. A cycle forms the last wave. */
+/** Puts each stream into a later wave than the streams that it reads and for which `matters` is true. A cycle forms the last wave. */
 function readOrder(
   plan: Plan,
   moves: readonly StreamMove[],

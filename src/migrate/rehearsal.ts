@@ -1,5 +1,5 @@
 // Finds out whether the target accepts the final settings, by creating an empty trial stream for each stream, with its consumers.
-// No API reports a server's store limits or placement tags to an account. Reservations are held until all trials exist.
+// No API reports a server's store limits or placement tags to an account. Reservations are kept until all trials exist.
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";

@@ -155,7 +155,7 @@ export class Side {
     return new Promise((resolve) => this.deps.timers.after(millis, resolve));
   }
 
-  /** Checks at growing intervals. Returns false if the condition did not hold in time. */
+  /** Checks at growing intervals. Returns false if the condition was not met in time. */
   async waitFor(maxMillis: number, condition: () => Promise<boolean>): Promise<boolean> {
     const start = this.deps.clock.monotonicMillis();
     while (!(await condition())) {

@@ -1,4 +1,4 @@
-// Keeps other clients from opening a closed stream or a copy. One guard stream per account holds subjects that overlap those of the
+// Keeps other clients from opening a closed stream or a copy. One guard stream per account reserves subjects that overlap those of the
 // guarded streams, so the server rejects an update that restores them. The functions take the streams' original configurations.
 
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
@@ -9,7 +9,7 @@ import { ownMetadata, replicasOf, subjectPrefix, temporaryPrefix } from "./strea
 
 export const guardName: string = `${temporaryPrefix}GUARD`;
 const ownSubject = `${subjectPrefix}.guard`;
-/** The guard has one metadata key for each guarded stream, whose value lists the held subjects, separated by spaces. */
+/** The guard has one metadata key for each guarded stream, whose value lists the reserved subjects, separated by spaces. */
 const keyPrefix = "for.";
 
 export async function hasGuard(side: Side): Promise<boolean> {
@@ -23,7 +23,7 @@ export function guardReplicas(configs: readonly JsonObject[]): number {
     .reduce((max, config) => Math.max(max, replicasOf(config)), 0);
 }
 
-/** Creates a guard that holds nothing yet. Without a guard, the functions below do nothing. */
+/** Creates a guard that reserves nothing yet. Without a guard, the functions below do nothing. */
 export async function createGuard(side: Side, configs: readonly JsonObject[]): Promise<void> {
   const replicas = guardReplicas(configs);
   if (replicas === 0 || (await hasGuard(side))) {
@@ -77,7 +77,7 @@ export async function deleteUnusedGuard(side: Side): Promise<void> {
   }
 }
 
-/** Also drops overlapping subjects that are held for other streams, such as deleted ones, which would keep these from opening. */
+/** Also drops overlapping subjects that are reserved for other streams, such as deleted ones, which would keep these from opening. */
 async function updateGuard(
   side: Side,
   configs: readonly JsonObject[],

@@ -49,11 +49,11 @@ export interface Disk {
   removeDirectory(path: string): void;
   /** Like `removeDirectory`, in the background. Entries are removed in any order, and some may remain after a failure. */
   removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void;
-  /** Held until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when another process holds it. */
+  /** The lock lasts until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when another process owns it. */
   lock(path: string): FileLock;
-  /** Free and total bytes of the volume that holds the path. */
+  /** Free and total bytes of the volume that contains the path. */
   space(path: string): DiskSpace;
-  /** Identifies the volume that holds the path, following symbolic links. */
+  /** Identifies the volume that contains the path, following symbolic links. */
   volumeOf(path: string): number;
   /** Allocates a buffer for `DiskFile.overwrite`. */
   alignedBytes(length: number): Uint8Array;
@@ -74,11 +74,11 @@ export interface Preallocation {
 }
 
 /**
- * Holds the changes that a stalled disk does not take, so that their calls return. Reads see them, and syncs follow them, but they are
+ * Queues the changes that a stalled disk does not take, so that their calls return. Reads see them, and syncs follow them, but they are
  * lost if the process ends. If one of them fails, so do all later reads, changes and syncs.
  */
 export interface DiskQueue {
-  /** True while changes are queued. The queue is bounded, so callers should hold back further data. */
+  /** True while changes are queued. The queue is bounded, so callers should delay further data. */
   readonly isStalled: boolean;
   readonly failure: DiskError | null;
   /** Called when a change has found the volume full. If it returns true, the change is repeated. */

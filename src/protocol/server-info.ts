@@ -14,7 +14,7 @@ export interface ServerInfo {
   readonly version: string;
   readonly protocol: number;
   readonly gitCommit: string;
-  /** Holds the name and version of the runtime. */
+  /** The name and version of the runtime. */
   readonly go: string;
   readonly host: string;
   readonly port: number;

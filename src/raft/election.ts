@@ -21,7 +21,7 @@ export class Election {
   /** Whether the last election began because the leader transferred its leadership. */
   isTransfer = false;
   /**
-   * Every member that may hold a committed entry, from a source other than this member's log; null if unknown. A recovering member may
+   * Every member that may have a committed entry, from a source other than this member's log; null if unknown. A recovering member may
    * vote for a candidate whose log is at least as up to date as each of theirs, since no better log exists. Without this rule a group of
    * two, or one whose majority is recovering, could never elect a leader.
    */

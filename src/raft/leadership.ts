@@ -590,7 +590,7 @@ interface Read {
 }
 
 /**
- * Holds linearizable reads until a quorum has confirmed that this node is still the leader. All reads that arrive between two
+ * Queues linearizable reads until a quorum has confirmed that this node is still the leader. All reads that arrive between two
  * rounds of messages share the next round. No clock is needed.
  */
 class Reads {

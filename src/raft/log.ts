@@ -1,4 +1,4 @@
-// Holds one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and the membership at every index,
+// Keeps one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and the membership at every index,
 // but not the commit index.
 
 import { assert, required } from "../base/assert.ts";

@@ -1,4 +1,4 @@
-// Holds a member's persistent Raft state: term, vote and log. Changes take effect in memory immediately and are handed to the
+// Keeps a member's persistent Raft state: term, vote and log. Changes take effect in memory immediately and are handed to the
 // caller for writing. The store tracks which of them are durable.
 
 import { assert } from "../base/assert.ts";

@@ -467,7 +467,7 @@ export class RaftNode {
   }
 
   /**
-   * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. With
+   * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are delayed for batching. With
    * `delaysCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
    * need get entries in larger batches, and the others get the commit index in steps. With `storesFirst`, a follower that has changes to
    * store leaves its committed entries for the next call. The result is `actions`, which must be empty.

@@ -1,5 +1,5 @@
-// Holds the snapshot chunks that arrive while the disk's queue is stalled. Written at once, they would fill that queue, which then blocks
-// the event loop. A held chunk is not confirmed, so its sender pauses, and its transfer times out if the stall lasts.
+// Buffers the snapshot chunks that arrive while the disk's queue is stalled. Written at once, they would fill that queue, which then blocks
+// the event loop. A buffered chunk is not confirmed, so its sender pauses, and its transfer times out if the stall lasts.
 
 import type { Timers } from "../ports/timers.ts";
 import type { AwaitedQueue } from "../storage/file/group-commit.ts";
@@ -7,7 +7,7 @@ import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } fro
 
 /** The snapshot chunks that wait for a stalled disk. A transfer that loses a further one resumes later. */
 const maxBufferedChunkBytes = 32 * 1024 * 1024;
-/** The cost of holding a chunk, beside its data. */
+/** The cost of buffering a chunk, beside its data. */
 const chunkOverheadBytes = 1024;
 
 export type SnapshotItem = ChunkRequest | SnapshotRequest | SnapshotChunk | SnapshotStatus;
@@ -38,7 +38,7 @@ export class BufferedChunks {
         this.#release();
       }
     } else if (!(isBuffering && item.kind === "snapshotStatus")) {
-      // A status that overtook the held chunks would report them as lost.
+      // A status that overtook the buffered chunks would report them as lost.
       deliver(item);
     }
   }

@@ -126,7 +126,7 @@ export class ServerFitness {
   #handicap = 0;
   #reached = 0;
   #unreached = 0;
-  /** Since when the condition has held at every review, or infinity. */
+  /** Since when the condition has been true at every review, or infinity. */
   #slowSince = Number.POSITIVE_INFINITY;
   #unreachedSince = Number.POSITIVE_INFINITY;
   /** When the disk was last found stalled or slow. */

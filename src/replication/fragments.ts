@@ -1,5 +1,5 @@
 // Queues the items that wait for a peer's window, cuts them into fragments, and joins the fragments that a peer sends. Each lane
-// keeps its order, and the lanes take turns, so that one group's transfer does not hold up another group.
+// keeps its order, and the lanes take turns, so that one group's transfer does not delay another group.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Fragment } from "./frame.ts";

@@ -1,4 +1,4 @@
-// Encodes and decodes the frames that servers exchange for replication. A frame holds typed items for many groups. Decoding stops
+// Encodes and decodes the frames that servers exchange for replication. A frame contains typed items for many groups. Decoding stops
 // at the first invalid item.
 
 import { copyBytes } from "../base/bytes.ts";
@@ -87,7 +87,7 @@ export interface Pong {
   readonly replyDelayMillis: number;
 }
 
-/** A part of a frame that holds one item. */
+/** A part of a frame that contains one item. */
 export interface Fragment {
   readonly kind: "fragment";
   /** Consecutive for each receiver, which thus notices a loss. */

@@ -13,7 +13,7 @@ export class GroupDemand {
   readonly untrimmed: Set<ReplicaGroup> = new Set();
   /** Groups in which peers may wrongly believe that the local replica is the leader. */
   readonly missed: Set<ReplicaGroup> = new Set();
-  /** Groups whose new entries are held back until the current journal write completes. */
+  /** Groups whose new entries are delayed until the current journal write completes. */
   readonly awaitingJournal: Set<ReplicaGroup> = new Set();
   /** Groups with work that waits for their next entry. See linger.ts. */
   readonly lingering: Set<ReplicaGroup> = new Set();

@@ -19,7 +19,7 @@ export class JournalWaits {
   storedChange = 0;
   readonly #group: Group;
   #delayed: Send[] = [];
-  /** Compacted entries. A journal write or a held message may refer to them until the compaction is durable. */
+  /** Compacted entries. A journal write or a delayed message may refer to them until the compaction is durable. */
   readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
   #compactedBytes = 0;
 

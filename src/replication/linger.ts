@@ -38,7 +38,7 @@ export class Linger {
     return mayWait;
   }
 
-  /** Called after a round has held back or sent the new commit index, so the first commit after a pause is waiting too. */
+  /** Called after a round has delayed or sent the new commit index, so the first commit after a pause is waiting too. */
   committed(nowMillis: number): void {
     if (this.#commits >= minCommits) {
       this.wait(nowMillis);

@@ -10,7 +10,7 @@ import type { ReplicaGroup } from "./replica-group.ts";
 const retainedShare = 1 / 4;
 /** Above this fraction of the share, logs are compacted on every tick. */
 const compactedShare = 1 / 3;
-/** While a log holds its publishers, it keeps entries for a lagging follower for only this many ticks. That follower then needs a snapshot. */
+/** While a log suspends its publishers, it keeps entries for a lagging follower for only this many ticks. That follower then needs a snapshot. */
 const laggingTicks = 3;
 
 export class LogMemory {
@@ -43,7 +43,7 @@ export class LogMemory {
     }
   }
 
-  /** The applied entries that each of so many logs may keep. They alone must never make a stream hold its publishers. */
+  /** The applied entries that each of so many logs may keep. They alone must never make a stream suspend its publishers. */
   retainedBytes(groupCount: number): number {
     const even =
       (Math.min(this.#budget.share("writes"), this.#diskBytes) * retainedShare) /

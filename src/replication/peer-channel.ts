@@ -17,7 +17,7 @@ import {
 
 /** A frame is sent as soon as it reaches this size. */
 const maxFrameBytes = 256 * 1024;
-/** The largest frame buffer that is kept after a heartbeat. It holds a full frame and the item that filled it. */
+/** The largest frame buffer that is kept after a heartbeat. It fits a full frame and the item that filled it. */
 const maxIdleBytes = 1024 * 1024;
 /** The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than copying data into them. */
 const maxBusyBytes = 16 * 1024 * 1024;

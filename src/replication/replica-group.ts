@@ -91,7 +91,7 @@ export class ReplicaGroup {
   #isFlushing = false;
   /** True while a busy leader's state collects its changes in one entry, because the journal could not write them yet. */
   #isCollecting = false;
-  /** Later entries are held back until the current journal write completes, and are then sent as one batch. */
+  /** Later entries are delayed until the current journal write completes, and are then sent as one batch. */
   #maxSendableIndex = 0;
   /** The state includes all entries up to this index. */
   #stateIndex: number;
@@ -246,7 +246,7 @@ export class ReplicaGroup {
     return this.#node.hasCaughtUp;
   }
 
-  /** Lists every replica that may hold a committed entry; null if that is unknown. A recovering replica votes only after hearing from all. */
+  /** Lists every replica that may have a committed entry; null if that is unknown. A recovering replica votes only after hearing from all. */
   set electorate(ids: readonly MemberId[] | null) {
     this.#node.electorate = ids;
   }
@@ -649,7 +649,7 @@ export class ReplicaGroup {
     }
   }
 
-  /** True if entries or changes are held back until the current journal write completes. */
+  /** True if entries or changes are delayed until the current journal write completes. */
   get awaitsJournal(): boolean {
     return this.isLeading && (this.#isCollecting || this.#maxSendableIndex < this.log.lastIndex);
   }

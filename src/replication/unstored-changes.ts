@@ -1,4 +1,4 @@
-// Holds the changes of groups, and other callbacks, until their journal ticket is durable.
+// Queues the changes of groups, and other callbacks, until their journal ticket is durable.
 
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Changes, recycleChanges } from "../raft/member-store.ts";

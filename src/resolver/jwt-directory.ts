@@ -16,7 +16,7 @@ const ending = ".jwt";
 /** Suffixes added to an account's file name, for the JWT it had when deleted and for the request that deleted it. */
 const deletedEnding = ".deleted";
 const requestEnding = ".deletion";
-/** How long after a deletion other servers may still hold the JWT. */
+/** How long after a deletion other servers may still have the JWT. */
 const deletionMillis = 10_000;
 /** Readable by owner and group. */
 const fileMode = 0o640;
@@ -86,7 +86,7 @@ export class JwtDirectory implements AccountResolver {
     return this.#options.kind === "full" ? this.#options.intervalMillis : 0;
   }
 
-  /** Whether the directory is meant to hold all accounts (full resolver) rather than a cached subset. */
+  /** Whether the directory is meant to store all accounts (full resolver) rather than a cached subset. */
   get isComplete(): boolean {
     return this.#options.kind === "full";
   }

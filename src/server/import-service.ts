@@ -103,7 +103,7 @@ export class ImportService implements Service {
     );
   }
 
-  /** nats-server does not lock its store, but with the same configuration it holds the client port. */
+  /** nats-server does not lock its store, but with the same configuration it occupies the client port. */
   #requireFreePort(): void {
     const { host, port } = this.#deps.options.client;
     const failure = failureOf(() =>

@@ -1,4 +1,4 @@
-// Chooses and creates JetStream's store directory, and measures its free space. If another server holds the default directory, this
+// Chooses and creates JetStream's store directory, and measures its free space. If another server has locked the default directory, this
 // server uses a private one until JetStream stops.
 
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
@@ -66,7 +66,7 @@ export class StoreDirectory {
     return path;
   }
 
-  /** Calls `openAt` with the prepared directory, and again with a private one if another server holds the default directory. */
+  /** Calls `openAt` with the prepared directory, and again with a private one if another server has locked the default directory. */
   open<T>(options: Options["jetStream"], serverId: string, openAt: (path: string) => T): T {
     try {
       return openAt(this.#path);
@@ -95,7 +95,7 @@ export class StoreDirectory {
     }
   }
 
-  /** False means that a write failed because of a quota, or because a volume that holds only some streams is full. */
+  /** False means that a write failed because of a quota, or because a volume that contains only some streams is full. */
   isFull(): boolean {
     return (this.space()?.free ?? 0) < minFreeBytes;
   }

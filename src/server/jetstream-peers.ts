@@ -43,7 +43,7 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
   };
 }
 
-/** Creates the gate that holds back the replies to API requests which this server has relayed to another. */
+/** Creates the gate that delays the replies to API requests which this server has relayed to another. */
 export function relayedReplies(deps: JetStreamPeersDeps): RelayedReplies {
   // nats-server keeps the interest in JetStream subjects off the leaf node links of ordinary accounts.
   const isNatsHub = (slot: SlotIndex): boolean =>

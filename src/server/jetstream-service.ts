@@ -133,7 +133,7 @@ export class JetStreamService implements Service {
   #hasAdvertisedPeer = false;
   /** Set once the running engine has had a failure for lack of space. */
   #awaitsSpace = false;
-  /** Holds the memory streams during a restart after a full disk, until recovery is complete. */
+  /** Keeps the memory streams during a restart after a full disk, until recovery is complete. */
   #kept: Set<KeptStream> | undefined;
   #memoryStores: Stores | null = null;
   readonly #wake = (): void => this.#deps.broker.flushList.want();

@@ -25,7 +25,7 @@ import { reserveBytesOf } from "../storage/space/reserve-size.ts";
 export const importedName = "midge-data";
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
-/** Appended to the store directory's path to name the directory that holds the Raft state. */
+/** Appended to the store directory's path to name the directory that contains the Raft state. */
 export const clusterEnding = "-cluster";
 /** Default limits, as a fraction of the machine's memory and free disk space. */
 const shareOfMachine = 0.75;

@@ -5,7 +5,7 @@ import type { Host } from "../ports/host.ts";
 import type { Pending, ServerParts } from "./service.ts";
 
 const pollMillis = 5;
-/** A stopping server waits this long for the messages that rate limits have held back. */
+/** A stopping server waits this long for the messages that rate limits have delayed. */
 const maxBacklogMillis = 2000;
 
 /** Lifts the rate limits of these clients, and resolves when their backlogs are published. */

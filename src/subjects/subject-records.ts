@@ -26,7 +26,7 @@ import {
 
 const byteValues = 256;
 
-/** Holds the bytes of a record while it is rebuilt, because an allocation can move the arena's first page. */
+/** Buffers the bytes of a record while it is rebuilt, because an allocation can move the arena's first page. */
 let scratch: Uint8Array = new Uint8Array(byteValues);
 
 export class SubjectRecords {

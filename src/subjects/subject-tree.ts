@@ -294,7 +294,7 @@ export class SubjectTree {
     return this.#root;
   }
 
-  /** Inserts a fork above `record`, holding the bytes that it shares with the new subject. Returns the new subject's entry. */
+  /** Inserts a fork above `record`, with the bytes that it shares with the new subject. Returns the new subject's entry. */
   #split(record: number, shared: number, bytes: Uint8Array, at: number, end: number): number {
     const records = this.#records;
     const fork = records.split(record, shared);

@@ -35,7 +35,7 @@ const maxRetryMillis = 2000;
 const shortestIntervalMillis = 100;
 const accountToken = 3;
 const allName = "ALL";
-/** Marks a line of a PACK reply that holds a delete request. Servers that do not know it reject the line as an invalid account. */
+/** Marks a line of a PACK reply that contains a delete request. Servers that do not know it reject the line as an invalid account. */
 const deletedPrefix = "-";
 
 export class ClaimsExchange implements Disposable {

@@ -20,7 +20,7 @@ export interface ClaimsStore {
   remove(request: string): Promise<ClaimsResponse>;
   /** False if the resolver only accepts updates and cannot list, delete or serve JWTs. */
   readonly storesJwts: boolean;
-  /** Whether the resolver holds all JWTs, so that other servers may request any account from it. */
+  /** Whether the resolver stores all JWTs, so that other servers may request any account from it. */
   readonly knowsAll: boolean;
   /** Returns null for an unknown account. */
   lookup(account: string): string | null;

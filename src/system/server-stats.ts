@@ -67,7 +67,7 @@ export interface AccountTraffic
 
 /** A subscription in an account. */
 export interface InterestStats extends SubscriptionRecord {
-  /** The connection's account, which for a stream import differs from the account that holds the subscription. */
+  /** The connection's account, which for a stream import differs from the account that owns the subscription. */
   readonly account: string;
   /** 0 for a subscription from inside the server. */
   readonly connectionId: number;

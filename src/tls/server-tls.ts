@@ -1,4 +1,4 @@
-// Holds the TLS credentials of all listeners, outgoing links and account server requests. They are read at start-up and again on
+// Keeps the TLS credentials of all listeners, outgoing links and account server requests. They are read at start-up and again on
 // every reload, because certificates are renewed in place.
 
 import { failureOf } from "../base/server-error.ts";

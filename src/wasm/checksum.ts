@@ -87,7 +87,7 @@ export class Checksum {
     return bytes.buffer === this.#buffer ? Number.POSITIVE_INFINITY : this.#window.length;
   }
 
-  /** Writes the checksums of the records in bytes[start, end). The range must hold whole records and fit within `reachIn`. */
+  /** Writes the checksums of the records in bytes[start, end). The range must contain whole records and fit within `reachIn`. */
   sealRecords(bytes: Uint8Array, start: number, end: number, salt: bigint): void {
     const length = end - start;
     if (bytes.buffer === this.#buffer) {

@@ -301,7 +301,7 @@ export interface Fabric {
   closePermissions(permissions: PermissionsRef): void;
 
   // --- bytes in
-  /** Processes a chunk read from a socket. Never call it while the slot holds input or has not been resumed to outcome.done. */
+  /** Processes a chunk read from a socket. Never call it while the slot has saved input or has not been resumed to outcome.done. */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
   /** Continues parsing after an op, flush, rows or stalled outcome. */
   resume(slot: SlotIndex): Outcome;

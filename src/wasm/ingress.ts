@@ -55,7 +55,7 @@ export class Ingress {
       space = exports.bodyRoom(slot);
     }
     if (rest.length > 0 || chunk.length === 0) {
-      // Also needed for an empty chunk, or the window would hold another slot's bytes in place of this slot's partial line.
+      // Also needed for an empty chunk, or the window would contain another slot's bytes in place of this slot's partial line.
       this.#bytes.set(rest, unsigned(exports.windowTarget(slot)));
     }
     return exports.ingest(slot, rest.length, nowMillis) as Outcome;

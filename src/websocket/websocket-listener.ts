@@ -21,7 +21,7 @@ import { WebsocketSocket, websocketCloseCode } from "./websocket-socket.ts";
 
 /** After reconnecting, a client sends its whole reconnect buffer (8 MiB by default) as one message. */
 const minCompressedLimit = 32 * 1024 * 1024;
-/** The compressed message limit as a multiple of max_payload, because one message can hold several protocol operations. */
+/** The compressed message limit as a multiple of max_payload, because one message can contain several protocol operations. */
 const compressedPayloads = 2;
 /** nats-server has no default timeout, but a connection that never sends a request must not stay open forever. */
 const requestTimeoutMillis = 12_000;

@@ -298,7 +298,7 @@ test("a replica without an index omits the messages that its Raft snapshot lists
   expect(await summaries()).toEqual(indexed);
 });
 
-test("leftover directories are listed, and are an error only if they hold messages", async () => {
+test("leftover directories are listed, and are an error only if they contain messages", async () => {
   await using old = unpacked("2.15");
   const streams = join(old.store, "jetstream/A/streams");
   const check = ["import", "--check", old.store];

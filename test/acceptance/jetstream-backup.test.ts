@@ -29,7 +29,7 @@ afterAll(async () => {
   await running[Symbol.asyncDispose]();
 });
 
-/** Creates a stream that holds one message, on a subject equal to its name. */
+/** Creates a stream that contains one message, on a subject equal to its name. */
 async function addSmallStream(name: string): Promise<void> {
   await manager.streams.add({ name, subjects: [name] });
   await client.publish(name, "x");

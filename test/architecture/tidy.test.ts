@@ -86,7 +86,7 @@ describe("tidiness", () => {
     expect(config).toContain('"!src/host/**"');
   });
 
-  test("files are named for what they hold, in kebab-case", () => {
+  test("files are named for what they contain, in kebab-case", () => {
     const faults = everything
       .map((file) => file.path)
       .filter((path) => {

@@ -40,7 +40,7 @@ export async function purge(round: Round): Promise<void> {
     }
     const { request, covers, spares } = purgeRequest(round);
     const removal = world.purged.removing(covers);
-    // The client's type allows only one kind of bound, which holds for each of these requests.
+    // The client's type allows only one kind of bound, which is true for each of these requests.
     const answer = await round.asked(
       `purge ${JSON.stringify(request)}`,
       manager.streams.purge("PU", request as PurgeOpts),

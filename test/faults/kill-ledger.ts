@@ -1,4 +1,4 @@
-// Tracks which messages a stream must, may and must not hold, based on the responses to publishes and purges. Every message body
+// Tracks which messages a stream must, may and must not store, based on the responses to publishes and purges. Every message body
 // carries its own identity and a digest.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";

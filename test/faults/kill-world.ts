@@ -1,4 +1,4 @@
-// Holds the state that persists across the rounds of the kill test: streams, buckets, consumers, and the ledgers of the responses
+// Keeps the state that persists across the rounds of the kill test: streams, buckets, consumers, and the ledgers of the responses
 // that clients received. A round is one lifetime of the server process.
 
 import {

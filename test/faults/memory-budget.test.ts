@@ -61,7 +61,7 @@ async function addStreams(client: NatsConnection, replicas: number): Promise<voi
   }
 }
 
-/** Resolves when every stream has stored a new message, and returns how many they hold. */
+/** Resolves when every stream has stored a new message, and returns how many they store. */
 async function untilWritable(client: NatsConnection): Promise<number> {
   const publish = (subject: string) =>
     jetstream(client)

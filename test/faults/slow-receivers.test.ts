@@ -109,7 +109,7 @@ describe("a client that stops reading", () => {
   );
 
   test(
-    "holds bounded memory, which is released when it is disconnected",
+    "uses bounded memory, which is released when it is disconnected",
     async () => {
       await using server = await ServerProcess.start({
         monitoring: true,

@@ -78,7 +78,7 @@ export class DeliveryRunner {
     }
   }
 
-  /** Releases everything. The fabric must then hold the same resources as at the start. */
+  /** Releases everything. The fabric must then use the same resources as at the start. */
   close(): void {
     for (const number of [...this.#transcript.players.keys()]) {
       this.#finish(number);
@@ -360,7 +360,7 @@ export class DeliveryRunner {
       this.#release(number, player);
       const chunk = all.slice(start, end);
       start = end;
-      // Handling its earlier input may have closed the client or held it again.
+      // Handling its earlier input may have closed the client or suspended it again.
       if (this.#transcript.players.get(number) === player && !player.isSuspended) {
         this.bytesTaken += player.isBroken ? 0 : chunk.length;
         this.#drive(number, player, this.#fabric.ingest(player.slot, bytes(chunk), this.#now));
@@ -407,7 +407,7 @@ export class DeliveryRunner {
     }
   }
 
-  /** Holds the client's input on every third stall or slow decision. */
+  /** Suspends the client's input on every third stall or slow decision. */
   #suspendSometimes(player: Player): void {
     this.#stalls += 1;
     if (this.#stalls % 3 === 0) {

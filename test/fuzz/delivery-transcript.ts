@@ -1,4 +1,4 @@
-// Holds the transcript of a fuzz run. Slots and accounts are recorded by name, because their numbers differ between
+// Keeps the transcript of a fuzz run. Slots and accounts are recorded by name, because their numbers differ between
 // implementations.
 
 import type { Fabric, SlotOptions } from "../../src/wasm/fabric.ts";

@@ -30,7 +30,7 @@ function deepSubject(dice: Dice): string {
   return `SUB ${wanted} 1\r\nSUB ${half} 2\r\nPUB ${subject} 2\r\nhi\r\nUNSUB ${dice.between(1, 2)}\r\n`;
 }
 
-/** Uses more subjects than any cache can hold. */
+/** Uses more subjects than any cache can store. */
 function manySubjects(dice: Dice): string {
   const start = dice.below(1_000_000);
   const lines = Array.from({ length: 200 }, (_, index) => `PUB many.${start + index}.x 1\r\nx\r\n`);

@@ -6,7 +6,7 @@ import { waitUntil, within } from "../support/wait-until.ts";
 
 export type View = Record<string, Json>;
 
-/** More than any stream of a history holds, and no more than the default `max_ack_pending`. */
+/** More than any stream of a history contains, and no more than the default `max_ack_pending`. */
 const maxMessages = 1000;
 const silenceMillis = 2000;
 

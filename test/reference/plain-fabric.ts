@@ -72,7 +72,7 @@ export class PlainFabric implements Fabric {
   readonly links: PlainLinks;
   readonly mqtt: PlainMqttPackets;
   readonly holds: Holds;
-  /** The slot whose input window is unfinished. No other slot may ingest until it is done or held. */
+  /** The slot whose input window is unfinished. No other slot may ingest until it is done or saved. */
   #active: SlotIndex = noSlot;
   readonly #saved = new Set<SlotIndex>();
   #stalledBy: SlotIndex = noSlot;
@@ -264,8 +264,8 @@ export class PlainFabric implements Fabric {
 
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
     const record = this.#state.slot(slot);
-    assert(this.#active === noSlot, "the window before this one is done or held");
-    assert(!this.#saved.has(slot), "the slot's bytes are not held");
+    assert(this.#active === noSlot, "the window before this one is done or saved");
+    assert(!this.#saved.has(slot), "the slot's bytes are not saved");
     assert(this.#state.rows.count === 0, "the rows before this chunk are cleared");
     this.#state.now = record.isBroken ? this.#state.now : nowMillis;
     this.#state.bytesToFlush = 0;
@@ -285,7 +285,7 @@ export class PlainFabric implements Fabric {
   }
 
   saveInput(slot: SlotIndex): void {
-    assert(this.#active === slot, "only an unfinished window is held");
+    assert(this.#active === slot, "only an unfinished window is saved");
     this.#active = noSlot;
     this.#saved.add(slot);
   }

@@ -1,4 +1,4 @@
-// Holds the state of the twin: accounts, slots and fabric-wide data. It makes no routing decisions.
+// Keeps the state of the twin: accounts, slots and fabric-wide data. It makes no routing decisions.
 
 import { assert } from "../../src/base/assert.ts";
 import type { SlotOptions } from "../../src/wasm/fabric.ts";
@@ -159,7 +159,7 @@ export class PlainState {
   readonly overflowed: Set<SlotIndex> = new Set();
   readonly random: PlainRandom;
   stallBytes: number = Number.POSITIVE_INFINITY;
-  /** For the message being traced: the headers that links receive. `chosen` holds the interest that selected those links. */
+  /** For the message being traced: the headers that links receive. `chosen` contains the interest that selected those links. */
   followed: { readonly headers: string; hops: number; readonly isOnly: boolean } | null = null;
   chosen: readonly PlainSubscription[] = [];
   /** The single link to which a traced message was sent directly, based on its subject. */

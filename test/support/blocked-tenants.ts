@@ -14,7 +14,7 @@ export const tenantsConfig = `
   system_account: SYS
 `;
 
-/** Creates the stream with a consumer "keyed", whose first message fails and holds back the second. */
+/** Creates the stream with a consumer "keyed", whose first message fails and blocks the second. */
 export async function blockKey(
   connection: NatsConnection,
   stream: string,

@@ -1,4 +1,4 @@
-// Chooses free ports for servers whose ports must be known before they start. The ports are held until all are chosen.
+// Chooses free ports for servers whose ports must be known before they start. The ports are reserved until all are chosen.
 
 /** Linux and macOS assign only higher ports to outgoing connections and to listeners on port 0. */
 const unassigned = { first: 20_000, count: 12_000 } as const;
@@ -9,7 +9,7 @@ let nextOffset = process.pid * 997;
 export class HeldPorts implements Disposable {
   readonly #listeners: Bun.TCPSocketListener[] = [];
 
-  /** For a peer that must be unreachable: while the port is held, every connection to it is closed at once. */
+  /** For a peer that must be unreachable: while the port is reserved, every connection to it is closed at once. */
   takeClosing(): number {
     return this.#listen(0, (socket) => socket.terminate());
   }

@@ -1,4 +1,4 @@
-// Contains a tar archive of a store written before streams had an identity. It holds the stream O with five messages, its
+// Contains a tar archive of a store written before streams had an identity. It contains the stream O with five messages, its
 // consumer D with two acknowledged, its mirror M, and the streams Q and P, which source from O. P has been purged.
 
 const archive = `

@@ -72,7 +72,7 @@ export class ConfiguredCallout {
   }
 
   /**
-   * `implied` holds credentials that the client did not send, but that the request to the service contains. On failure, logs a warning and
+   * `implied` contains credentials that the client did not send, but that the request to the service contains. On failure, logs a warning and
    * returns the reason for the debug log. A leaf node that is configured outside `allowed_accounts` keeps its `known` identity
    * instead, because the services of existing deployments do not expect to be asked about it.
    */

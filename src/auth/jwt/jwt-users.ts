@@ -1,5 +1,5 @@
 // Authenticates clients by user JWT. The JWT must be signed for an account that a trusted operator signed, the client must sign
-// the nonce, and the JWT's time and address restrictions must hold. Accounts are looked up through TrustedAccounts.
+// the nonce, and the JWT's time and address restrictions must be met. Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { algorithmOfNkey } from "../../formats/ml-dsa-nkey.ts";

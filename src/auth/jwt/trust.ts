@@ -1,4 +1,4 @@
-// Holds the trusted operators, given as operator JWTs or plain keys, and decides which account issuers are trusted.
+// Keeps the trusted operators, given as operator JWTs or plain keys, and decides which account issuers are trusted.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { bigNanosPerSecond } from "../../base/time-units.ts";

@@ -1,4 +1,4 @@
-// Verifies OpenID Connect tokens. It holds the keys of the configured issuers across reloads, and spreads the signature checks of
+// Verifies OpenID Connect tokens. It keeps the keys of the configured issuers across reloads, and spreads the signature checks of
 // many simultaneous logins over turns.
 
 import { type Result, refused } from "../../base/result.ts";

@@ -1,4 +1,4 @@
-// Admits one connection: it authenticates the credentials, checks the account's connection limit, and then holds the identity and
+// Admits one connection: it authenticates the credentials, checks the account's connection limit, and then keeps the identity and
 // the limits that follow from it. Sessions of every kind use it and implement none of these rules themselves.
 
 import type { Account } from "../../accounts/account.ts";
@@ -139,7 +139,7 @@ export class Admission {
   // --- authentication
 
   /**
-   * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the connection is held until it
+   * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the connection is suspended until it
    * is, and the session's authentication deadline keeps running, unless the check has a time limit of its own.
    */
   authenticate(request: ConnectOptions, onAuthenticated: (identity: Identity) => void): void {

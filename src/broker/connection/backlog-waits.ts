@@ -1,4 +1,4 @@
-// Holds publishers whose messages go to an internal subscriber that is falling behind, such as a stream that waits for its disk or
+// Suspends publishers whose messages go to an internal subscriber that is falling behind, such as a stream that waits for its disk or
 // its replicas. The subscriber would otherwise reach its limit and reject them.
 
 import { Timer } from "../../base/timer.ts";
@@ -10,7 +10,7 @@ import type { Backlog } from "../subscriber.ts";
 export const maxBacklogWaitMillis = 4000;
 /** The same for a link that also carries replication, where a long pause would cause elections. */
 export const maxSharedBacklogWaitMillis = 250;
-/** After a wait has expired, the backlog holds no publisher for this long, unless it shrinks first. */
+/** After a wait has expired, the backlog suspends no publisher for this long, unless it shrinks first. */
 const stuckMillis = 10_000;
 const pollMillis = 2;
 
@@ -19,7 +19,7 @@ interface Waiter {
 }
 
 interface Waits {
-  /** The deadline of each held publisher, in order of arrival. */
+  /** The deadline of each suspended publisher, in order of arrival. */
   readonly waiters: Map<Waiter, number>;
   stuckUntil: number | null;
 }
@@ -35,7 +35,7 @@ export class BacklogWaits {
     this.#timers = timers;
   }
 
-  /** Whether the publisher must wait. If so, the caller holds it until resumeInput(). */
+  /** Whether the publisher must wait. If so, the caller suspends it until resumeInput(). */
   mustWait(backlog: Backlog, waiter: Waiter, maxWaitMillis: number): boolean {
     const waits = this.#waits.get(backlog) ?? { waiters: new Map(), stuckUntil: null };
     if (waits.stuckUntil !== null) {

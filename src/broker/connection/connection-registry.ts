@@ -1,4 +1,4 @@
-// Indexes all open connections by ID and by slot, keeping clients separate from links, and holds a ring buffer of recently closed
+// Indexes all open connections by ID and by slot, keeping clients separate from links, and keeps a ring buffer of recently closed
 // connections.
 
 import type { AuthRefusal } from "../../auth/auth-result.ts";

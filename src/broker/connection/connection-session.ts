@@ -10,7 +10,7 @@ import type { Framing } from "../rate/framing.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
-  /** Stop: the session closed the connection, or holds it until it calls resumeInput(). */
+  /** Stop: the session closed the connection, or suspends it until it calls resumeInput(). */
   stop: 0,
   /** Continue with the rest of the input. */
   resume: 1,
@@ -74,13 +74,13 @@ export interface Decoder {
   readonly keepsChunks?: boolean;
   /**
    * Processes a chunk; never called before the previous one is `done`. After publishing one or more messages, the decoder returns
-   * `rows` and is resumed once they are routed and the receivers have space. To wait for an asynchronous result, it holds the
+   * `rows` and is resumed once they are routed and the receivers have space. To wait for an asynchronous result, it suspends the
    * connection and returns `done`.
    */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
   /** Continues after the last outcome. */
   resume(slot: SlotIndex): Outcome;
-  /** The connection is being held, so other connections are read before resume(slot). */
+  /** The connection is being suspended, so other connections are read before resume(slot). */
   saveInput(slot: SlotIndex): void;
 }
 

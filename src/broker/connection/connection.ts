@@ -80,7 +80,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly origin: ConnectionOrigin | null;
   readonly startWallMillis: number;
   readonly startMillis: number;
-  /** The monotonic time of the last input, or of the end of the last hold. Keepalive measures silence from here. */
+  /** The monotonic time of the last input, or of the end of the last suspension. Keepalive measures silence from here. */
   lastInMillis: number;
   /** The monotonic time at which more than a PING was last received or sent. */
   lastActiveMillis: number;
@@ -114,13 +114,13 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
   #session: ConnectionSession | null = null;
-  /** While held, input stays in the slot or in `#waiting` until resumeInput(). */
+  /** While suspended, input stays in the slot or in `#waiting` until resumeInput(). */
   #isSuspended = false;
   #isDeferred = false;
   #isPaused = false;
   #isClosed = false;
   #isSocketClosed = false;
-  /** Set if no more input is accepted, while a rate limit holds back some of the earlier input. */
+  /** Set if no more input is accepted, while a rate limit delays some of the earlier input. */
   #reasonAfterInput: ClosedReason | null = null;
   /** Set by `halfClose`. It replaces the reason with which the peer then closes the connection. */
   #halfClosedReason: ClosedReason | null = null;
@@ -308,7 +308,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** If a rate limit, a pause or a half-closed connection may be holding back input, postpones the close until that is processed, and returns true. */
+  /** If a rate limit, a pause or a half-closed connection may be delaying input, postpones the close until that is processed, and returns true. */
   #closesAfterInput(reason: ClosedReason): boolean {
     const limited = this.#limited;
     const mustWait =
@@ -379,7 +379,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Continues with the backlog of a rate limit. A held connection does that when it is resumed. */
+  /** Continues with the backlog of a rate limit. A suspended connection does that when it is resumed. */
   continueBacklog(): void {
     if (!this.#isSuspended && !this.#isClosed) {
       this.#isSuspended = true;
@@ -475,7 +475,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * If the turn's budget is used up, holds the connection so that others run before the rest of its input. Returns whether it
+   * If the turn's budget is used up, suspends the connection so that others run before the rest of its input. Returns whether it
    * did.
    */
   #waitsForTurn(after: Outcome): boolean {

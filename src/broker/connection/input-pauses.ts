@@ -99,7 +99,7 @@ export class InputPauses {
     }
   }
 
-  /** If true, the caller holds its input until resumeInput(). */
+  /** If true, the caller suspends its input until resumeInput(). */
   mustWait(connection: Pausable): boolean {
     if (this.#pauses.size === 0 || !this.#isAffected(connection)) {
       return false;

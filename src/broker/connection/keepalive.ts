@@ -80,7 +80,7 @@ export class Keepalive {
     if (log.isDebug) {
       log.debug(`${connection.label} - Client Ping Timer`);
     }
-    // A held client is not silent: its PONG may be in the input that this server is not reading.
+    // A suspended client is not silent: its PONG may be in the input that this server is not reading.
     const silence = connection.isSuspended ? 0 : now - connection.lastInMillis;
     const isRoundTripKnown =
       connection.pingedAtMillis > 0 && now - connection.pingedAtMillis <= roundTripAgeMillis;

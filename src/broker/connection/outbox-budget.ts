@@ -1,15 +1,15 @@
-// Keeps all outboxes together within their share of the memory budget. It lowers the backlog at which receivers hold their
+// Keeps all outboxes together within their share of the memory budget. It lowers the backlog at which receivers suspend their
 // publishers, and chooses the slow consumers that are disconnected when that is not enough.
 
 import type { MemoryBudget } from "../../base/memory-budget.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
-/** However many receivers are blocked, each may have this backlog before it holds its publishers. */
+/** However many receivers are blocked, each may have this backlog before it suspends its publishers. */
 const minStallBytes: number = 32 * 1024;
 /**
  * A client that makes progress is disconnected only above this backlog. It exceeds what a receiver collects while its publishers
- * are held, so these messages come from a link, which does not wait.
+ * are suspended, so these messages come from a link, which does not wait.
  */
 const maxSparedBytes: number = 2 * 1024 * 1024;
 /** Disconnections continue down to this fraction of the share, so that the search for the largest backlogs is rare. */
@@ -41,17 +41,17 @@ export class OutboxBudget {
     return this.#memory.fullShare("outboxes");
   }
 
-  /** The backlog at which a link holds every kind of publisher. */
+  /** The backlog at which a link suspends every kind of publisher. */
   get linkThresholdBytes(): number {
     return this.maxLinkBytes / 2;
   }
 
-  /** The backlog of all paused receivers at which they hold their publishers. */
+  /** The backlog of all paused receivers at which they suspend their publishers. */
   get maxPauseBytes(): number {
     return this.#memory.share("outboxes") / 4;
   }
 
-  /** The backlog at which each of so many receivers holds its publishers. A power of two, so that it rarely changes. */
+  /** The backlog at which each of so many receivers suspends its publishers. A power of two, so that it rarely changes. */
   stallBytes(blockedCount: number): number {
     const even = this.maxPauseBytes / Math.max(1, blockedCount);
     return Math.max(minStallBytes, 2 ** Math.floor(Math.log2(even)));

@@ -349,7 +349,7 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is registered, and the caller holds the
+   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is registered, and the caller suspends the
    * publisher until resumeInput().
    */
   mustWait(receiver: Receiver, kind: PublisherKind, waiter: Waiter): boolean {
@@ -447,7 +447,7 @@ export class SlowConsumers {
     if (kind === "direct") {
       return pending < this.#pauseBytes;
     }
-    // Raft frames fill the system route to a frozen peer. Holding other connections for it would stop the remaining replicas too.
+    // Raft frames fill the system route to a frozen peer. Suspending other connections for it would stop the remaining replicas too.
     return pending < this.#indirectBytes || (hasPaused && this.#isSystemRoute(receiver.slot));
   }
 

@@ -27,7 +27,7 @@ interface ResponseReceiver {
   readonly prefix: string;
 }
 
-/** One per exporting account. It holds at most one subscription per pending response, and those are limited. */
+/** One per exporting account. It has at most one subscription per pending response, and those are limited. */
 export class PullReplies {
   readonly #fabric: Fabric;
   readonly #forwarder: ResponseReceiver;

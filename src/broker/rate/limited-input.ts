@@ -126,7 +126,7 @@ export class LimitedInput implements Decoder, LimitedClient {
     former.#follower = this;
   }
 
-  /** Charges a message that is not a frame of the input. If it has to wait, holds the connection instead and returns true. */
+  /** Charges a message that is not a frame of the input. If it has to wait, suspends the connection instead and returns true. */
   suspendsFor(bytes: number): boolean {
     this.#hasSuspended = !this.throttle.admit(bytes);
     if (this.#hasSuspended) {
@@ -331,7 +331,7 @@ export class LimitedInput implements Decoder, LimitedClient {
 
   // --- closing
 
-  /** A connection that has not published yet is only held briefly, for example by its login. */
+  /** A connection that has not published yet is only suspended briefly, for example by its login. */
   onDisconnected(): void {
     if (!this.isDisconnected && this.hasBacklog) {
       this.isDisconnected = true;

@@ -166,7 +166,7 @@ export class RateBudget {
   charge(share: Share, messages: number, bytes: number): void {
     this.#messages.take(messages);
     this.#bytes.take(bytes);
-    // What a connection used while there was enough for all is not held against it.
+    // What a connection used while there was enough for all does not count against it.
     if (this.#isScarce) {
       const millis = this.#millisOf(messages, bytes);
       this.#virtualMillis = Math.max(this.#virtualMillis, share.servedUntil);

@@ -33,7 +33,7 @@ export interface ClaimCondition {
 }
 
 export interface OidcRule {
-  /** All conditions must hold. */
+  /** All conditions must be met. */
   readonly conditions: readonly ClaimCondition[];
   readonly account: string;
   /** The subjects may contain placeholders. Null selects the account's default permissions. */

@@ -1,4 +1,4 @@
-// Defines the options of the `tiered_storage` block: the bucket that holds old messages, and the limits on its use.
+// Defines the options of the `tiered_storage` block: the bucket that stores old messages, and the limits on its use.
 
 import type { BucketSettings } from "../../ports/object-store.ts";
 

@@ -118,7 +118,7 @@ function formatRow(
   if (value === null && !isFlag && node === undefined) {
     return [];
   }
-  // A block or list in the file may hold more than this row shows, so list its values individually.
+  // A block or list in the file may contain more than this row shows, so list its values individually.
   const isWhole = node?.content.kind === "map" || node?.content.kind === "array";
   if (node !== undefined && isWhole && !isFlag) {
     return [...leaves(node, node.key, variables)];

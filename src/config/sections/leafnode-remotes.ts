@@ -129,7 +129,7 @@ export function decodeRemotes(
   );
 }
 
-/** Decodes one remote and records its errors. `known` holds the identities of earlier remotes, to detect duplicates. */
+/** Decodes one remote and records its errors. `known` contains the identities of earlier remotes, to detect duplicates. */
 function remoteOf(
   node: ConfigNode,
   known: Set<string>,

@@ -142,7 +142,7 @@ function decodeRule(node: ConfigNode, diagnostics: Diagnostics): OidcRule {
   return rule;
 }
 
-/** A nested block names a nested claim. `path` holds the keys of the enclosing blocks. */
+/** A nested block names a nested claim. `path` contains the keys of the enclosing blocks. */
 function decodeMatch(
   node: ConfigNode,
   path: readonly string[],

@@ -1,4 +1,4 @@
-// Decodes the tiered_storage block. Its error messages never quote a URL or a credential, since either may hold a secret.
+// Decodes the tiered_storage block. Its error messages never quote a URL or a credential, since either may contain a secret.
 
 import { trim } from "../../base/trim.ts";
 import {

@@ -18,7 +18,7 @@ const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
 const maxPrintedLength = 60;
 const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
 
-/** `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for keys that may hold a secret. */
+/** `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for keys that may contain a secret. */
 export function wrongValue(node: ConfigNode, takes: string): string {
   return sentence(node, takes, valueIn(node.content));
 }

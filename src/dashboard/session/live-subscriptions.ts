@@ -1,4 +1,4 @@
-// Holds a dashboard session's subscriptions, and buffers their messages until the page polls. A full buffer unsubscribes until the
+// Keeps a dashboard session's subscriptions, and buffers their messages until the page polls. A full buffer unsubscribes until the
 // next poll, so neither a fast publisher nor a forgotten tab costs the server more than one buffer.
 
 import { accepted, type Result, refused } from "../../base/result.ts";

@@ -96,7 +96,7 @@ export class WasmChaCha {
     this.#state[counterAt] = 1;
   }
 
-  /** The last block holds the lengths of the associated data, which is empty, and of the ciphertext. */
+  /** The last block contains the lengths of the associated data, which is empty, and of the ciphertext. */
   #finishTag(length: number): Uint8Array {
     this.#view.setBigUint64(0, 0n, true);
     this.#view.setBigUint64(8, BigInt(length), true);

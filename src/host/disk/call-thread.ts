@@ -46,7 +46,7 @@ const maxValues = 5;
 /** The first call waits this long for the thread, which usually needs 6 ms to start. */
 const maxStartMillis = 50;
 
-/** `words` holds the state, the result, and whether the thread is ready. */
+/** `words` contains the state, the result, and whether the thread is ready. */
 const threadSource = `
   import { dlopen, ptr, read } from "bun:ffi";
   const { syscall, __errno_location } = dlopen("libc.so.6", {

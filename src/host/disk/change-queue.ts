@@ -196,7 +196,7 @@ export class ChangeQueue implements DiskQueue {
     this.begin(() => setImmediate(exitingOnError, () => onDone(null)), onDone);
   }
 
-  /** Blocks while changes are queued and the condition holds. */
+  /** Blocks while changes are queued and the condition is true. */
   waitWhile(condition: () => boolean): void {
     while (this.isStalled && condition()) {
       this.#advanceFirst(maxCallWaitMillis);

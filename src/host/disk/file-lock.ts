@@ -13,7 +13,7 @@ export interface LockOptions {
    * can close earlier, if another process is inspecting that memory.
    */
   readonly isUntilExit?: boolean;
-  /** How long to block while another process holds the lock. */
+  /** How long to block while another process owns the lock. */
   readonly waitMillis?: number;
 }
 

@@ -13,7 +13,7 @@ const close: Close = (descriptor, onClosed) => startFileCall("close", [descripto
 
 /** Smaller files are removed synchronously, which is as fast as passing them to a thread. */
 const largeBytes = 1024 * 1024;
-/** The limit on unlinked files waiting to be freed, each of which holds a descriptor. Beyond it, removal is synchronous. */
+/** The limit on unlinked files waiting to be freed, each of which uses a descriptor. Beyond it, removal is synchronous. */
 const maxWaiting = 1024;
 /** The largest share of the process's descriptor limit that waiting files may use. */
 const largestShare = 1 / 16;
@@ -48,7 +48,7 @@ export class FileRemoval {
   }
 
   /**
-   * Opens a file that is about to be removed, if its space should be freed in the background. Pass the result to `release`. Never hold the
+   * Opens a file that is about to be removed, if its space should be freed in the background. Pass the result to `release`. Never open the
    * target of a rename, because an SMB share refuses to replace an open file.
    */
   keepOpen(path: string): number | null {

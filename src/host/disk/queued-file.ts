@@ -12,7 +12,7 @@ const pieceBytes = 1024 * 1024;
 /** If no sync is running, only the first page of a write this large goes through the thread, to update the file's time. */
 const minUncopiedBytes = 32 * 1024;
 const pageBytes = 4096;
-/** Holds the piece that the caller waits for. A write that stalls keeps it. */
+/** The buffer for the piece that the caller waits for. A write that stalls keeps it. */
 let staging: Uint8Array | null = null;
 
 /** Without bytes, it sets the file's length to `position`. */

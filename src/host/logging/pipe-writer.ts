@@ -23,7 +23,7 @@ export class PipeWriter implements Disposable {
   readonly #writeSome: WriteSome;
   /** A non-blocking descriptor of the same pipe, if one could be opened. */
   readonly #own: number | null;
-  /** Holds the unread text in [#start, #end). It exists only while there is some. */
+  /** Buffers the unread text in [#start, #end). It exists only while there is some. */
   #queue: Buffer | null = null;
   #start = 0;
   #end = 0;

@@ -76,7 +76,7 @@ export function ipv4OfName(host: string): string | null {
  * Its queue of connections that await accept grows from Bun's 512 to the system's limit, as nats-server has it. When thousands of
  * clients reconnect at once, each one that does not fit waits a second or more before it tries again.
  *
- * Under a memory limit, its further connections buffer less in the kernel. A subscriber that stops reading otherwise holds megabytes
+ * Under a memory limit, its further connections buffer less in the kernel. A subscriber that stops reading otherwise occupies megabytes
  * there, for which the cgroup is charged. Bytes in flight are not limited, so distant clients keep their throughput.
  */
 export function prepareForMany(listener: object, memoryLimitBytes: number): void {

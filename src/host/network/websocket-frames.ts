@@ -64,7 +64,7 @@ export class FrameReader {
   #packedBytes = 0;
   #control: Uint8Array = new Uint8Array(0);
   #isOver = false;
-  /** The range of the current chunk that holds payload not yet delivered. */
+  /** The range of the current chunk that contains payload not yet delivered. */
   #from = 0;
   #to = 0;
 

@@ -194,12 +194,12 @@ class Securing implements Disposable {
 
   #reject(tls: TlsSocket, description: number, secret: Uint8Array | null): void {
     if (this.#handshake.side === "client") {
-      // Discards the flight that Bun still holds back, which in TLS 1.3 has this side's certificate. No alert is possible:
+      // Discards the flight that Bun still buffers, which in TLS 1.3 has this side's certificate. No alert is possible:
       // Bun logs a client's keys only after it has sent that flight.
       tls.terminate();
       return;
     }
-    // In TLS 1.2 there is no such secret, and none is needed: Bun still holds back the server's ChangeCipherSpec.
+    // In TLS 1.2 there is no such secret, and none is needed: Bun still buffers the server's ChangeCipherSpec.
     this.#raw?.write(
       secret === null
         ? plaintextAlert(description)
@@ -260,7 +260,7 @@ const handlers: Bun.SocketHandler<Securing> & { keylog(tls: TlsSocket, line: Buf
 
 /**
  * Bun reports a client's handshake as failed if anything is wrong with the certificate, even when it has completed. Keying
- * material can be exported only after the server has proved that it holds the certificate's key.
+ * material can be exported only after the server has proved that it has the certificate's key.
  */
 function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
   try {

@@ -88,7 +88,7 @@ function rawReply({ header, payload }: ReceivedMessage): Reply {
 async function subscribe(call: Call): Promise<Reply> {
   const { connection } = call;
   const mailbox = new Mailbox();
-  // A pause would also hold back the confirmation of the subscription.
+  // A pause would also delay the confirmation of the subscription.
   let isConfirmed = false;
   await connection.subscribe(call.text("subject"), call.text("queue"), {
     add: (message) => {

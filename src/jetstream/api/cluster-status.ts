@@ -111,7 +111,7 @@ export interface ClusterStatus {
   serversWithout(feature: PeerFeature): readonly string[] | null;
   /** The names of the JetStream servers that last reported a protocol level without this feature. */
   serversKnownWithout(feature: PeerFeature): readonly string[];
-  /** The names of the servers that can hold replicas but lack this server's bucket, or have it with an unrelated JetStream key. */
+  /** The names of the servers that can host replicas but lack this server's bucket, or have it with an unrelated JetStream key. */
   serversWithAnother(setting: "bucket" | "key"): readonly string[];
   /** The replicas on this server that are not up to date. */
   lagging(): Gradual<readonly UnreadyStream[]>;

@@ -1,4 +1,4 @@
-// Holds back an API reply until the subjects that it names can be reached from the client's server. In a cluster, replies
+// Delays an API reply until the subjects that it names can be reached from the client's server. In a cluster, replies
 // travel in the system account and interest in the client's account, over different connections. A reply can therefore
 // overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
 

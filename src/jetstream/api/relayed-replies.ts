@@ -1,4 +1,4 @@
-// Holds back the reply to an API request that this server relayed to another one, until the interest in the subjects that the
+// Delays the reply to an API request that this server relayed to another one, until the interest in the subjects that the
 // reply names has arrived here. The replying server cannot know when that is: the interest may come from a third server.
 
 import type { Account } from "../../accounts/account.ts";

@@ -1,4 +1,4 @@
-// Holds one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
+// Manages one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
 // and carries out stream requests, serially for each stream name; in a cluster the meta leader does that.
 
 import { RecentRejections } from "../../base/recent-rejections.ts";

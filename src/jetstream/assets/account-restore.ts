@@ -1,4 +1,4 @@
-// Holds a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
+// Manages a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
 // of its messages are durable.
 
 import { trampoline } from "../../base/lists.ts";

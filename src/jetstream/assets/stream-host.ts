@@ -50,7 +50,7 @@ export interface PreparedStream {
 }
 
 export class StreamHost {
-  /** The subjects and reservations that the streams hold. A stream that is being updated holds those of both configurations. */
+  /** The subjects and reservations that the streams claim. A stream that is being updated claims those of both configurations. */
   readonly claims: ConfigIndex = new ConfigIndex();
   /** Each resolves when an erased stream is closed and the stores have begun to remove it. They must stay open until then. */
   readonly erasing: Set<Promise<void>> = new Set();

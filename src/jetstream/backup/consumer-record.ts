@@ -25,7 +25,7 @@ import { BackupError } from "./backup-error.ts";
 import type { FieldReader } from "./field-reader.ts";
 
 const stateMagic = 22;
-/** The most held-back messages that a backup lists as pending for nats-server. */
+/** The most backlogged messages that a backup lists as pending for nats-server. */
 const maxBackloggedAsPending = 10_000;
 
 export interface ConsumerRecord {
@@ -34,7 +34,7 @@ export interface ConsumerRecord {
 }
 
 /**
- * nats-server's format has no held-back messages. A consumer that has any gets an additional `midge_state` with the exact state,
+ * nats-server's format has no backlogged messages. A consumer that has any gets an additional `midge_state` with the exact state,
  * which nats-server ignores.
  */
 export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
@@ -47,7 +47,7 @@ export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Arra
   return utf8Bytes(goJson({ ...record, ...exact }));
 }
 
-/** Lists the held-back messages as pending. If there are too many, delivery restarts at the ack floor instead. */
+/** Lists the backlogged messages as pending. If there are too many, delivery restarts at the ack floor instead. */
 function withoutBacklogged(state: ConsumerBackup): ConsumerBackup {
   const { backlogged, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
   if (backlogged === undefined) {

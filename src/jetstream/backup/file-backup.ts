@@ -197,7 +197,7 @@ export class FileBackup {
   }
 }
 
-/** The ranges of sequences up to the index's last one that hold no message. */
+/** The ranges of sequences up to the index's last one that have no message. */
 function* removedRanges(index: NatsIndex): Generator<readonly [first: number, last: number]> {
   let next = 1;
   for (const block of [...index.blocks.values()].filter(({ bytes }) => bytes > 0)) {

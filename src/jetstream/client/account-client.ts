@@ -54,7 +54,7 @@ export interface AccountClient {
    */
   queueStoredReply(to: ReplyTo, lines: Uint8Array, message: StoredParts): void;
   sendStoredReplies(): number;
-  /** Opens a buffer for replies that are held back until what they confirm is certain. */
+  /** Opens a buffer for replies that are delayed until what they confirm is certain. */
   openAnswers(): Answers;
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
   /** Like `subscribe`, but the interest is not advertised to the other servers of the cluster. */

@@ -39,7 +39,7 @@ export class Advisories {
     return this.#deps.accountClient.hasInterest(subject);
   }
 
-  /** `event` holds the advisory's fields after its type, ID and timestamp. */
+  /** `event` contains the advisory's fields after its type, ID and timestamp. */
   send(subject: string, type: string, event: Readonly<Record<string, unknown>>): void {
     const { accountClient, clock, newId } = this.#deps;
     if (accountClient.hasInterest(subject)) {

@@ -77,7 +77,7 @@ export class BatchSender {
     return isLimited ? Math.min(available, config.maxAckPending - ledger.pending.size) : available;
   }
 
-  /** Fills in the batch's records and targets. Returns false if it could not hold a second message. */
+  /** Fills in the batch's records and targets. Returns false if it could not take a second message. */
   #selectRecords(view: MessageView, wanted: number, pending: number, now: number): boolean {
     const { deps, owner } = this.#core;
     const { store, visibleSequence } = deps.stream;

@@ -1,4 +1,4 @@
-// Holds the state that the components of one consumer share (its current configuration, ledger and cursor) and the operations
+// Keeps the state that the components of one consumer share (its current configuration, ledger and cursor) and the operations
 // that more than one of them needs.
 
 import { nanosPerMilli } from "../../base/time-units.ts";

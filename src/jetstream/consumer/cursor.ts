@@ -45,7 +45,7 @@ export class Cursor implements Backlog {
   onScanned: (() => void) | null = null;
   readonly #stream: StreamAccess;
   readonly #listener: StreamListener;
-  /** The lowest sequence that has not been delivered or held back yet. */
+  /** The lowest sequence that has not been delivered or backlogged yet. */
   #next = 1;
   /** The number of remaining messages is this plus the stream's `storedFor` count. */
   #basis = 0;

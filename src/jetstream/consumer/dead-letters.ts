@@ -64,7 +64,7 @@ export class DeadLetters implements RemovalGuard {
   readonly #core: ConsumerCore;
   readonly #retry = new Timer();
   readonly #view: MessageView = new MessageView();
-  /** A second view for inspecting messages, because #view may hold a message that is being sent. */
+  /** A second view for inspecting messages, because #view may point to a message that is being sent. */
   readonly #passing: MessageView = new MessageView();
   /** The reason for each dead letter, which the ledger does not record. */
   readonly #reasons: Map<number, Given> = new Map();
@@ -74,9 +74,9 @@ export class DeadLetters implements RemovalGuard {
   readonly #owed: Set<number>;
   /** The sequences whose dead letters could not be stored and are waiting for a retry. */
   #failed: number[] = [];
-  /** Messages that expired before their first delivery and are held in the stream. */
+  /** Messages that expired before their first delivery and are kept in the stream. */
   readonly #undelivered: Set<number> = new Set();
-  /** Undelivered messages whose dead letters are stored. Other consumers may still hold them. */
+  /** Undelivered messages whose dead letters are stored. Other consumers may still protect them. */
   readonly #released: Set<number> = new Set();
   readonly #keeping: Disposable | undefined;
   readonly #inFlight: Map<number, Disposable> = new Map();

@@ -279,7 +279,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   /**
-   * A running server is removed once it holds no replica. A server that is down is removed at once, as nothing can be copied from
+   * A running server is removed once it hosts no replica. A server that is down is removed at once, as nothing can be copied from
    * it.
    */
   #completeRemoval(peer: PeerId): void {

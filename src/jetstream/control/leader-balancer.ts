@@ -44,13 +44,13 @@ const movedPinMillis = 300_000;
 const longPinMillis = 3_600_000;
 const maxPinsPerReport = 1000;
 
-/** A reason not to balance a stream. Of two holds for one stream, the one from the later Raft term applies. */
+/** A reason not to balance a stream. Of two pins for one stream, the one from the later Raft term applies. */
 interface Pin {
   readonly group: string;
   readonly term: number;
-  /** The hold applies while this server leads; "" means any server. */
+  /** The pin applies while this server leads; "" means any server. */
   readonly leader: PeerId | "";
-  /** An operator chose the leader. The hold does not expire, and the leadership returns there after a failover. */
+  /** An operator chose the leader. The pin does not expire, and the leadership returns there after a failover. */
   readonly isChosen: boolean;
   /** In a report, the remaining time. Otherwise, the time of expiry on the monotonic clock. */
   readonly millis: number;
@@ -128,7 +128,7 @@ export class LeaderBalancer implements Disposable {
   readonly #deps: LeaderBalancerDeps;
   readonly #resources: DisposableStack = new DisposableStack();
   readonly #meters: WeakMap<AccountStream, Meter> = new WeakMap();
-  /** The latest report of each other server, without its holds. */
+  /** The latest report of each other server, without its pins. */
   readonly #reports: Map<PeerId, Report> = new Map();
   /** Keyed by group. Servers pass them on to each other, so they outlast a rolling restart. */
   readonly #pins: Map<string, Pin> = new Map();
@@ -411,7 +411,7 @@ export class LeaderBalancer implements Disposable {
 
   // --- reports
 
-  /** Also forgets the holds that have expired or whose stream was deleted, and the reports of removed servers. */
+  /** Also forgets the pins that have expired or whose stream was deleted, and the reports of removed servers. */
   #currentPins(): readonly Pin[] {
     const { state } = this.#deps.meta;
     for (const { group, isChosen, millis } of this.#pins.values()) {
@@ -456,7 +456,7 @@ export class LeaderBalancer implements Disposable {
       this.#acceptingSince.set(report.peer, this.#now);
     }
     if (before?.serverId !== report.serverId) {
-      // The sender has just started, and knows neither this server's load nor the holds.
+      // The sender has just started, and knows neither this server's load nor the pins.
       this.#roundsUntilRepeat = 0;
     }
     this.#reports.set(report.peer, { ...report, pins: [] });

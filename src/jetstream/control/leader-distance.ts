@@ -47,7 +47,7 @@ export class LeastDistances {
   }
 }
 
-/** "slower" if that holds for a client in any place. Otherwise "faster" if commits become faster even by the leader's least distances. */
+/** "slower" if that is true for a client in any place. Otherwise "faster" if commits become faster even by the leader's least distances. */
 export function transferEffect(
   voters: readonly PeerId[],
   leader: PeerId,

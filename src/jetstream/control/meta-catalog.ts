@@ -57,7 +57,7 @@ import { namesWithSubject } from "./local-catalog.ts";
 import type { RequestRouting } from "./request-routing.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
-/** A change that waits for a stream without a quorum holds up the next change to that stream for this long. */
+/** A change that waits for a stream without a quorum delays the next change to that stream for this long. */
 const maxBlockedChangeMillis = 2000;
 /** How long a create waits for servers that are connected and about to join the meta group. */
 const gatherMillis = 4000;
@@ -512,7 +512,7 @@ class MetaWaits {
     }
   }
 
-  /** `onDone` gets false after a timeout, which does not expire while `mayExtend` holds. */
+  /** `onDone` gets false after a timeout, which does not expire while `mayExtend` is true. */
   when(
     isMet: () => boolean,
     onDone: (isMet: boolean) => void,

@@ -250,7 +250,7 @@ export class StreamPlacement {
     return known.length > 0 ? known : [this.#deps.clusterName()];
   }
 
-  /** The cluster that holds the stream's assigned replicas, or else its leaving ones. */
+  /** The cluster that hosts the stream's assigned replicas, or else its leaving ones. */
   #clusterOf({ replicas, leaving }: Pick<PlacedStream, "replicas" | "leaving">): string {
     const { meta, clusterName } = this.#deps;
     const [known] = [...replicas, ...leaving].flatMap(

@@ -1,4 +1,4 @@
-// Holds this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
+// Keeps this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
 // is rebuilt from the log or fetched from a peer.
 
 import { VarintReader } from "../../formats/varint-reader.ts";

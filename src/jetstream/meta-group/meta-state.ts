@@ -1,4 +1,4 @@
-// Holds the meta group's state: servers, streams, and replicas that are assigned, leaving or waiting to be erased. Applying an
+// Keeps the meta group's state: servers, streams, and replicas that are assigned, leaving or waiting to be erased. Applying an
 // entry never fails, and applying it twice changes nothing.
 
 import { unreachable } from "../../base/assert.ts";

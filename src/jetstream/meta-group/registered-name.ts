@@ -20,7 +20,7 @@ export function nameToRegister(
   const peersNamed = (serverName: string): readonly PeerId[] =>
     [...registered.keys()].filter((one) => registered.get(one) === serverName);
   const present = registered.get(peer);
-  // A later holder of a name is a replacement, which has no place of its own yet.
+  // A later server with the same name is a replacement, which has no place of its own yet.
   const own = present !== undefined && peersNamed(present)[0] === peer ? present : undefined;
   const visited = new Set<string>();
   let name = wanted;

@@ -208,7 +208,7 @@ export class NatsCluster {
   }
 
   /**
-   * Without a current index, the blocks may hold messages that a limit had removed. The stream's Raft snapshot lists those, and
+   * Without a current index, the blocks may contain messages that a limit had removed. The stream's Raft snapshot lists those, and
    * nats-server removes them again when it starts. A snapshot of 2.9 is not used, because each block's index has the same facts.
    */
   removedFrom(stream: NatsStream): SequenceSet {

@@ -91,7 +91,7 @@ export class NatsFiles {
     return content;
   }
 
-  /** Whether `meta.sum` holds the hash of these bytes. */
+  /** Whether `meta.sum` contains the hash of these bytes. */
   hasMetaSum(bytes: Uint8Array, hashName: string): boolean {
     const hash = new DataView(new ArrayBuffer(hashBytes));
     hash.setBigUint64(0, this.deps.natsHashOf(hashName).of(bytes), true);

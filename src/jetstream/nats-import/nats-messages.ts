@@ -29,7 +29,7 @@ import type { FileKey, NatsFiles } from "./nats-files.ts";
 const blockName = /^(\d{1,10})\.blk$/;
 const blockIndexName = /^(\d{1,10})\.idx$/;
 const keyName = /^(\d{1,10})\.key$/;
-/** Other files that nats-server keeps next to its blocks. They hold nothing that the blocks and the index lack. */
+/** Other files that nats-server keeps next to its blocks. They contain nothing that the blocks and the index lack. */
 const otherName = /^(?:index\.db|thw\.db|sched\.db|\d+\.(?:key|idx|fss|new))$|\.tmp$/;
 /** Exists if nats-server stopped in the middle of a purge. */
 const purgedDirectory = "__new_msgs__";
@@ -66,7 +66,7 @@ export class NatsMessages {
   readonly #name: string;
   readonly #directory: string;
   readonly #blocks: readonly number[];
-  /** From the indexes of single blocks. Their removals hold even if a block has grown since. */
+  /** From the indexes of single blocks. Their removals apply even if a block has grown since. */
   readonly #oldBlocks: Map<number, IndexedBlock> = new Map();
   #plain: Uint8Array = new Uint8Array(0);
 

@@ -15,11 +15,11 @@ import {
 import { brokenLinksIn, NatsFiles, type NatsStoreDeps, namesIn } from "./nats-files.ts";
 import { NatsMessages } from "./nats-messages.ts";
 
-/** The directory of the system account that holds the Raft groups of a cluster. */
+/** The directory of the system account that contains the Raft groups of a cluster. */
 export const groupsDirectory = "_js_";
 const streamEntry =
   /^(?:meta\.(?:inf|sum|key)|sources\.db|msgs|obs|batches|__msgs__|__new_msgs__|\.snap-staging)$|\.tmp$/;
-/** Entries of the store directory that hold no data: a file system's own, and nats-server's staging area for restores. */
+/** Entries of the store directory that contain no data: a file system's own, and nats-server's staging area for restores. */
 const ignoredEntries: readonly string[] = ["lost+found", ".snap-staging"];
 
 /** Names are as in the file system. */
@@ -38,7 +38,7 @@ export interface NatsStream extends NatsStreamName {
   readonly messages: NatsMessages;
   readonly consumers: readonly NatsConsumer[];
   readonly sourcePositions: readonly unknown[] | null;
-  /** nats-server stopped while it held atomic batches that were not completely stored. */
+  /** nats-server stopped while it had atomic batches that were not completely stored. */
   readonly hasOpenBatches: boolean;
 }
 

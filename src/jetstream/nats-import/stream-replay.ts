@@ -113,7 +113,7 @@ export class StreamReplay {
   }
 
   /**
-   * Counts the purges with `keep` that the retained messages do not reflect. They are not replayed: the blocks may hold messages
+   * Counts the purges with `keep` that the retained messages do not reflect. They are not replayed: the blocks may contain messages
    * that a limit had removed, so the import cannot tell which messages such a purge kept.
    */
   get unappliedPurges(): number {

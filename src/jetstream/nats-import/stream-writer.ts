@@ -93,7 +93,7 @@ export class StreamWriter {
     this.#found.add(record, nanos);
   }
 
-  /** Waits until the previous block is durable, so that at most two blocks are held in memory. */
+  /** Waits until the previous block is durable, so that at most two blocks are kept in memory. */
   async endBlock(): Promise<void> {
     const store = this.store;
     const ticket = this.#ticket;

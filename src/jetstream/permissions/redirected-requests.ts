@@ -90,7 +90,7 @@ export class RedirectedRequests implements RedirectGuard {
 
 /**
  * Whether a restricted user's server inspects this consumer request under any subject: see `maySetDeadLetters` in the fabric. That
- * holds for the JSON that clients write, so a request without a mark is an unrestricted user's.
+ * is true for the JSON that clients write, so a request without a mark is an unrestricted user's.
  */
 function isRecognizable(text: string): boolean {
   const fields = text.startsWith("{") ? text.slice(1).trimStart() : "";

@@ -1,4 +1,4 @@
-// Holds a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
+// Keeps a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
 // as a running consumer is.
 
 import type { Gradual } from "../../base/gradual.ts";
@@ -122,7 +122,7 @@ export class ConsumerReplica implements StreamListener {
         const from = ledger.nextInStream;
         this.#replay ??= new Replay(ledger, this.#clock, true, this.activity);
         const isValid = this.#replay.run(bytes);
-        // The leader may have held back messages whose removal was waiting for its commit.
+        // The leader may have added messages to the backlog whose removal was waiting for its commit.
         dropMissingBacklogged(ledger, this.#stream.store, from);
         return isValid;
       }

@@ -58,7 +58,7 @@ function isDirect({ change, bytes }: ConsumerEntry): boolean {
   return description?.ok === true && description.value.config.direct;
 }
 
-/** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
+/** Entries contain configurations and states in their on-disk format, so the bytes are written unchanged. */
 async function write(
   stores: Stores,
   location: StreamLocation,

@@ -103,7 +103,7 @@ export interface StoreState {
   readonly lastTimeMicros: number;
   readonly lastRestNanos: number;
   readonly subjects: number;
-  /** The number of sequences between the first and the last that hold no message. */
+  /** The number of sequences between the first and the last that have no message. */
   readonly deleted: number;
 }
 
@@ -131,7 +131,7 @@ export interface StoreIndex {
   readonly unobservedChanges: number;
   /** Counts the subjects that have got their first message, each of which can lengthen a walk of the subjects. */
   readonly addedSubjects: number;
-  /** Returns the first sequence at or after `from` that holds no message. */
+  /** Returns the first sequence at or after `from` that has no message. */
   nextAbsent(from: number): number;
   /** Returns the number of messages from `first` to `last` inclusive. */
   countBetween(first: number, last: number): number;

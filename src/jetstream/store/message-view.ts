@@ -14,7 +14,7 @@ export class MessageView {
   /** Whole microseconds since 1970. The remaining nanoseconds (0 to 999) are in `restNanos`. */
   timeMicros = 0;
   restNanos = 0;
-  /** With `hasContent`, it holds the subject, the headers and the body in this order and without gaps. */
+  /** With `hasContent`, it contains the subject, the headers and the body in this order and without gaps. */
   bytes: Uint8Array = noBytes;
   subjectStart = 0;
   subjectLength = 0;

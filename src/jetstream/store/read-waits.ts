@@ -54,7 +54,7 @@ export class ReadRetry implements Disposable {
   }
 }
 
-/** Whether a read into this view was "unavailable" because the object that holds the message is missing or corrupt. */
+/** Whether a read into this view was "unavailable" because the object that contains the message is missing or corrupt. */
 export function isInDamagedObject({ tier }: MessageStore, { sequence }: MessageView): boolean {
   return (tier?.reads.damaged ?? []).some(
     ({ object }) => sequence >= object.firstSequence && sequence <= object.lastSequence,

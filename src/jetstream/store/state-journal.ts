@@ -1,4 +1,4 @@
-// Defines the interface of a journal for a small, frequently changing state, such as a consumer's. It holds a snapshot followed
+// Defines the interface of a journal for a small, frequently changing state, such as a consumer's. It contains a snapshot followed
 // by changes, and only the owner interprets the bytes.
 
 import type { RecoveredState } from "../../storage/file/journal-file.ts";

@@ -16,11 +16,11 @@ export interface Archive {
   readonly wrappedKey: Uint8Array;
 }
 
-/** An immutable object that holds the messages that were present in a range of sequences when it was written. */
+/** An immutable object that contains the messages that were present in a range of sequences when it was written. */
 export interface RemoteObject {
   /** The last part of its key: `<owner>-<epoch>-<firstSequence>-<attempt>-<random ID of the uploader>`. */
   readonly name: string;
-  /** Objects never overlap. The first and last sequence need not hold a message. */
+  /** Objects never overlap. The first and last sequence need not have a message. */
   readonly firstSequence: number;
   readonly lastSequence: number;
   /** The times of the first and last message in the object. */
@@ -79,7 +79,7 @@ export interface StoreTier {
   readonly archive: Archive | null;
   /** Why this server cannot unwrap the archive's key, and therefore cannot read its objects. Null if it can. */
   readonly keyProblem: string | null;
-  /** The objects that still hold a present message, in order. */
+  /** The objects that still contain a present message, in order. */
   readonly objects: readonly RemoteObject[];
   /** Every present message up to this sequence is in one of the objects. */
   readonly uploadedSequence: number;
@@ -95,7 +95,7 @@ export interface StoreTier {
   readonly pendingBytes: number;
   /** The total size of the objects. */
   readonly remoteBytes: number;
-  /** Erased messages that an object still holds, or that an upload in progress may hold. They survive a restart. */
+  /** Erased messages that an object still contains, or that an upload in progress may contain. They survive a restart. */
   readonly pendingErasures: SequenceView;
   /** No later message has been erased, so an object after it was not dropped because of an erasure. It survives a restart. */
   readonly lastErasedSequence: number;

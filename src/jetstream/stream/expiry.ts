@@ -36,7 +36,7 @@ const maxExtraRemovals = 8192;
  * publishers cannot outpace expiry.
  */
 const maxUncheckedRemovals = 5000;
-/** The interval at which consumers that hold expired messages are checked again. */
+/** The interval at which consumers that protect expired messages are checked again. */
 const recheckMicros = 1_000_000;
 
 export interface ExpiryDeps {
@@ -70,7 +70,7 @@ export class Expiry {
   #maxAgeMicros = 0;
   /** The stream's last sequence at the previous step. */
   #lastSeen = 0;
-  /** When the held messages were last checked. */
+  /** When the protected messages were last checked. */
   #checkedMicros = 0;
   /** A removal of the current run could not read its message. */
   #isUnreadable = false;
@@ -331,7 +331,7 @@ export class Expiry {
     return ages.agesFrom(sequence, timeMicros) + this.#maxAgeMicros;
   }
 
-  /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are held. */
+  /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are protected. */
   #nextExpiry(): number {
     const { protectedMessages } = this.#deps;
     const now = this.#now();

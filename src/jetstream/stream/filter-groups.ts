@@ -203,7 +203,7 @@ export class FilterGroups {
       return this.#literals.get(subject) ?? noGroups;
     }
     if (this.#byFilter.size > 2 * rememberedSubjects) {
-      // There are probably more subjects than the cache holds, and a miss costs more than the match.
+      // There are probably more subjects than the cache can store, and a miss costs more than the match.
       return this.#match(subject);
     }
     const known = this.#young.get(subject) ?? this.#remembered(subject);

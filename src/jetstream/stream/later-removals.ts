@@ -1,4 +1,4 @@
-// Retries removals that failed because the disk could not read the messages. Until they succeed, the stream holds more than
+// Retries removals that failed because the disk could not read the messages. Until they succeed, the stream stores more than
 // it should and keeps accepting messages. An entry that could only be applied in part is applied again on this server
 // alone: it is already committed, and other replicas have applied it.
 

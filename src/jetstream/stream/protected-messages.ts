@@ -4,7 +4,7 @@
 import type { FilterGroups } from "./filter-groups.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
-/** While this many messages are held, expiry pauses and the stream keeps its other expired messages. */
+/** While this many messages are protected, expiry pauses and the stream keeps its other expired messages. */
 const maxProtected = 1000;
 
 /** Lets a listener delay the removal of a message that matches its filter. */
@@ -17,7 +17,7 @@ export interface RemovalGuard {
 }
 
 export class ProtectedMessages {
-  /** Called when a message is released. It may be removed unless another guard holds it. */
+  /** Called when a message is released. It may be removed unless another guard protects it. */
   onReleased: (sequence: number) => void = () => undefined;
   readonly #groups: FilterGroups;
   readonly #guards: Map<StreamListener, RemovalGuard> = new Map();
@@ -48,13 +48,13 @@ export class ProtectedMessages {
     return this.#sequences.has(sequence);
   }
 
-  /** Registers a guard until the result is disposed. Messages that it still holds then are removed at their next check. */
+  /** Registers a guard until the result is disposed. Messages that it still protects then are removed at their next check. */
   keep(listener: StreamListener, guard: RemovalGuard): Disposable {
     this.#guards.set(listener, guard);
     return { [Symbol.dispose]: (): void => void this.#guards.delete(listener) };
   }
 
-  /** Calls every matching guard, without stopping at the first that holds the message, so that none waits for another. */
+  /** Calls every matching guard, without stopping at the first that protects the message, so that none waits for another. */
   protects(sequence: number, subject: string): boolean {
     let isProtected = false;
     for (const group of this.#groups.matching(subject)) {

@@ -57,7 +57,7 @@ export interface Cut {
   /** The sequence after the last message counted. */
   readonly below: number;
   readonly messages: number;
-  /** The ranges of sequences that hold the counted messages, in order. Each begins and ends with one of them. */
+  /** The ranges of sequences that contain the counted messages, in order. Each begins and ends with one of them. */
   readonly ranges: readonly SequenceRange[];
 }
 

@@ -1,4 +1,4 @@
-// Holds what all tiered streams of a server share: the bucket, its settings, and the keys that seal objects. It also defines the
+// Keeps what all tiered streams of a server share: the bucket, its settings, and the keys that seal objects. It also defines the
 // layout of the bucket. A server without a `tiered_storage` block has no instance.
 
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";

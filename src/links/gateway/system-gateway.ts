@@ -25,7 +25,7 @@ export class SystemGateway implements Disposable {
   readonly #gateway: GatewaySession;
   readonly #dialler: Dialler;
   #session: GatewaySession | null = null;
-  /** Set while the gateway's input is held. */
+  /** Set while the gateway's input is suspended. */
   #wait: Disposable | null = null;
 
   constructor(deps: SystemGatewayDeps, gateway: GatewaySession) {

@@ -1,4 +1,4 @@
-// Holds the cluster name. A server without a configured name generates one, and gives it up for a peer's configured name or for a
+// Keeps the cluster name. A server without a configured name generates one, and gives it up for a peer's configured name or for a
 // generated one that sorts later. All servers therefore agree, in whatever order they connect.
 
 import { newNuid } from "../../base/ids.ts";

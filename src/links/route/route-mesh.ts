@@ -403,7 +403,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#update();
   }
 
-  /** `kept` is the connection that holds the pool index. If the other server dialled again, it may have lost that one. */
+  /** `kept` is the connection that has the pool index. If the other server dialled again, it may have lost that one. */
   #closeSurplus(route: RouteSession, kept: RouteSession | undefined): void {
     route.log("debug", `Detected duplicate remote route ${goQuote(route.info.serverId)}`);
     if (route.isDialled) {
@@ -684,7 +684,7 @@ function supersedes(added: RouteSession, existing: RouteSession, own: LinkInfo):
     return existing.isDialled && (!ordersDials || serverId < own.serverId);
   }
   // The other server requests a pool index only if that index is free on its side when it receives our INFO. If it had
-  // confirmed the holder before then, it has lost the holder since.
+  // confirmed the existing connection before then, it has lost that connection since.
   const requestsIndexAfterInfo = ordersDials || (routePoolSize > 0 && routeAccount === "");
   return requestsIndexAfterInfo && existing.provenMillis < added.connection.startMillis;
 }

@@ -1,4 +1,4 @@
-// Checks the free space and the speed of the volume that holds this server's store.
+// Checks the free space and the speed of the volume that contains this server's store.
 
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { AsideSize, StoresStatus } from "../../jetstream/public/status.ts";

@@ -1,4 +1,4 @@
-// Holds the state of one /metrics response while it is generated: the requested options, the server view, and the number of rows
+// Keeps the state of one /metrics response while it is generated: the requested options, the server view, and the number of rows
 // omitted because of the limit.
 
 import { accepted, type Result, refused } from "../../base/result.ts";

@@ -1,4 +1,4 @@
-// Holds the QoS 1 and 2 messages of one session until the client has acknowledged them. Deliveries are numbered consecutively, and
+// Keeps the QoS 1 and 2 messages of one session until the client has acknowledged them. Deliveries are numbered consecutively, and
 // the packet identifier follows from the number, so every server that resumes the session uses the same one.
 
 import { type Message, messageBytes } from "./message.ts";
@@ -30,7 +30,7 @@ export const defaultQueueLimits: QueueLimits = {
   accountBytes: maxAccountQueueBytes,
 };
 
-/** The most that one queue may hold while its account is at the limit. */
+/** The most that one queue may contain while its account is at the limit. */
 export function shortQueueLimit(limits: QueueLimits, isConnected: boolean): number {
   const share = isConnected ? limits.accountBytes * shortConnectedShare : 0;
   return Math.min(limits.sessionBytes, Math.max(shortQueueBytes, share));

@@ -1,5 +1,5 @@
 // Translates between the properties of a version 5 message and NATS headers. A user property becomes a header of the same name
-// if a header can hold it unchanged, and otherwise travels in base64.
+// if a header can carry it unchanged, and otherwise travels in base64.
 
 import { textOfBytes, utf8Bytes, utf8Length } from "../../base/text.ts";
 import type { Publication } from "../packet/client-packets.ts";
@@ -18,7 +18,7 @@ import { subjectOfTopic, topicOfSubject } from "./topics.ts";
 const header = {
   format: "Nmqtt-Format",
   contentType: "Nmqtt-Content-Type",
-  /** The content type in base64, if a header cannot hold it. */
+  /** The content type in base64, if a header cannot carry it. */
   encodedContentType: "Nmqtt-Content-Type-Base64",
   correlation: "Nmqtt-Correlation",
   /** A user property as "name:value", both in base64. */

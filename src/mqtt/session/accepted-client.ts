@@ -393,7 +393,7 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#receiver?.subscriptions.leaveGroups();
   }
 
-  /** Gives up the session after a takeover. The connection still publishes the messages that a rate limit has held back. */
+  /** Gives up the session after a takeover. The connection still publishes the messages that a rate limit has delayed. */
   retire(cancelsWill: boolean): void {
     this.#will = cancelsWill ? null : this.#will;
     this.#receiver?.subscriptions.stopReceiving();

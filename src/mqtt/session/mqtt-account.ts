@@ -1,4 +1,4 @@
-// Holds the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
+// Keeps the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
 
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";

@@ -24,7 +24,7 @@ export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"
   readonly serverName: string;
   /** Whether the server is configured with routes, gateways or leaf nodes. */
   readonly isLinked: boolean;
-  /** Whether the JetStream store was imported from nats-server, and may hold its sessions. */
+  /** Whether the JetStream store was imported from nats-server, and may contain its sessions. */
   readonly hasImportedStore: boolean;
   options(): MqttOptions;
   /** The JetStream domain in which an account's streams are, or null for the default one. */

@@ -29,7 +29,7 @@ export interface PacketHandler {
   readonly maxPacketBytes: number;
   /** No packet may be read now. The handler calls the connection's `resumeInput` later. */
   readonly isWaiting: boolean;
-  /** Called before packets are read. True if a rate limit holds the connection before its session begins, or if it was closed. */
+  /** Called before packets are read. True if a rate limit suspends the connection before its session begins, or if it was closed. */
   waitsToBegin(): boolean;
   /** Checks the first byte of a packet, which may be incomplete. Throws PacketError. */
   checkType(first: number): void;

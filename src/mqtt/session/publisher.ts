@@ -61,7 +61,7 @@ interface Response {
   isBlocking: boolean;
   /** The session log has, or is getting, the message or its receipt under this packet identifier. */
   isLogged: boolean;
-  /** The subject under which the held message is queued when the other writes have completed, or null. */
+  /** The subject under which the unreleased message is queued when the other writes have completed, or null. */
   releaseSubject: string | null;
 }
 
@@ -86,7 +86,7 @@ export class Publisher {
   /** The response to the message that is in the fabric. */
   #current: Response | null = null;
   #deferred: (() => Outgoing | null) | null = null;
-  /** By packet identifier: the receipts of QoS 2 messages, and held messages that may not have reached their receivers. */
+  /** By packet identifier: the receipts of QoS 2 messages, and unreleased messages that may not have reached their receivers. */
   #unreleased: Map<number, Message> | null;
   #aliases: string[] | null = null;
 
@@ -345,7 +345,7 @@ export class Publisher {
     return null;
   }
 
-  /** Publishes a message that the session holds, unless it is a receipt. It is released when all other writes have completed. */
+  /** Publishes a message that the session stores, unless it is a receipt. It is released when all other writes have completed. */
   #publishUnreleased(message: Message, response: Response): Outgoing | null {
     if (message.subject === receipt.subject) {
       this.#complete(response);
@@ -369,7 +369,7 @@ export class Publisher {
     return this.#publishUnreleased(message ?? receipt, response);
   }
 
-  /** Returns the operations that end what the session holds, and queue it under the subject unless that is empty. */
+  /** Returns the operations that end what the session stores, and queue it under the subject unless that is empty. */
   #release(packetId: number, subject: string, keepsReceipt: boolean): readonly Operation[] {
     const { stored, mqttAccount } = this.#device;
     const session = stored?.number ?? 0;
@@ -427,7 +427,7 @@ export class Publisher {
     }
   }
 
-  /** Appends a response that is held until `#complete` has been called for it. */
+  /** Appends a response that is delayed until `#complete` has been called for it. */
   #respond(type: number, packetId: number, bytes: number): Response {
     const response: Response = {
       type,

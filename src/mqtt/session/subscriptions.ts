@@ -256,7 +256,7 @@ function covers({ subscription, refs }: Active, subject: string): boolean {
 export class SmallMap<Key, Value extends object> {
   #key: Key | null = null;
   #value: Value | undefined = undefined;
-  /** Holds all entries once there has been a second one. */
+  /** Contains all entries once there has been a second one. */
   #map: Map<Key, Value> | null = null;
 
   get size(): number {

@@ -1,5 +1,5 @@
 // Copies the persistent sessions of an imported nats-server store into the session log, once, before the account's first client
-// is accepted. nats-server's streams are only read, apart from one message that holds a lease on this work and then its result.
+// is accepted. nats-server's streams are only read, apart from one message that contains a lease on this work and then its result.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { minOf } from "../../base/lists.ts";
@@ -222,7 +222,7 @@ export class InheritedSessions {
     this.#sessions += 1;
   }
 
-  /** Merges the session's consumers by stream sequence. A message that several of them hold is queued once. */
+  /** Merges the session's consumers by stream sequence. A message that several of them contain is queued once. */
   async *#queued(session: number, record: JsonObject): AsyncGenerator<Operation> {
     const subscriptions = objectIn(record["subs"]);
     const cursors: Cursor[] = [];

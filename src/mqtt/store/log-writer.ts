@@ -39,7 +39,7 @@ export interface Submission {
   readonly operation: Operation | null;
   /** Further operations, which are written in the same entry or not at all. */
   readonly following?: readonly Operation[];
-  /** If given, the operation is written only if this holds before or after the log has been read to its end. */
+  /** If given, the operation is written only if this is true before or after the log has been read to its end. */
   readonly isNeeded?: () => boolean;
   readonly onDone?: OnStored | undefined;
 }

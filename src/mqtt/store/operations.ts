@@ -48,7 +48,7 @@ export const unsetExpiry = 0xffffffff;
 export const neverExpires = 0xfffffffe;
 
 /**
- * Is held in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish a held message at PUBREL,
+ * Is stored in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish an unreleased message at PUBREL,
  * and discard this one because its subject is reserved. They send PUBCOMP only if it has QoS 2.
  */
 export const receipt: Message = {
@@ -130,7 +130,7 @@ export type Operation =
       readonly packetId: number;
       readonly message: Message;
     }
-  /** Publishes a held message once, under its mapped subject. An empty subject discards it. */
+  /** Publishes an unreleased message once, under its mapped subject. An empty subject discards it. */
   | ({
       readonly kind: "release";
       readonly session: number;

@@ -1,4 +1,4 @@
-// Holds the persistent sessions of one account, and applies the entries of the session log to them. The result depends only on the
+// Keeps the persistent sessions of one account, and applies the entries of the session log to them. The result depends only on the
 // entries, so all servers that follow the log agree.
 
 import { unreachable } from "../../base/assert.ts";

@@ -1,4 +1,4 @@
-// Encodes and decodes a journal batch, which holds one turn's changes for all groups:
+// Encodes and decodes a journal batch, which contains one turn's changes for all groups:
 //
 //    +------+-------+-------+-- ... --+--------+------+
 //    | head | entry | entry |         | filler | tail |     tail: a copy of the head, in a different sector
@@ -53,7 +53,7 @@ export interface GroupSummary {
   readonly member: MemberId;
   readonly state: SavedState;
   readonly snapshotPoint: SnapshotPoint;
-  /** True if this batch holds all entries after the snapshot point, so that the group needs no earlier batch. */
+  /** True if this batch contains all entries after the snapshot point, so that the group needs no earlier batch. */
   readonly isComplete: boolean;
   /** The end of the log after this batch. */
   readonly lastIndex: number;
@@ -276,7 +276,7 @@ export class BatchWriter {
     }
   }
 
-  /** Adds a record that holds the output of `#writer`, followed by `payload`. */
+  /** Adds a record that contains the output of `#writer`, followed by `payload`. */
   #record(kind: number, payload: Uint8Array): void {
     const { length } = this.#writer;
     const at = this.#begin(kind, length + payload.length);

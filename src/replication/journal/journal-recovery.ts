@@ -343,7 +343,7 @@ class GroupHistory {
   #log: RaftLog = new RaftLog();
   /** True if the end of the log could not be reconstructed. */
   #isBroken = false;
-  /** A later batch is missing. It may have held a higher term, a vote or more entries of this group. */
+  /** A later batch is missing. It may have contained a higher term, a vote or more entries of this group. */
   mayBeStale = false;
 
   /** Adds the group's part of a batch that is stored in `segment`. */

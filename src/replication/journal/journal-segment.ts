@@ -1,4 +1,4 @@
-// Defines the names and headers of journal segments. A header holds a magic number, the checksum salt, the segment number and the
+// Defines the names and headers of journal segments. A header contains a magic number, the checksum salt, the segment number and the
 // journal's owner, and is repeated in a second page. Version 2 stores its batches in stamped blocks; version 1 is only read.
 
 import { utf8Text } from "../../base/bytes.ts";

@@ -47,7 +47,7 @@ const minReserveBytes = 64 * 1024;
 const maxReserveBytes = 8 * 1024 * 1024;
 /** How far the term ceiling is raised above the highest term, so that few elections have to wait for its sync. */
 const termHeadroom = 64;
-/** Without a watermark, lost batches are assumed to have held fewer elections than this. */
+/** Without a watermark, lost batches are assumed to have contained fewer elections than this. */
 const maxLostTerms = 1024;
 const noGroups: readonly string[] = [];
 
@@ -96,7 +96,7 @@ export class Journal {
   /** The segments that this process has begun. Only they are appended to, so batches after a torn one never come back. */
   readonly #files: Map<number, WalFile> = new Map();
   readonly #spares: Spare[] = [];
-  /** Segments below this number may hold erased messages, and are not recycled. */
+  /** Segments below this number may contain erased messages, and are not recycled. */
   #recycleFrom = 0;
   #quietRests = 0;
   #nextSegment: number;
@@ -400,7 +400,7 @@ export class Journal {
           ? Math.max(termCeiling, term + headroom)
           : termCeiling;
     }
-    // The entries of a removed group may hold erased messages, and the previous run may have ended before it rewrote them.
+    // The entries of a removed group may contain erased messages, and the previous run may have ended before it rewrote them.
     const hasRemoved = [...groups.values()].some(({ last }) => last?.member === noMember);
     const mustRewrite = hasLost || hasPlaintext || hasRemoved || hasRecycled;
     return {

@@ -3,7 +3,7 @@
 //
 // The file is overwritten in place after every batch and synced about once a second. It is exact after a process crash, and a lower
 // bound after a power failure. To detect truncation then too, the last segment is kept longer than its content, and that length is
-// synced here in advance. The file holds the record twice, within one sector.
+// synced here in advance. The file contains the record twice, within one sector.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";

@@ -36,7 +36,7 @@ export interface Cached {
 export class BlockCache {
   readonly limitBytes: number;
   readonly buffers: BlockBuffers;
-  /** Holds the pages of `RecordHeads`, which blocks must not displace. */
+  /** Caches the pages of `RecordHeads`, which blocks must not displace. */
   readonly heads: Pick<Ring, "add" | "remove" | "limitBytes">;
   readonly #usual: Ring;
   readonly #transient: Ring;

@@ -1,5 +1,5 @@
 // Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed without copying. Like that
-// module, it is shared by all servers in a process. It does not track which caller holds a buffer.
+// module, it is shared by all servers in a process. It does not track which caller owns a buffer.
 
 import { pushAll } from "../../base/lists.ts";
 import type { Memory } from "../../ports/memory.ts";

@@ -21,7 +21,7 @@ const blockOverhead = 400;
 export class Block implements Cached {
   bytes: Uint8Array<ArrayBuffer>;
   view: DataView;
-  /** The number of bytes that hold records. */
+  /** The number of bytes that contain records. */
   used: number;
   /** The number of those bytes that have been written to the file. */
   written: number;
@@ -39,7 +39,7 @@ export class Block implements Cached {
   isSummed = false;
   /** True once the block has been added to the cache. */
   isCached = false;
-  /** True after eviction. A holder of this block must look it up again. */
+  /** True after eviction. A caller with a reference to this block must look it up again. */
   isGone = false;
   /** Called when the cache evicts the block. */
   onEvict: (() => void) | null = null;

@@ -1,4 +1,4 @@
-// Holds the readers that wait for the same data, whether it comes from the disk or from the bucket of tiered storage.
+// Tracks the readers that wait for the same data, whether it comes from the disk or from the bucket of tiered storage.
 
 import { forEachInBatches } from "../../base/gradual.ts";
 import type { Timers } from "../../ports/timers.ts";

@@ -39,7 +39,7 @@ export class SingleRecord implements Records {
     this.#length = files.read(path, this.bytes, 0, length, start);
   }
 
-  /** Returns false if the bytes do not hold the message with a valid checksum. */
+  /** Returns false if the bytes do not contain the message with a valid checksum. */
   select(sequence: number, checksum: RecordChecksum, salt: bigint): boolean {
     const { bytes, view } = this;
     for (let at = 0; at + recordOverhead <= this.#length; ) {

@@ -94,7 +94,7 @@ export class AssetSealer implements Sealer {
     return encoded === null || encoded.length >= bytes.length ? null : encoded;
   }
 
-  /** Returns the head of the next frame, which holds a new nonce, and the key for that frame. */
+  /** Returns the head of the next frame, which contains a new nonce, and the key for that frame. */
   #nextHead(
     cipher: CipherName,
     key: Uint8Array,

@@ -10,13 +10,13 @@ import type { Directories } from "./directories.ts";
 import { readAll } from "./open-files.ts";
 import type { SyncGate } from "./sync-gate.ts";
 
-/** The header holds the magic number "MDG1" (little-endian) and the content length. */
+/** The header contains the magic number "MDG1" (little-endian) and the content length. */
 const headBytes = 8;
 const tailBytes = 8;
 /** Longer content is written without being copied into its frame. */
 const maxCopiedBytes = 256 * 1024;
 const magic = 0x3147444d;
-/** The suffix of the temporary file that holds the new content until it is durable. */
+/** The suffix of the temporary file that contains the new content until it is durable. */
 export const temporarySuffix = ".tmp";
 
 export interface AtomicDisk {

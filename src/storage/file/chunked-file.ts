@@ -100,7 +100,7 @@ export class ChunkedReader implements ByteSource {
   readonly #checksum: RecordChecksum;
   readonly #sealer: Sealer | null;
   #chunk: Uint8Array = new Uint8Array(0);
-  /** Holds the current chunk as it is stored, and is reused for the next one. */
+  /** Buffers the current chunk as it is stored, and is reused for the next one. */
   #buffer: Uint8Array = new Uint8Array(0);
   #at = 0;
   /** The file offsets of the current chunk and of the next one. */
@@ -126,7 +126,7 @@ export class ChunkedReader implements ByteSource {
       this.#at += length;
       return taken;
     }
-    // A sealed file can hold more than its size, so the length cannot be checked in advance.
+    // A sealed file can contain more than its size, so the length cannot be checked in advance.
     const taken = new Uint8Array(length);
     return this.takeInto(taken) ? taken : null;
   }

@@ -6,7 +6,7 @@ import type { Disk } from "../../ports/disk.ts";
 
 const name = ".clean";
 
-/** Syncs the volume unless the last shutdown was clean. A directory that holds only `lockName` is new. Throws DiskError. */
+/** Syncs the volume unless the last shutdown was clean. A directory that contains only `lockName` is new. Throws DiskError. */
 export function checkCleanShutdown(
   assets: OpenAssets,
   disk: Disk,

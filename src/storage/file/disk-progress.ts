@@ -10,7 +10,7 @@ import type { Timers } from "../../ports/timers.ts";
 const restPollMillis = 200;
 const alertPollMillis = 20;
 const suspectMillis = 50;
-/** The time that a healthy disk would need for the bytes in flight, at this rate, is not held against the disk. */
+/** The time that a healthy disk would need for the bytes in flight, at this rate, does not count against the disk. */
 const minBytesPerMilli = 32 * 1024;
 /** A sync that begins beside this many others measures their queue, and not the disk. */
 const maxSampledSyncs = 16;

@@ -192,7 +192,7 @@ export class GroupCommit {
     this.#timer.stop();
   }
 
-  /** While the disk is stalled, changes stay with their owners, whose limits hold back the publishers. */
+  /** While the disk is stalled, changes stay with their owners, whose limits suspend the publishers. */
   #waitsForDisk(): boolean {
     const isStalled = this.#queue?.isStalled === true;
     if (isStalled && !this.#awaitsDisk) {

@@ -227,7 +227,7 @@ export class JournalFile implements Committed {
 
   #take(found: FoundJournal): void {
     const { snapshot, changes } = found;
-    // An empty snapshot without changes is an interrupted first write, and holds no state.
+    // An empty snapshot without changes is an interrupted first write, and contains no state.
     const isEmpty = snapshot.length === 0 && changes.length === 0;
     this.#recovered = isEmpty ? null : { snapshot, changes };
     this.#setGeneration(found.generation);

@@ -46,7 +46,7 @@ export class MirroredJournal {
     return this.#size === 0 || changeBytes > Math.max(minChangeBytes, this.#snapshotBytes);
   }
 
-  /** Returns null if neither file exists. Throws DiskError, also if neither holds a snapshot. */
+  /** Returns null if neither file exists. Throws DiskError, also if neither contains a snapshot. */
   read(): FoundJournal | null {
     const copies = this.#names.map((name) => this.#readCopy(`${this.#directory}/${name}`));
     const [newest] = copies.filter((copy) => copy !== null).sort((a, b) => b.serial - a.serial);

@@ -1,4 +1,4 @@
-// Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync holds a file descriptor and a
+// Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync uses a file descriptor and a
 // thread, and ten thousand assets may request one at the same time.
 
 import { trampoline } from "../../base/lists.ts";

@@ -1,4 +1,4 @@
-// Reads and writes a log's checkpoint, which speeds up recovery. It holds the state of the log and of its owner up to a position.
+// Reads and writes a log's checkpoint, which speeds up recovery. It contains the state of the log and of its owner up to a position.
 // The file is disposable: without it, recovery scans the whole log.
 
 import type { ByteSnapshot } from "../../base/byte-snapshot.ts";

@@ -187,7 +187,7 @@ export class LogCompaction {
     this.#schedule(pauseMillis);
   }
 
-  /** Requests a rewrite of a segment that holds data to erase, or that has been repaired. */
+  /** Requests a rewrite of a segment that contains data to erase, or that has been repaired. */
   want(segment: Segment): void {
     this.#refused.delete(segment);
     this.#wanted.add(segment);
@@ -207,7 +207,7 @@ export class LogCompaction {
     return this.#wanted.has(segment) && !this.#refused.has(segment);
   }
 
-  /** True if a temporary or replaced file may hold records of the segment. Null stands for the segments that were dropped. */
+  /** True if a temporary or replaced file may contain records of the segment. Null stands for the segments that were dropped. */
   mayHaveCopy(segment: Segment | null): boolean {
     const work = this.#work;
     const isCopied =
@@ -553,7 +553,7 @@ export class LogCompaction {
     ) {
       return false;
     }
-    // The block before the record has the same first sequence if it holds only tombstones and markers.
+    // The block before the record has the same first sequence if it contains only tombstones and markers.
     const isLast = work.entry + 1 === table.count || table.firstOf(work.entry + 1) > sequence;
     const length = table.endOf(work.entry) - table.offsetOf(work.entry);
     if (!isLast || sequence > segment.lastSequence || head.length !== length) {

@@ -100,7 +100,7 @@ export class LogErasing {
     return sinceMillis < unsharedMillis || this.isPending;
   }
 
-  /** Holds back the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
+  /** Delays the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
   #leaveRedoLog(): void {
     const { group, log } = this.#deps;
     const { directory } = this.#log;

@@ -13,7 +13,7 @@ export interface LogOwner {
   onMissing(sequence: number): void;
   /** Reports that a leading segment has left the log. The owner must pass it to `deleteLater`, now or later, in this order. */
   onDropped(segment: Segment): void;
-  /** Reports that the files of dropped segments must be deleted now, because they may hold a message that is being erased. */
+  /** Reports that the files of dropped segments must be deleted now, because they may contain a message that is being erased. */
   onErasing(): void;
   /** Called before a batch is written. Throws DiskError. */
   beforeWrite(): void;
@@ -33,7 +33,7 @@ export interface SegmentedLogContext extends LogEnd {
   readonly sealer: Sealer | null;
   /** In a relaxed log, a change counts as durable once it is written, and is synced later. */
   readonly isRelaxed: boolean;
-  /** A Raft log holds the same changes, so a busy log collects those of several turns in one write. */
+  /** A Raft log contains the same changes, so a busy log collects those of several turns in one write. */
   readonly isReplayable?: boolean;
   /** The existing segments; writing continues in the last one. The list is empty for a new log. */
   readonly list: SegmentList;

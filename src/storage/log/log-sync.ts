@@ -446,7 +446,7 @@ export class LogSync {
     for (const { path } of due) {
       const failure = failureOf(() => files.remove(path));
       if (failure !== null) {
-        // The file holds no live data, and the next startup finds it again.
+        // The file contains no live data, and the next startup finds it again.
         log.warn(`JetStream: ${failure.message}`);
       }
     }

@@ -97,7 +97,7 @@ export class LogWalk implements RecordVisitor {
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
     if (!this.#reader.each(bytes, view, at, this.#visitInner)) {
-      // A frame's header holds its last sequence.
+      // A frame's header contains its last sequence.
       this.#pendingBytes += view.getUint32(at, true);
       this.#account(readUint64(view, at + fieldOffset.timeMicros));
     }
@@ -128,7 +128,7 @@ export class LogWalk implements RecordVisitor {
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       this.#message(bytes, view, at, sequence);
     } else if (kind === recordKind.footer && this.#pendingBytes > 0 && sequence >= this.#next) {
-      // The footer holds the segment's last sequence, unless that message was already unreadable when the segment was finished.
+      // The footer contains the segment's last sequence, unless that message was already unreadable when the segment was finished.
       this.#account(sequence);
     }
   }
@@ -164,7 +164,7 @@ export class LogWalk implements RecordVisitor {
     this.#visitor.skipped(next, timeMicros, view.getUint16(at + fieldOffset.restNanos, true));
   }
 
-  /** Uses the first message after an unreadable range to determine which sequences the range held. */
+  /** Uses the first message after an unreadable range to determine which sequences the range contained. */
   #accountBefore(sequence: number, leftOut: number): void {
     if (this.#pendingBytes === 0) {
       return;

@@ -350,7 +350,7 @@ export class LogWriter {
     return this.#segment.wasRead || this.#wasPreviousRead || isBurst;
   }
 
-  /** Computes the checksum of a large block. It holds a single record, so no more are added afterwards. */
+  /** Computes the checksum of a large block. It contains a single record, so no more are added afterwards. */
   #sum(block: Block): void {
     const { bytes, view, written, used } = block;
     this.#deps.checksum.seal(bytes, view, written, used, this.#reader.salt);

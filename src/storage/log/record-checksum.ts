@@ -98,7 +98,7 @@ export class RecordChecksum {
     );
   }
 
-  /** Compresses or encrypts records, and wraps them in a checksummed frame record, whose header holds their sequence range. */
+  /** Compresses or encrypts records, and wraps them in a checksummed frame record, whose header contains their sequence range. */
   frameOf(
     sealer: Sealer,
     records: Uint8Array,

@@ -10,7 +10,7 @@ export interface RecordVisitor {
   moved?(origin: number): void;
   /** Reports a valid record at `at`. */
   record(bytes: Uint8Array, view: DataView, at: number): void;
-  /** Reports that bytes[from, to) hold no valid record. `to` is the start of the next valid record, or the end of the data. */
+  /** Reports that bytes[from, to) contain no valid record. `to` is the start of the next valid record, or the end of the data. */
   damaged(bytes: Uint8Array, view: DataView, from: number, to: number): void;
 }
 

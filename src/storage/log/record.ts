@@ -127,7 +127,7 @@ export function readMicros(view: DataView, at: number): number {
 const shortCopy = 12;
 
 /**
- * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences directly before it that hold no
+ * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences directly before it that have no
  * message, and `back` is the distance to the previous message with the same subject.
  */
 export function writeMessage(

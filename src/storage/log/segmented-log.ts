@@ -435,7 +435,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#sync.removeLater(segment.path, this.written);
   }
 
-  /** Takes leading segments out of the log, whatever they hold. Their files stay until `deleteFiles` is called. */
+  /** Takes leading segments out of the log, whatever they contain. Their files stay until `deleteFiles` is called. */
   takeHead(count: number): readonly Segment[] {
     assert(count < this.list.segments.length, "the active segment cannot leave the log");
     const taken = this.list.takeHead(count);

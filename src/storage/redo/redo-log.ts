@@ -30,7 +30,7 @@ const redoBytesPerCost = 1024 * 1024;
 const minRedoFileBytes = 4 * 1024 * 1024;
 /** The spare is deleted when there has been no redo file for this long. */
 const spareMillis = 500;
-/** A file is deleted after this many uses, because its end may still hold removed messages from the first one. */
+/** A file is deleted after this many uses, because its end may still contain removed messages from the first one. */
 const maxUses = 32;
 
 type CoveredFile = Pick<SharedFile, "path" | "directory" | "isSuspect" | "secure">;

@@ -10,7 +10,7 @@ export interface SharedFile {
   readonly directory: string;
   /** The path and header checksums with which each of the file's redo records starts. */
   readonly identity: Uint8Array;
-  /** True if the file's owner has failed. The file may then lack data that its redo records hold. */
+  /** True if the file's owner has failed. The file may then lack data that its redo records contain. */
   readonly isSuspect: boolean;
   /** Makes the shared writes durable in the file itself. `onDone` may be called at once. After a failure, `isSuspect` is true. */
   secure(onDone: () => void): void;

@@ -1,5 +1,5 @@
 // Reads ranges of segments without waiting for the device. A range that is not in the page cache is cold: its read starts a load in the
-// background and throws, and the caller repeats it when the load has ended. Loads hold no data, so files may change meanwhile.
+// background and throws, and the caller repeats it when the load has ended. Loads keep no data, so files may change meanwhile.
 
 import { assert } from "../../base/assert.ts";
 import { Ring } from "../../base/ring.ts";

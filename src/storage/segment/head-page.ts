@@ -1,4 +1,4 @@
-// Holds the heads of some thousand messages in about 20 bytes each. A head is a record's fixed fields and its subject, which is all
+// Keeps the heads of some thousand messages in about 20 bytes each. A head is a record's fixed fields and its subject, which is all
 // that the removal of a message needs. The page has each subject once, and the equally long messages of a run share one row.
 
 import type { Cached } from "../block/block-cache.ts";

@@ -26,7 +26,7 @@ export class ReadAhead {
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Whether a segment's file holds its records as they are, and a first block with this many bytes leaves space for others. */
+  /** Whether a segment's file contains its records as they are, and a first block with this many bytes leaves space for others. */
   static suits(segment: Segment, firstBytes: number): boolean {
     const isPlain = !segment.isSealed && !segment.isDamaged && segment.restored === null;
     return isPlain && firstBytes < readAheadBytes / 2;
@@ -39,7 +39,7 @@ export class ReadAhead {
   }
 
   /**
-   * Appends the blocks after the one that holds `sequence`, until the buffer has `wantedBytes`, is full or has the segment's last
+   * Appends the blocks after the one that contains `sequence`, until the buffer has `wantedBytes`, is full or has the segment's last
    * block. It never throws: the caller's next ordinary read finds the disk error or the damage, and handles it.
    */
   addBlocksAfter(segment: Segment, sequence: number, wantedBytes: number, salt: bigint): void {

@@ -1,4 +1,4 @@
-// Holds a log's segments in order and finds the block that contains a message. The last block found is remembered, so sequential
+// Keeps a log's segments in order and finds the block that contains a message. The last block found is remembered, so sequential
 // reads need no lookup.
 
 import { assert } from "../../base/assert.ts";

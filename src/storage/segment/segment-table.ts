@@ -1,4 +1,4 @@
-// Holds the file offset and first sequence of each block of a segment, and builds that table for a segment without a footer. The
+// Keeps the file offset and first sequence of each block of a segment, and builds that table for a segment without a footer. The
 // tables of finished segments are loaded on demand and cached like blocks.
 
 import { blockBytes } from "../block/block.ts";

@@ -1,4 +1,4 @@
-// Holds the in-memory state of one segment file: its sequence range, live counts and cached blocks. It also derives the file's
+// Keeps the in-memory state of one segment file: its sequence range, live counts and cached blocks. It also derives the file's
 // name and header, but performs no I/O.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -43,7 +43,7 @@ export class Segment {
   removedBelow = 0;
   /** The number of tombstones written since the log was opened. */
   tombstones = 0;
-  /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
+  /** Records that the file lacks and that were restored, by sequence. They are kept here until the segment is rewritten. */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
   /** True if a compaction wrote the file. */
   isCompacted = false;

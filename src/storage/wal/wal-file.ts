@@ -81,7 +81,7 @@ export class WalFile implements WalPosition {
   }
 }
 
-/** Deletes the spares of an earlier run, which may hold erased messages or plaintext. Throws DiskError. */
+/** Deletes the spares of an earlier run, which may contain erased messages or plaintext. Throws DiskError. */
 export function removeSpares({ disk, files }: LogDeps, directory: string): void {
   const names = disk.isDirectory(directory) ? disk.list(directory) : [];
   const spares = names.filter((name) => /^\.\d+\.spare$/.test(name));

@@ -1,5 +1,5 @@
 // Defines how the Raft journal and the redo log store batches in files that are overwritten. A batch fills whole blocks, and every
-// sector ends with a stamp, so recovery knows which sectors a power failure left unwritten, whatever they held before.
+// sector ends with a stamp, so recovery knows which sectors a power failure left unwritten, whatever they contained before.
 //
 //    sector: content (504 bytes), state (u32), generation (u32, scrambled with the state)
 //    state:  bytes of content in the block (bits 0-11), the block ends its batch (bit 12), blocks that were durable (bits 13-31)

@@ -1,4 +1,4 @@
-// The admission contract: every rule holds for every kind of session that it can apply to.
+// The admission contract: every rule applies to every kind of session that it can apply to.
 
 import { describe, expect, test } from "bun:test";
 import { createPublicKey } from "node:crypto";
@@ -234,7 +234,7 @@ describe.each([...allKinds])("$name", (kind) => {
     ];
     const otherTypes = types.filter((type) => type !== kind.type);
 
-    test("allowed_connection_types holds for users, no_auth_user included", async () => {
+    test("allowed_connection_types applies to users, no_auth_user included", async () => {
       const config = (allowed: readonly string[]): string =>
         `${withUser(`allowed_connection_types: [${allowed.join()}]`)}\nno_auth_user: a`;
       await using to = await AdmissionServer.start(config([kind.type]));
@@ -245,7 +245,7 @@ describe.each([...allKinds])("$name", (kind) => {
       expect(await accountOf(kind, to, {})).toBeNull();
     });
 
-    test("the connection types, source addresses and times of a JWT hold", async () => {
+    test("the connection types, source addresses and times of a JWT apply", async () => {
       const operated = new Operated();
       await using to = await operated.start();
       const clock = (millis: number): string =>
@@ -278,7 +278,7 @@ describe.each([...allKinds])("$name", (kind) => {
       }
     });
 
-    test("publish permissions hold", async () => {
+    test("publish permissions apply", async () => {
       await using to = await AdmissionServer.start(
         withUser('permissions { publish { deny: "data.no" } }'),
       );
@@ -291,24 +291,27 @@ describe.each([...allKinds])("$name", (kind) => {
   });
 
   describe("limits", () => {
-    test.each(["server", "account", "user"])("the payload limit of the %s holds", async (whose) => {
-      const operated = new Operated();
-      const ofAccount = whose === "account" ? { limits: { payload: 100 } } : {};
-      await using to = await operated.start(
-        ofAccount,
-        {},
-        whose === "server" ? "max_payload: 100" : "",
-      );
-      const peer = await connected(
-        kind.connect(to, operated.user(whose === "user" ? { payload: 100 } : {})),
-      );
-      const seen = observe(to, operated.account.id);
-      await peer.publish("data.a", "x".repeat(100));
-      await peer.publish("data.b", "x".repeat(101));
-      expect(seen).toEqual(["data.a 100"]);
-      // The dashboard rejects a message above the limit in INFO itself, and keeps its connection.
-      expect(await peer.isOpen()).toBe(kind === dashboard);
-    });
+    test.each(["server", "account", "user"])(
+      "the payload limit of the %s applies",
+      async (whose) => {
+        const operated = new Operated();
+        const ofAccount = whose === "account" ? { limits: { payload: 100 } } : {};
+        await using to = await operated.start(
+          ofAccount,
+          {},
+          whose === "server" ? "max_payload: 100" : "",
+        );
+        const peer = await connected(
+          kind.connect(to, operated.user(whose === "user" ? { payload: 100 } : {})),
+        );
+        const seen = observe(to, operated.account.id);
+        await peer.publish("data.a", "x".repeat(100));
+        await peer.publish("data.b", "x".repeat(101));
+        expect(seen).toEqual(["data.a 100"]);
+        // The dashboard rejects a message above the limit in INFO itself, and keeps its connection.
+        expect(await peer.isOpen()).toBe(kind === dashboard);
+      },
+    );
 
     test("a payload limit that a reload lowers applies to the open session", async () => {
       await using to = await AdmissionServer.start(withUser());
@@ -375,7 +378,7 @@ describe.each([...allKinds])("$name", (kind) => {
       await expectLimited(to, await connected(kind.connect(to, userA)), withUser());
     });
 
-    test.if(kind.listener !== null)("a limit holds over TLS", async () => {
+    test.if(kind.listener !== null)("a limit applies over TLS", async () => {
       const tls = { [kind.listener ?? "client"]: "" };
       await using to = await AdmissionServer.start({
         config: limitedUser,
@@ -517,7 +520,7 @@ describe.each([...allKinds])("$name", (kind) => {
       expect([told, type]).toEqual(isLeafnode ? ["Leafnode", undefined] : ["Client", clientType]);
     });
 
-    test("the permissions, limits and expiry in its reply hold", async () => {
+    test("the permissions, limits and expiry in its reply apply", async () => {
       const callout = new Callout();
       await using to = await AdmissionServer.start(callout.config);
       const nats = { payload: 50, pub: { deny: ["data.no"] } };
@@ -546,7 +549,7 @@ describe.each([...allKinds])("$name", (kind) => {
 });
 
 describe.each([...subscribingKinds])("subscriptions of $name", (kind) => {
-  test("subscribe permissions hold", async () => {
+  test("subscribe permissions apply", async () => {
     await using to = await AdmissionServer.start(
       withUser('permissions { subscribe { deny: "data.no" } }'),
     );
@@ -558,7 +561,7 @@ describe.each([...subscribingKinds])("subscriptions of $name", (kind) => {
   });
 
   test.each(["server", "account", "user"])(
-    "the subscription limit of the %s holds",
+    "the subscription limit of the %s applies",
     async (whose) => {
       const operated = new Operated();
       const ofAccount = whose === "account" ? { limits: { subs: 2 } } : {};

@@ -1,4 +1,4 @@
-// The admission contract for OpenID Connect tokens: the rules hold for every kind of session.
+// The admission contract for OpenID Connect tokens: the rules apply to every kind of session.
 
 import { afterAll, describe, expect, test } from "bun:test";
 import { createAccount } from "@nats-io/nkeys";
@@ -194,7 +194,7 @@ describe.each(subscribingKinds.map((kind) => [kind.name, kind] as const))("%s", 
     expect(await received({ team: "red" })).toEqual(["data.red"]);
   });
 
-  test("is held to the max_payload and max_subscriptions of its rule", async () => {
+  test("is limited to the max_payload and max_subscriptions of its rule", async () => {
     await using to = await AdmissionServer.start(
       configOf("{ account: SHOP, limits: { max_payload: 100, max_subscriptions: 1 } }"),
     );

@@ -1,5 +1,5 @@
 // Tests the operations that the fabric passes to its caller, and resuming after them: CONNECT, early operations, the first PING,
-// PONG and holding input.
+// PONG and suspending input.
 
 import { expect, test } from "bun:test";
 import { outcome } from "../../../src/wasm/fabric.ts";
@@ -103,7 +103,7 @@ describeFabrics("connecting", (implementation) => {
     expect(other.received()).toBe("PONG\r\n");
   });
 
-  test("a slot held at an op resumes later from the same position", () => {
+  test("a slot suspended at an op resumes later from the same position", () => {
     const here = stage();
     const [client, other] = [here.client({ connected: false }), here.client()];
     const { fabric } = here;
@@ -120,7 +120,7 @@ describeFabrics("connecting", (implementation) => {
     expect(client.received()).toBe("MSG a 1 2\r\nhi\r\nPONG\r\n");
   });
 
-  test("several slots can be held at once and resumed in any order", () => {
+  test("several slots can be suspended at once and resumed in any order", () => {
     const here = stage();
     const clients = [1, 2, 3].map(() => here.client({ connected: false }));
     const { fabric } = here;
@@ -137,7 +137,7 @@ describeFabrics("connecting", (implementation) => {
     expect(got).toEqual([1, 2, 3]);
   });
 
-  test("a held slot may be closed", () => {
+  test("a suspended slot may be closed", () => {
     const here = stage();
     const client = here.client({ connected: false });
     here.fabric.ingest(client.slot, bytes("CONNECT {}\r\nSUB a 1\r\n"), here.now);

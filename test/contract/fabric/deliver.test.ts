@@ -96,7 +96,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG b 1 0\r\n\r\nMSG b 1 0\r\n\r\n");
   });
 
-  test("a row holds the matched and the display subject, and keeps the latter when it is forwarded", () => {
+  test("a row contains the matched and the display subject, and keeps the latter when it is forwarded", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "_R_.>", "", 7);
     const client = here.client();

@@ -234,7 +234,7 @@ describeFabrics("large messages", (implementation) => {
     }
   });
 
-  test("can be read by internal subscribers while outboxes still hold them", () => {
+  test("can be read by internal subscribers while outboxes still refer to them", () => {
     const here = new Stage(implementation.create(1));
     here.fabric.subscribeInternal(here.account, "a", "", 9);
     const [one, other] = [new Receiver(here, 1), new Receiver(here, 3)];

@@ -125,7 +125,7 @@ describeFabrics("subjects that differ only in their last token", (implementation
     expect(reached()).toEqual([1, 2, 0, 0, 0, 1, 2, 0, 0, 0]);
   });
 
-  test("matching is correct with more or longer prefixes than the cache holds", () => {
+  test("matching is correct with more or longer prefixes than the cache can store", () => {
     const here = stage();
     const client = here.client();
     const names = Array.from({ length: 300 }, (_, index) => `p${index}.${"x".repeat(index + 1)}`);

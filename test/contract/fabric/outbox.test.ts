@@ -182,7 +182,7 @@ describeFabrics("stalls", (implementation) => {
     expect(here.fabric.takeStall()).toBe(noSlot);
   });
 
-  test("held input waits in the slot while other slots continue", () => {
+  test("saved input waits in the slot while other slots continue", () => {
     const here = stage(50);
     const [slow, publisher, other] = [here.client(), here.client(), here.client()];
     slow.send("SUB a 1\r\n");

@@ -96,7 +96,7 @@ describeFabrics("parsing", (implementation) => {
     expect(client.received()).toBe(`MSG a 1 ${payload.length}\r\n${payload}\r\n`);
   });
 
-  test("subjects, replies, queues and sids may hold any byte but separators", () => {
+  test("subjects, replies, queues and sids may contain any byte but separators", () => {
     const client = stage().client();
     client.send("SUB \xe9\0.* \x01\xff s\xfcd\r\nPUB \xe9\0.\x7f re\xdfply 1\r\nx\r\n");
     expect(client.received()).toBe("MSG \xe9\0.\x7f s\xfcd re\xdfply 1\r\nx\r\n");
@@ -285,7 +285,7 @@ describeFabrics("limits of what a client may write", (implementation) => {
     expect(client.send("HPUB a 12 21\r\n")).toEqual(["error payloadTooLarge"]);
   });
 
-  test("a changed payload limit holds for the next op", () => {
+  test("a changed payload limit applies to the next op", () => {
     const client = stage().client({ maxPayload: 10 });
     client.set({ maxPayload: 4 });
     expect(client.send("PUB a 5\r\n")).toEqual(["error payloadTooLarge"]);

@@ -10,7 +10,7 @@ function range<T>(count: number, make: (index: number) => T): T[] {
   return Array.from({ length: count }, (_, index) => make(index));
 }
 
-/** The range of the fabric's memory that holds the subscriptions in these tests. */
+/** The range of the fabric's memory that contains the subscriptions in these tests. */
 const lookedAt = [140 * 2 ** 20, 200 * 2 ** 20] as const;
 const pageBytes = 4096;
 

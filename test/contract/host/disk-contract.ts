@@ -206,7 +206,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(bytes.toString()).toBe("..34589.");
     });
 
-    test("a lock has one holder until it is released", () => {
+    test("a lock has one owner until it is released", () => {
       const lock = disk.lock(at("lock"));
       expect(codeOf(() => disk.lock(at("lock")))).toBe("EWOULDBLOCK");
       lock[Symbol.dispose]();

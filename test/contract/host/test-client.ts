@@ -45,7 +45,7 @@ export class TestClient implements SocketHandlers {
     return this.#queue.length > 0;
   }
 
-  /** Resolves once `condition` holds. It is checked after every event on this side. */
+  /** Resolves once `condition` is true. It is checked after every event on this side. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       await new Promise<void>((resolve) => {

@@ -91,7 +91,7 @@ describe("the memory of a memory store", () => {
     expect(store.memoryBytes).toBeLessThan(700_000);
   });
 
-  test("is released only where it holds no message", () => {
+  test("is released only where it contains no message", () => {
     let released = 0;
     const pages = {
       preferLargePages: () => undefined,

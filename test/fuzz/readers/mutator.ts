@@ -138,7 +138,7 @@ export class Mutator {
   }
 }
 
-/** Every place that holds a value. */
+/** Every place that contains a value. */
 function slotsIn(root: Container): readonly (readonly [Container, string])[] {
   const slots: [Container, string][] = [];
   const open = [root];

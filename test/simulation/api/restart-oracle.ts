@@ -1,5 +1,5 @@
 // Plays one history twice: undisturbed, and with restarts, compacted logs, snapshots and leader changes between its chapters. Both
-// runs must give the same replies and deliveries, and every replica must hold the same messages under the same configuration.
+// runs must give the same replies and deliveries, and every replica must store the same messages under the same configuration.
 
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";

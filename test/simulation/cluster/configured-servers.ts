@@ -152,7 +152,7 @@ export class ConfiguredServers {
     return this.simulation.time.run(millis);
   }
 
-  /** Runs until the condition holds and returns the simulated time that took, or infinity after `maxMillis`. */
+  /** Runs until the condition is true and returns the simulated time that took, or infinity after `maxMillis`. */
   async millisUntil(condition: () => boolean, maxMillis = 5000): Promise<number> {
     for (let millis = 0; millis <= maxMillis; millis += stepMillis) {
       if (condition()) {

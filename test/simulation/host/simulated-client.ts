@@ -1,4 +1,4 @@
-// Implements a NATS client on a simulated machine. It reconnects and resubscribes whenever it loses its server. Strings hold one
+// Implements a NATS client on a simulated machine. It reconnects and resubscribes whenever it loses its server. Strings have one
 // character per byte.
 
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";

@@ -1,5 +1,5 @@
 // Simulates one direction of the network path between two machines. The link has latency, may lead over a line of limited
-// bandwidth, and can be cut. Data sent during a cut is held back, as if TCP retransmitted it until it got through.
+// bandwidth, and can be cut. Data sent during a cut is delayed, as if TCP retransmitted it until it got through.
 
 import { minWindowBytes, type SimulatedLine } from "./simulated-line.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
@@ -128,7 +128,7 @@ export class SimulatedFlow {
     }
   }
 
-  /** The sender has given up: a segment that is held back by a cut is never sent again. */
+  /** The sender has given up: a segment that is delayed by a cut is never sent again. */
   abandonIfBlocked(): boolean {
     const isBlocked = this.#stuckTimer !== null;
     if (isBlocked) {
@@ -139,14 +139,14 @@ export class SimulatedFlow {
     return isBlocked;
   }
 
-  /** Drops the segments that a cut holds back, as a reset empties the send queue. Later segments are sent as usual. */
+  /** Drops the segments that a cut delays, as a reset empties the send queue. Later segments are sent as usual. */
   discardBlocked(): void {
     if (this.abandonIfBlocked()) {
       this.#segments.length = 0;
     }
   }
 
-  /** Retransmits the held segments after the link is restored. */
+  /** Retransmits the blocked segments after the link is restored. */
   retransmitBlocked(): void {
     this.#stuckTimer?.[Symbol.dispose]();
     this.#stuckTimer = null;

@@ -1,4 +1,4 @@
-// Runs the timers and I/O callbacks of one machine, and holds them back while the machine's processes are frozen.
+// Runs the timers and I/O callbacks of one machine, and delays them while the machine's processes are frozen.
 
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import { DiskError } from "../../../src/base/server-error.ts";
@@ -93,7 +93,7 @@ export class SimulatedScheduler implements Timers {
     }
   }
 
-  /** Runs the held callbacks. Each socket, and the timers, keep their own order, but take their turns in a random order. */
+  /** Runs the delayed callbacks. Each socket, and the timers, keep their own order, but take their turns in a random order. */
   thaw(): void {
     const sources = [...(this.#delayed ?? [])];
     const now = this.#time.monotonicMillis();
@@ -114,7 +114,7 @@ export class SimulatedScheduler implements Timers {
     }
   }
 
-  /** Drops the held callbacks and ends the freeze, because the processes have ended. */
+  /** Drops the delayed callbacks and ends the freeze, because the processes have ended. */
   reset(): void {
     this.#generation++;
     this.#delayed?.clear();

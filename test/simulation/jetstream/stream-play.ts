@@ -1,4 +1,4 @@
-// Holds the state shared by all participants in a simulated stream run: the clients' machine, the ledger and the event trace.
+// Keeps the state shared by all participants in a simulated stream run: the clients' machine, the ledger and the event trace.
 
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedHost } from "../host/simulated-host.ts";

@@ -324,7 +324,7 @@ describe.each([...shapes])("on %s", (shape) => {
 });
 
 describe("on one server", () => {
-  test("subscribe permissions hold for retained and queued messages, and publish permissions for wills", async () => {
+  test("subscribe permissions apply to retained and queued messages, and publish permissions to wills", async () => {
     const users = `authorization { users: [{ user: all, password: all }, { user: some, password: some, permissions { subscribe { deny: "p.no" }, publish { deny: "p.will" } } }] }`;
     const world = await MqttWorld.start("one server", "", users);
     await world.say(

@@ -193,7 +193,7 @@ describe.each(["one server", "a cluster"] as const)("on %s", (shape) => {
     }
   });
 
-  test("topic aliases hold for one connection and direction", async () => {
+  test("topic aliases apply to one connection and direction", async () => {
     const device = await connect("aliased", { properties: "\x22\0\x01" });
     await world.say(device, subscribe("al/+"));
     const sent = [
@@ -218,7 +218,7 @@ describe.each(["one server", "a cluster"] as const)("on %s", (shape) => {
   });
 
   test.each([0, 60])(
-    "Receive Maximum and Maximum Packet Size hold, with session expiry %d",
+    "Receive Maximum and Maximum Packet Size apply, with session expiry %d",
     async (seconds) => {
       const [from, to] = [
         await connect("fast"),

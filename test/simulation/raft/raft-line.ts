@@ -1,4 +1,4 @@
-// Puts a line between the members of a simulated Raft group. It holds each message until it has crossed, and gives the members the
+// Puts a line between the members of a simulated Raft group. It delays each message until it has crossed, and gives the members the
 // measurements that a server would make.
 
 import type { MemberId } from "../../../src/raft/members.ts";

@@ -1,5 +1,5 @@
 // Tests Raft groups of three to seven members with thousands of seeds. Messages are lost, delayed, duplicated and reordered,
-// disks lose or corrupt data, and membership changes. All invariants must hold, and the group must make progress after the faults
+// disks lose or corrupt data, and membership changes. All invariants must be true, and the group must make progress after the faults
 // end.
 
 import { test } from "bun:test";

@@ -128,7 +128,7 @@ export class PlayedGroup {
     }
   }
 
-  /** Returns null if all replicas are identical and hold every committed entry. Otherwise describes what is missing. */
+  /** Returns null if all replicas are identical and store every committed entry. Otherwise describes what is missing. */
   difference(): string | null {
     const { leader } = this;
     if (leader === undefined) {

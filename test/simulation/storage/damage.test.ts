@@ -142,7 +142,7 @@ function missingIn(found: Found): readonly number[] {
   return [...stored.keys()].filter((sequence) => !found.messages.has(sequence));
 }
 
-/** Checks that the store holds only messages that were stored. A removed one may reappear only if the store has noticed damage. */
+/** Checks that the store contains only messages that were stored. A removed one may reappear only if the store has noticed damage. */
 function checkContents(found: Found): void {
   for (const [sequence, text] of found.messages) {
     const isRisen = removed.includes(sequence) && found.hasSeenDamage;
@@ -228,7 +228,7 @@ describe("a corrupted byte in encrypted frames", async () => {
   const variety = { isSealed: true };
   const files = await filesOf(true, variety);
 
-  // The largest frame holds two messages.
+  // The largest frame contains two messages.
   test("of a store that was closed", () => {
     eachByte(logPath, files, 2, variety);
   });

@@ -22,7 +22,7 @@ function stageOf(seed: number, variety: StoreVariety): StoreStage {
   return new StoreStage(disk, { random, time, variety });
 }
 
-/** Returns a search for the files that hold the message's subject, headers and body, plain or sealed. */
+/** Returns a search for the files that contain the message's subject, headers and body, plain or sealed. */
 function finderOf(stage: StoreStage, sequence: number): (() => readonly string[]) | null {
   const view = new MessageView();
   if (!stage.store.read(sequence, view) || view.bodyLength < 20) {

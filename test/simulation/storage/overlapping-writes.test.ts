@@ -21,7 +21,7 @@ function watch(disk: SimulatedDisk): () => boolean {
   return () => isRecycled && disk.overwriting.length > 1;
 }
 
-/** Returns false if `isDone` never held. */
+/** Returns false if `isDone` was never true. */
 function loadJournal(stage: JournalStage, isDone: () => boolean, turns = 1000): boolean {
   for (let left = turns; left > 0 && stage.failure === null; left--) {
     stage.change();

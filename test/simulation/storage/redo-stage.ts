@@ -83,7 +83,7 @@ export class StagedStream {
     await Promise.all([this.store.close(), this.journal.close()]);
   }
 
-  /** Opens the files again, and checks that they hold everything that was durable and nothing that was never stored. */
+  /** Opens the files again, and checks that they contain everything that was durable and nothing that was never stored. */
   reopen(stores: Stores): void {
     const { durable } = this.store;
     this.#hasEverFailed ||= this.store.failure !== null;

@@ -33,7 +33,7 @@ async function startWith(files: ReadonlyMap<string, Uint8Array>): Promise<RedoSt
   return stage;
 }
 
-test("messages that only an old redo file holds are recovered", async () => {
+test("messages that only an old redo file contains are recovered", async () => {
   const stage = await startWith(await unpack(redoArchive));
   expect([stage.logged, stage.redoFiles]).toEqual([[], []]);
   const others = [...(await unpack(redoArchive))].filter(([path]) => !path.includes(".redo"));

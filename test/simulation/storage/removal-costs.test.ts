@@ -22,7 +22,7 @@ interface Filled {
   readonly costs: { reads: number; rewrites: number };
 }
 
-/** Stores messages on the subjects `s.0` and `s.1` in turn. The cache holds their heads, but none of their blocks. */
+/** Stores messages on the subjects `s.0` and `s.1` in turn. The cache contains their heads, but none of their blocks. */
 async function filled(
   count: number,
   length: number = bodyLength,
@@ -143,7 +143,7 @@ test("a first segment that stays sparse is rewritten, and only its live long mes
 
   await time.run(2000);
   expect(costs.rewrites).toBe(1);
-  // Each message was a batch, which begins with a block that holds only its sync marker.
+  // Each message was a batch, which begins with a block that contains only its sync marker.
   expect(costs.reads).toBeLessThanOrEqual(perSegment + 2);
   expect(disk.size(`${messagesDirectory}/0000000001.log`)).toBeLessThan(3 * bodyLength);
   const view = new MessageView();

@@ -187,7 +187,7 @@ export class TierStage {
     this.#change((store) => store.tier?.apply({ change: "epoch", archive }));
   }
 
-  /** Uploads the next sequences as one object, if they hold a message. */
+  /** Uploads the next sequences as one object, if they include a message. */
   upload(count: number = Number.MAX_SAFE_INTEGER): void {
     const last = Math.min(this.oracle.state.lastSequence, this.uploaded + count);
     this.commit(this.build(this.uploaded + 1, last));
@@ -225,7 +225,7 @@ export class TierStage {
     this.#change((store) => store.tier?.apply({ change: "object", epoch, object, index }));
   }
 
-  /** The committed objects that hold a present message. */
+  /** The committed objects that contain a present message. */
   get live(): readonly WrittenObject[] {
     return this.written.filter(
       ({ object }) => this.oracle.nextPresent(object.firstSequence) <= object.lastSequence,

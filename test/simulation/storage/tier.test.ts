@@ -274,7 +274,7 @@ describe("erasure", () => {
     expect(stage.tier.pendingErasures.size).toBe(0);
   });
 
-  test("stays pending if an upload that was in progress holds the message", async () => {
+  test("stays pending if an upload that was in progress contains the message", async () => {
     const stage = new TierStage(1);
     stage.append(10);
     const written = stage.build(1, stage.oracle.state.lastSequence);

@@ -18,7 +18,7 @@
 //   stepdown   remove follower          transfer leadership, or move the replica to another server
 //   flood other                         its client requests a lot of data from another server and does not read it
 //   streams                             list the streams
-//   same                                print what all replicas hold once the cluster is idle
+//   same                                print what all replicas store once the cluster is idle
 
 import type { Received } from "../host/simulated-client.ts";
 import { agreedReplica } from "./support/replica-comparison.ts";

@@ -1,4 +1,4 @@
-// The bucket holds a current manifest of each tiered stream, and nothing that no stream needs.
+// The bucket contains a current manifest of each tiered stream, and nothing that no stream needs.
 
 import { describe, expect, test } from "bun:test";
 import { copyDirectory } from "./store-copy.ts";

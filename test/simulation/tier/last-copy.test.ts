@@ -77,7 +77,7 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       await world.untilRemote(replicas);
     }));
 
-  test("an erasure deletes the retired objects that hold the message at once", () =>
+  test("an erasure deletes the retired objects that contain the message at once", () =>
     play(replicas, {}, async (world) => {
       await world.api("STREAM.PURGE.S", { seq: 8 });
       await world.until("the object is rewritten", () => world.objectsWith(bodyOf(9)).length === 2);
@@ -346,7 +346,7 @@ describe("a bucket that refuses deletions", () => {
     method === "delete" ? "denied" : null;
   const deletions = ({ bucket }: TierWorld): number => bucket.requests.filter(lock).length;
 
-  test("holds up neither uploads nor a restore, and is cleaned up when the lock ends", async () => {
+  test("delays neither uploads nor a restore, and is cleaned up when the lock ends", async () => {
     const world = TierWorld.of(1);
     const { cluster, bucket } = world;
     bucket.onRequest = lock;

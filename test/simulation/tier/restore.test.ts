@@ -302,7 +302,7 @@ test("a sealed stream with unusual characters in its name is restored", async ()
   });
 });
 
-test("a position that is not recorded is found in more remote messages than the cache holds", async () => {
+test("a position that is not recorded is found in more remote messages than the cache can store", async () => {
   const world = TierWorld.of(1, 1, tierOptions({ cacheBytes: 1 }));
   const { cluster } = world;
   await cluster.play(async () => {

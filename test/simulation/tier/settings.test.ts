@@ -1,4 +1,4 @@
-// A stream is tiered only if its settings and all servers that may hold it allow that.
+// A stream is tiered only if its settings and all servers that may host it allow that.
 
 import { expect, test } from "bun:test";
 import assert from "node:assert/strict";

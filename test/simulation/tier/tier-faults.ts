@@ -315,7 +315,7 @@ export class TierFaults {
   #heal(at: number): void {
     const cluster = this.#cluster;
     const { network, time } = cluster.simulation;
-    // A request that was held up in a connection must not take effect after its retry.
+    // A request that was delayed in a connection must not take effect after its retry.
     for (const other of this.servers.filter((one) => one !== at)) {
       network.breakConnections(cluster.machine(at).address, cluster.machine(other).address);
     }

@@ -90,7 +90,7 @@ export class TierRun {
     }
     await this.#cluster.play(async () => {
       await (workload.isTiered ? null : workload.editTier());
-      // No later removal drops the object that holds this message.
+      // No later removal drops the object that contains this message.
       await this.#duringUpload(() => workload.remove(true));
       await this.faults.untilOver();
       if (this.faults.servers.length > 1 && hasLastingFailure(this.#seed)) {
@@ -282,7 +282,7 @@ export class TierRun {
       await this.#until("the bucket settles", () => this.#unsettled() === null).catch(() => {
         throw new Error(`the bucket does not settle: ${this.#unsettled()}`);
       });
-      // The indexes also show what compressed and encrypted objects hold.
+      // The indexes also show what compressed and encrypted objects contain.
       const indexes = this.#tiers.flatMap((tier) =>
         tier.objects.map((object) => ObjectIndex.decode(tier.indexOf(object))),
       );

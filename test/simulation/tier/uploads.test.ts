@@ -222,7 +222,7 @@ test("an erasure during an outage is reported as pending, and is finished after 
   });
 });
 
-test("a power failure does not take back a message that an object holds", async () => {
+test("a power failure does not take back a message that an object contains", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const world = TierWorld.of(1, seed, { syncIntervalMillis: 120_000 });
     const { cluster } = world;
@@ -240,17 +240,20 @@ test("a power failure does not take back a message that an object holds", async 
   }
 });
 
-test.each([1, 3])("local_age holds after the clock has stepped back (%i replicas)", (replicas) => {
-  const world = TierWorld.of(replicas);
-  return world.cluster.play(async () => {
-    await world.create({ num_replicas: replicas, metadata: { "midge.tier.local_age": "10s" } });
-    await world.publish(10);
-    world.cluster.simulation.time.setWall(-86_400_000);
-    await world.cluster.pause(1000);
-    await world.publish(10);
-    await world.untilRemote(replicas);
-  });
-});
+test.each([1, 3])(
+  "local_age applies after the clock has stepped back (%i replicas)",
+  (replicas) => {
+    const world = TierWorld.of(replicas);
+    return world.cluster.play(async () => {
+      await world.create({ num_replicas: replicas, metadata: { "midge.tier.local_age": "10s" } });
+      await world.publish(10);
+      world.cluster.simulation.time.setWall(-86_400_000);
+      await world.cluster.pause(1000);
+      await world.publish(10);
+      await world.untilRemote(replicas);
+    });
+  },
+);
 
 test("followers do not keep local copies until the time of a leader whose clock is ahead", () => {
   const world = TierWorld.of(3);

@@ -1,4 +1,4 @@
-// Tests what must hold across every kind of link, on simulated servers: back-pressure, the order of interest and messages, and
+// Tests what must be true across every kind of link, on simulated servers: back-pressure, the order of interest and messages, and
 // the subjects of a consumer's messages.
 
 import { describe, expect, test } from "bun:test";
@@ -85,7 +85,7 @@ describe("back-pressure", () => {
   }
 
   test.each(links)(
-    "holds the publisher while the server behind %s is starved",
+    "suspends the publisher while the server behind %s is starved",
     async (_name, configs) => {
       const servers = await started(configs, limit);
       const one = upload(servers, 0, 1, 24);
@@ -209,7 +209,7 @@ describe("back-pressure", () => {
     ]);
   });
 
-  test("from a leaf node that has stopped reading holds a route for only half the write deadline", async () => {
+  test("from a leaf node that has stopped reading suspends a route for only half the write deadline", async () => {
     const servers = await started([routed(0), `${hub}\n${routed(0)}`, leafOf(1)], limit);
     const count = maxIndirectBytes / body.length + 40;
     const one = upload(servers, 0, 2, count);

@@ -144,7 +144,7 @@ export class FakeAccountClient implements AccountClient {
   }
 
   slowPublisher(): void {
-    // There is no connection to hold.
+    // There is no connection to suspend.
   }
 
   mustWait(onWritable: () => void): boolean {

@@ -334,7 +334,7 @@ function checkHosted({ stream, consumerSet }: AccountStream): void {
   }
 }
 
-/** Copies the messages that a stream was restored with, or held before it was followed. */
+/** Copies the messages that a stream was restored with, or contained before it was followed. */
 function copyMessages(from: MessageStore, to: MessageStore): void {
   const view = new MessageView();
   for (let next = 1; from.next(SubjectFilter.all, next, view); next = view.sequence + 1) {

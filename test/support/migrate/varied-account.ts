@@ -194,7 +194,7 @@ async function change(side: Deployment): Promise<void> {
   await (await new Objm(session.connection).open("files")).delete("dropped");
 }
 
-/** Declares the streams as an application does at startup, and publishes to the one whose subject the guard holds. */
+/** Declares the streams as an application does at startup, and publishes to the one whose subject the guard reserves. */
 async function requireGuarded({ session }: Deployment, contents: Json): Promise<void> {
   for (const name of ["LITERAL", "JOBS", "KV_keys", "OBJ_files"]) {
     const { error } = await session.api(`STREAM.UPDATE.${name}`, contents[name].config);

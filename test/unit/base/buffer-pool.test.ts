@@ -3,7 +3,7 @@ import { BufferPool } from "../../../src/base/buffer-pool.ts";
 
 const source: Uint8Array = Uint8Array.from({ length: 60_000 }, (_, at) => at % 251);
 
-test("a returned copy becomes empty, and its memory holds the next one of a similar length", () => {
+test("a returned copy becomes empty, and its memory contains the next one of a similar length", () => {
   const pool = new BufferPool();
   const first = pool.copy(source, 0, 50_000);
   expect(first).toEqual(source.subarray(0, 50_000));
@@ -23,7 +23,7 @@ test("tiny copies and arrays from elsewhere are left alone", () => {
   expect([...arrays.map((bytes) => bytes[7]), pool.keptBytes]).toEqual([7, 7, 7, 0]);
 });
 
-test("a returned small copy is zeroed, and its memory holds one later copy of a similar length", () => {
+test("a returned small copy is zeroed, and its memory contains one later copy of a similar length", () => {
   const pool = new BufferPool();
   const first = pool.copy(source, 0, 1100);
   pool.give(first);

@@ -29,7 +29,7 @@ test("exhaustion ends only at a lower use than it began", () => {
   expect([91, 93, 91, 89, 91].map(isExhaustedAt)).toEqual([false, true, true, false, false]);
 });
 
-test("a stream may always have a small backlog, and is held before it is rejected", () => {
+test("a stream may always have a small backlog, and its publishers are suspended before they are rejected", () => {
   const budget = new MemoryBudget(600 * mebibyte);
   const limitsAt = (others: number): number[] => {
     budget.writeBufferBytes = others * mebibyte;

@@ -74,7 +74,7 @@ test.each([
   ["is named after its user name", true, "n", "n", "phone", true],
   ["is named after its client id", true, "", "", "n", true],
   ["may share its name", true, "token", "token", "phone", false],
-  ["sends the shared name to pass for the holder", true, "ann", "n", "phone", false],
+  ["sends the shared name to pass for the owner", true, "ann", "n", "phone", false],
   ["is not confined, and sends another name", false, "ann", "bob", "phone", false],
 ])(
   "the MQTT session after a change of permissions, for a user that %s",

@@ -57,8 +57,8 @@ describeFabrics("stream imports", ({ create }) => {
 
     /** What `>` in B sees; imports are `foo.>`, `bar.*.*` and `lit` of A, the first as `p.foo.>`. */
     const mapped: readonly (readonly [string, readonly ReturnType<typeof whole>[], string[]])[] = [
-      ["a rename holds for them, too", [whole("bar.*.*", "n.$2.$1")], ["p.foo.a", "n.2.1", "lit"]],
-      ["it holds for the import's own name", [whole("p.>", "q.>")], ["q.foo.a", "bar.1.2", "lit"]],
+      ["a rename applies to them, too", [whole("bar.*.*", "n.$2.$1")], ["p.foo.a", "n.2.1", "lit"]],
+      ["it applies to the import's own name", [whole("p.>", "q.>")], ["q.foo.a", "bar.1.2", "lit"]],
       ["a prefix may go", [whole("p.foo.>", ">")], ["a", "bar.1.2", "lit"]],
       ["a literal one, too", [whole("lit", "x.y")], ["p.foo.a", "bar.1.2", "x.y"]],
       ["back to the exporter's name", [whole("p.foo.>", "foo.>")], ["foo.a", "bar.1.2", "lit"]],

@@ -34,7 +34,7 @@ test.skipIf(lacks("a descriptor limit"))("the limit of the process is known", ()
 const printLimit =
   'import { OpenLimit } from "../../../src/host/open-limit.ts"; console.log(new OpenLimit().max)';
 
-test("at the limit, a holder of open files closes one and the open succeeds", () => {
+test("at the limit, an owner of open files closes one and the open succeeds", () => {
   const limit = new OpenLimit(100);
   const system = full();
   using _share = limit.share(0, () => {

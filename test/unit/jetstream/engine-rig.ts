@@ -169,7 +169,7 @@ export class EngineRig {
     return messages;
   }
 
-  /** Requests a stream. The outcome is set after one turn, unless the stores are holding completions. */
+  /** Requests a stream. The outcome is set after one turn, unless the stores are delaying completions. */
   create(config: Partial<StreamConfig>, account = "A"): Outcome<AccountStream> {
     const outcome = pending<AccountStream>();
     const whole = { ...plainConfig, ...config };

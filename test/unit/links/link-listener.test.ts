@@ -92,7 +92,7 @@ describe.each(kinds)("the connection to %s", (_name, own, peer) => {
     expect([await staysOpen("retry"), await staysOpen("close")]).toEqual([true, false]);
   });
 
-  test("stays open at both ends while this server holds its input", async () => {
+  test("stays open at both ends while this server suspends its input", async () => {
     const pings = "ping_interval: 1s, ping_max: 1";
     const [servers] = await linked(own(pings), `${pings}\n${peer}`);
     const suspended = links(servers).map(({ connection }) => connection);

@@ -156,7 +156,7 @@ describe("a tree of subjects", () => {
     );
   });
 
-  test("holds what a map would, in order of bytes, after any inserts and removes", () => {
+  test("contains what a map would, in order of bytes, after any inserts and removes", () => {
     const step = fc.record({ subject: subjectText, removes: fc.boolean() });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {

@@ -72,7 +72,7 @@ for (const path of [
       );
     });
 
-    test("are read as the twin reads them, whatever they hold", () => {
+    test("are read as the twin reads them, whatever they contain", () => {
       fc.assert(
         fc.property(elements, (block) => {
           const twins = plainDecode(block);

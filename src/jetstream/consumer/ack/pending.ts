@@ -1,4 +1,4 @@
-// Holds the messages that are delivered but not yet acknowledged, in sequence order. They are kept in typed arrays, one per
+// Tracks the messages that are delivered but not yet acknowledged, in sequence order. They are kept in typed arrays, one per
 // column, at 33 bytes per message. The caller supplies all times.
 
 import { wholeNumber } from "../../../base/whole-number.ts";

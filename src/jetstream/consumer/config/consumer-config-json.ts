@@ -114,7 +114,7 @@ export interface ConsumerRequest {
   readonly isPedantic: boolean;
 }
 
-/** Decodes a request to create or update a consumer. On failure, the result holds the reason. */
+/** Decodes a request to create or update a consumer. On failure, the result contains the reason. */
 export function decodeConsumerRequest(
   text: string,
   strictness: Strictness,

@@ -1,5 +1,5 @@
-// Orders a consumer's first deliveries per key. A message whose key is busy is held back, and a key is freed only when the change
-// that ended its message is durable. The ledger persists which messages are held back; their keys are read from the stream.
+// Orders a consumer's first deliveries per key. A message whose key is busy is backlogged, and a key is freed only when the change
+// that ended its message is durable. The ledger persists which messages are backlogged; their keys are read from the stream.
 
 import { assert } from "../../../base/assert.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
@@ -23,7 +23,7 @@ import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./ord
 
 /** The most keys that an ordered consumer tracks at once. A message with a further key waits until one of them is finished. */
 const maxKeys = 500_000;
-/** The memory use of the held-back messages is checked after this many additions. */
+/** The memory use of the backlogged messages is checked after this many additions. */
 const memoryCheckInterval = 4096;
 /** The most messages that an ordered consumer reads in one turn to find their keys. */
 const maxReadsPerTurn = 8192;
@@ -46,9 +46,9 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   readonly #occupants: Map<number, Key> = new Map();
   /** The messages that stopped being pending, blocked or given up in this turn. */
   readonly #left: number[] = [];
-  /** After a start, the recovered holders whose keys have not been read yet, in descending order. */
+  /** After a start, the recovered occupants whose keys have not been read yet, in descending order. */
   #unreadOccupants: number[] = [];
-  /** The keys of the held-back messages from this sequence on have not been read yet. 0 if all have. */
+  /** The keys of the backlogged messages from this sequence on have not been read yet. 0 if all have. */
   #unreadFrom = 0;
   /** First deliveries wait until the recovered state, or a purge, is durable. */
   #phase: "readingOccupants" | "syncing" | "running" = "readingOccupants";
@@ -121,7 +121,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result === "absent" && isImminent ? "later" : result;
   }
 
-  /** Reads on in the stream until a message has a free key, and holds back the others. */
+  /** Reads on in the stream until a message has a free key, and adds the others to the backlog. */
   #readNew(view: MessageView): ReadResult | "later" {
     const { cursor, ledger, owner } = this.#core;
     const queues = this.#queues;
@@ -151,7 +151,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return "later";
   }
 
-  /** If the index shows that the messages on this subject are consecutive, holds back the rest of them without reading them. */
+  /** If the index shows that the messages on this subject are consecutive, adds the rest of them to the backlog without reading them. */
   #addBurstToBacklog(key: Key, view: MessageView): void {
     const { cursor, ledger, deps } = this.#core;
     const { store, visibleSequence } = deps.stream;
@@ -310,7 +310,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     }
   }
 
-  /** The filter has changed, so some held-back messages may no longer match. */
+  /** The filter has changed, so some backlogged messages may no longer match. */
   onRefiltered(): void {
     this.#queues.clearLists();
     this.#unreadFrom = 1;
@@ -411,7 +411,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     });
   }
 
-  /** Queues the next unread held-back message for its key. */
+  /** Queues the next unread backlogged message for its key. */
   #readNextBacklogged(): ReadResult {
     const sequence = this.#state.backlogged.nextPresent(this.#unreadFrom);
     const result = sequence < 0 ? "absent" : this.#readBacklogged(sequence);
@@ -425,7 +425,7 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result;
   }
 
-  /** Reads a held-back message into `passing`, and drops it if it no longer exists or no longer matches the filter. */
+  /** Reads a backlogged message into `passing`, and drops it if it no longer exists or no longer matches the filter. */
   #readBacklogged(sequence: number): ReadResult {
     const { ledger, owner } = this.#core;
     const result = this.#readKey(sequence);

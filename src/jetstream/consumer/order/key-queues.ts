@@ -1,17 +1,17 @@
-// Tracks the keys of an ordered consumer that are busy or have held-back messages, and chooses the next held-back message to
+// Tracks the keys of an ordered consumer that are busy or have backlogged messages, and chooses the next backlogged message to
 // deliver. Nothing here is persisted or read from the stream.
 //
-// A key lists only its first few held-back messages. For the rest, its overflow, it remembers where they begin, so a backlog of any length
-// costs the same. When a free key's list is empty, a refill pass goes through the held-back messages from that position, and
+// A key lists only its first few backlogged messages. For the rest, its overflow, it remembers where they begin, so a backlog of any length
+// costs the same. When a free key's list is empty, a refill pass goes through the backlogged messages from that position, and
 // fills the lists of all keys that it meets on the way.
 
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { wholeNumber } from "../../../base/whole-number.ts";
 
-/** The most held-back messages that one key of an ordered consumer lists. Later ones are found again in the stream. */
+/** The most backlogged messages that one key of an ordered consumer lists. Later ones are found again in the stream. */
 const maxListedPerKey = 1024;
-/** The most held-back messages that all keys of an ordered consumer list, beyond one per key. */
+/** The most backlogged messages that all keys of an ordered consumer list, beyond one per key. */
 const maxListed = 1024 * 1024;
 /** The number of unused key records that are kept for reuse. */
 const keptKeys = 16_384;
@@ -38,7 +38,7 @@ export class Key implements SequenceList {
   head = 0;
   tail = 0;
   listed = 0;
-  /** The held-back messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0 if there are none. */
+  /** The backlogged messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0 if there are none. */
   overflowFrom = 0;
   overflowTo = 0;
   /** The number of the key's unlisted messages, including any that the stream has removed since. */
@@ -83,7 +83,7 @@ export class KeyQueues {
     return this.#keys.get(hash);
   }
 
-  /** Adds a key that is not tracked yet. The caller must then occupy it or hold back a message for it. */
+  /** Adds a key that is not tracked yet. The caller must then occupy it or add a message to its backlog. */
   add(hash: number): Key {
     const key = this.#unused.pop() ?? new Key();
     key.hash = hash;
@@ -151,7 +151,7 @@ export class KeyQueues {
     key.state = "busy";
   }
 
-  /** The number of the key's held-back messages. It may be too high if the stream has removed some that were not listed. */
+  /** The number of the key's backlogged messages. It may be too high if the stream has removed some that were not listed. */
   backlogOf(key: Key): number {
     const backlogged = this.#backlogged;
     const { overflowFrom, overflowTo, overflow } = key;
@@ -175,7 +175,7 @@ export class KeyQueues {
 
   // --- refill
 
-  /** Returns the next held-back message whose key the refill pass needs to know, or 0 if no key needs a refill. */
+  /** Returns the next backlogged message whose key the refill pass needs to know, or 0 if no key needs a refill. */
   nextToRefill(): number {
     for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
       const sequence = this.#backlogged.nextPresent(this.#passAt);

@@ -33,7 +33,7 @@ export interface KeyOrderStatus {
   readonly blockedKeys: number;
   /** Describes the limit that stops the consumer from reading further, or "". */
   readonly limit: string;
-  /** Blocked keys come first, then keys with held-back messages. Both are oldest first. */
+  /** Blocked keys come first, then keys with backlogged messages. Both are oldest first. */
   readonly longestBlocked: readonly BusyKey[];
 }
 

@@ -1,4 +1,4 @@
-// Holds the waiting pull requests in the order in which they are served: round robin or by priority.
+// Keeps the waiting pull requests in the order in which they are served: round robin or by priority.
 
 import type { PullRequest } from "./pull-request.ts";
 

@@ -52,7 +52,7 @@ const requestKind = shape("", {
 const wholeNumber = /^[+-]?\d+$/;
 const noBody: Uint8Array = new Uint8Array(0);
 
-/** On failure, holds the text that follows "Bad Request - " in the status. */
+/** On failure, contains the text that follows "Bad Request - " in the status. */
 export type ParsedPull = Result<PullSpec, string>;
 
 /** Caches the last parsed request, because clients send the same request repeatedly. */

@@ -1,4 +1,4 @@
-// Sizes the window that all mirrors and sources of one other server share, and lets their consumers take turns. The window holds
+// Sizes the window that all mirrors and sources of one other server share, and lets their consumers take turns. The window fits
 // what the line carries in one round trip plus a short queue, so the line is full and a request on it waits only briefly.
 
 import type { AccountClient } from "../../client/account-client.ts";
@@ -174,7 +174,7 @@ export class SharedWindow {
   }
 }
 
-/** Holds a window for each account and reading server. Accounts share none, because a reader's reports are not verified. */
+/** Keeps a window for each account and reading server. Accounts share none, because a reader's reports are not verified. */
 export class SharedWindows {
   readonly #accounts: WeakMap<AccountClient, Map<string, SharedWindow>> = new WeakMap();
 

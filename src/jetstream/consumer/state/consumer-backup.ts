@@ -119,7 +119,7 @@ export function snapshotOfBackup(
   }
   if (keyOrder !== null && backup.backlogged !== undefined) {
     addStoredToBacklog(ledger, backup.backlogged, keyOrder.store);
-    // A held-back message that is also pending would become pending twice.
+    // A backlogged message that is also pending would become pending twice.
     for (const sequence of [...known, ...ledger.exceeded.keys()]) {
       ledger.order?.backlogged.remove(sequence);
     }
@@ -127,7 +127,7 @@ export function snapshotOfBackup(
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, backup.resume ?? 0);
 }
 
-/** Holds back the members that are stored. A backup may list any number of others, which are skipped without being visited. */
+/** Adds the members that are stored to the backlog. A backup may list any number of others, which are skipped without being visited. */
 function addStoredToBacklog(
   ledger: ConsumerLedger,
   backlogged: SequenceSet,

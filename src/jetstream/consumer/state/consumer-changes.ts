@@ -58,7 +58,7 @@ export class ChangeWriter implements LedgerRecorder {
   readonly #isReplicated: boolean;
   /** Removals that are not durable in the stream yet, in ticket order. */
   #removed: RemovedMessage[] = [];
-  /** Consecutive held-back sequences that are not written yet. */
+  /** Consecutive backlogged sequences that are not written yet. */
   #runFirst = 0;
   #runLength = 0;
 
@@ -150,7 +150,7 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   /**
-   * Holds a removal back until it is durable in the stream. Otherwise the record could become durable first, and after a crash
+   * Delays a removal until it is durable in the stream. Otherwise the record could become durable first, and after a crash
    * the consumer would skip a message that still exists. Until then, recovery relies on checking the stream.
    */
   removed(sequence: number, ticket: number): void {

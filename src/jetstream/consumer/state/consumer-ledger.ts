@@ -1,4 +1,4 @@
-// Holds a consumer's delivery state: the last delivered sequences, the ack floor and the pending messages. All changes to that
+// Keeps a consumer's delivery state: the last delivered sequences, the ack floor and the pending messages. All changes to that
 // state are made here and reported to a recorder, so that they can be replayed. The ledger does not depend on clients or the
 // stream.
 
@@ -52,7 +52,7 @@ export class ConsumerLedger {
     return this.pending.redelivered + this.exceeded.size;
   }
 
-  /** The sequence after the last one that was delivered or held back. */
+  /** The sequence after the last one that was delivered or backlogged. */
   get nextInStream(): number {
     return Math.max(this.deliveredStream, this.order?.lastBacklogged ?? 0) + 1;
   }
@@ -346,7 +346,7 @@ export class ConsumerLedger {
     this.recorder?.backlogged(first, count);
   }
 
-  /** Drops a message that the stream has removed, and returns whether it was held back. Like a purge, this is not recorded. */
+  /** Drops a message that the stream has removed, and returns whether it was backlogged. Like a purge, this is not recorded. */
   dropBacklogged(sequence: number): boolean {
     const { order } = this;
     if (order === null || !order.backlogged.remove(sequence)) {
@@ -356,7 +356,7 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** Drops a held-back message that no longer matches the filter. */
+  /** Drops a backlogged message that no longer matches the filter. */
   skipBacklogged(sequence: number): void {
     if (this.dropBacklogged(sequence)) {
       this.recorder?.orderChanged("skipBacklogged", sequence);
@@ -409,7 +409,7 @@ export class ConsumerLedger {
     }
   }
 
-  /** Raises the ack floor to just below the first message that is pending, held back or blocked. */
+  /** Raises the ack floor to just below the first message that is pending, backlogged or blocked. */
   #raiseOrderedFloor(order: OrderState): void {
     const { pending, floorStream } = this;
     const first = pending.first();

@@ -4,7 +4,7 @@
 //   snapshot   version, wall time, resume, delivered (2), floor (2),
 //              pending count, then for each: sequence delta, consumer sequence delta, age, deliveries
 //              exceeded count, then for each: sequence, deliveries
-//              in version 2, for ordering per key: last held-back sequence, set of held-back sequences, set of blocked ones
+//              in version 2, for ordering per key: last backlogged sequence, set of backlogged sequences, set of blocked ones
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 

@@ -1,9 +1,9 @@
-// Holds the part of a ledger that only a consumer with ordering per key has. It consists of sequences and knows no keys, so
+// Keeps the part of a ledger that only a consumer with ordering per key has. It consists of sequences and knows no keys, so
 // replicas, retention and backups can use it without reading messages.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
-/** The most memory for an ordered consumer's set of held-back messages, which takes about one bit per sequence that it spans. */
+/** The most memory for an ordered consumer's set of backlogged messages, which takes about one bit per sequence that it spans. */
 export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
 export class OrderState {
@@ -11,7 +11,7 @@ export class OrderState {
   readonly backlogged: SequenceSet;
   /** The messages that ran out of deliveries and block their key. The ledger also lists them as exceeded. */
   readonly blocked: SequenceSet;
-  /** The highest sequence that was ever held back. It may be above the highest delivered one. */
+  /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
   /** Called when a message stops being pending, blocked or exceeded. */
   onLeft: ((sequence: number) => void) | null = null;
@@ -26,7 +26,7 @@ export class OrderState {
     this.lastBacklogged = lastBacklogged;
   }
 
-  /** Returns the lowest held-back or blocked sequence at or after `from`, or Infinity if there is none. */
+  /** Returns the lowest backlogged or blocked sequence at or after `from`, or Infinity if there is none. */
   firstFrom(from: number): number {
     return Math.min(firstIn(this.backlogged, from), firstIn(this.blocked, from));
   }

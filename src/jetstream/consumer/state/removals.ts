@@ -145,7 +145,7 @@ function dropMissingPending(
   }
 }
 
-/** For a consumer with ordering per key, drops the missing held-back messages at or after `from`. */
+/** For a consumer with ordering per key, drops the missing backlogged messages at or after `from`. */
 export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
   const backlogged = ledger.order?.backlogged;
   const { deleted, firstSequence } = store.state;
@@ -158,7 +158,7 @@ export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStor
   }
 }
 
-/** For a consumer with ordering per key, drops the missing messages that are held back or were given up. */
+/** For a consumer with ordering per key, drops the missing messages that are backlogged or were given up. */
 function dropMissingOrdered(ledger: ConsumerLedger, store: MessageStore): void {
   if (ledger.order !== null) {
     dropMissingBacklogged(ledger, store);

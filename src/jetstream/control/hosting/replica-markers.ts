@@ -1,4 +1,4 @@
-// Tracks the marker files that record which replica each stream directory holds. They ensure that a late instruction to erase a
+// Tracks the marker files that record which replica each stream directory contains. They ensure that a late instruction to erase a
 // replica never hits a newer stream of the same name, and that files which are valid only with a Raft log are not opened without
 // it.
 
@@ -84,7 +84,7 @@ export class ReplicaMarkers {
     return known !== undefined && equalBytes(known, description);
   }
 
-  /** The directory that holds the replica's files. */
+  /** The directory that contains the replica's files. */
   locationOf(id: ReplicaId): StreamLocation | null {
     return this.#locations.get(id) ?? null;
   }

@@ -27,7 +27,7 @@ import { descriptionOf } from "../cluster-streams.ts";
 import { takeOverFromBucket } from "./bucket-takeover.ts";
 import type { Replica, ReplicaRegistry, Replicated } from "./replica-registry.ts";
 
-/** Holds the progress file of each replica that has a Raft group. */
+/** Contains the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";
 
 export function createStandalone(

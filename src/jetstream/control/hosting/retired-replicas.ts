@@ -1,5 +1,5 @@
 // Handles the replicas on a volume that returns after the cluster has replaced it, as when a server has started once without it.
-// The meta group has given these replicas up without copying them, so they may hold messages that no other server has.
+// The meta group has given these replicas up without copying them, so they may contain messages that no other server has.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";

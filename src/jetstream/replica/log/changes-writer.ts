@@ -121,7 +121,7 @@ export class ChangesWriter {
     }
   }
 
-  /** `ledger` holds deliveries and acknowledgements in their on-disk format. */
+  /** `ledger` contains deliveries and acknowledgements in their on-disk format. */
   addLedger(consumer: string, ledger: Uint8Array): void {
     this.#begin(changeKind.ledger);
     this.#writer.text(consumer);

@@ -298,7 +298,7 @@ export class LogCommitter implements Committer {
     this.#proposals.push({ index, size, ticket: this.#last, content, onCommitted });
   }
 
-  /** Makes the entry that holds this ticket commit in one step with all later changes. */
+  /** Makes the entry that contains this ticket commit in one step with all later changes. */
   #commitTogetherFrom(ticket: number): void {
     this.appendChanges();
     const proposals = this.#proposals;

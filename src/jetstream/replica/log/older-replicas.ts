@@ -5,7 +5,7 @@ import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { consumerEntry } from "./consumer-recorder.ts";
 import { consumerChange } from "./entry-layout.ts";
 
-/** Returns a log entry that holds only this consumer's ledger changes. */
+/** Returns a log entry that contains only this consumer's ledger changes. */
 export function olderLedgerEntry(consumer: string, ledger: Uint8Array): Uint8Array {
   return consumerEntry(new VarintWriter(), consumer, consumerChange.ledger, ledger);
 }

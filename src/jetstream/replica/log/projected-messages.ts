@@ -1,4 +1,4 @@
-// Tracks the messages that a stream will hold once its proposed entries are applied, as a copy-on-write overlay on the store. The
+// Tracks the messages that a stream will contain once its proposed entries are applied, as a copy-on-write overlay on the store. The
 // overlay stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
 // proposed and loses messages that it lists as removed. Methods that read from the store throw UnreadableError.
 
@@ -58,7 +58,7 @@ export class ProjectedMessages {
     this.#floor = firstSequence;
   }
 
-  /** Empties the overlay for another `begin`. Returns null if it holds too much memory to be kept. */
+  /** Empties the overlay for another `begin`. Returns null if it uses too much memory to be kept. */
   recycle(): this | null {
     if (!this.#rows.isSmall || this.#drafts.size > 0) {
       return null;

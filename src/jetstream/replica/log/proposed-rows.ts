@@ -23,7 +23,7 @@ export class ProposedRows {
   readonly #firstRows: number[] = [];
   readonly #lastRows: number[] = [];
   readonly #counts: number[] = [];
-  /** Holds each subject's number, plus one, in place of a message count. */
+  /** Contains each subject's number, plus one, in place of a message count. */
   readonly #tree: SubjectTree = new SubjectTree();
   #nameBytes: Uint8Array = new Uint8Array(64);
   #nameEnd = 0;

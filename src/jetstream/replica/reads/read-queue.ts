@@ -1,4 +1,4 @@
-// Holds reads until a Raft group has applied a read index (replication/read-index.ts) that was requested after they arrived. One
+// Queues reads until a Raft group has applied a read index (replication/read-index.ts) that was requested after they arrived. One
 // request is open at a time. It covers the reads that wait when it is sent, and later reads share the next one.
 
 import { Timer } from "../../../base/timer.ts";

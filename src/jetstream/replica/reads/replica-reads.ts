@@ -40,7 +40,7 @@ export class ReplicaReads implements ReadGate {
   #failedDownloads = 0;
   #downloadFailedMillis = Number.NEGATIVE_INFINITY;
 
-  /** `isVerified` is false while the store may hold messages whose removal was lost to damage. */
+  /** `isVerified` is false while the store may contain messages whose removal was lost to damage. */
   constructor(stream: Stream, isVerified: () => boolean) {
     this.#stream = stream;
     this.#isVerified = isVerified;

@@ -53,7 +53,7 @@ export class FetchPipeline {
     }
   }
 
-  /** `isSmall` means that the reply could have held twice as much. */
+  /** `isSmall` means that the reply could have carried twice as much. */
   take({ next }: Fetched, isSmall: boolean): void {
     const slice = this.#inFlight.find(
       ({ wanted, below }) => (wanted[0] ?? 0) < next && next <= below,

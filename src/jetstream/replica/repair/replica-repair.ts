@@ -74,7 +74,7 @@ export class ReplicaRepair {
     }
   }
 
-  /** False while the store may hold messages whose removal was lost to damage. */
+  /** False while the store may contain messages whose removal was lost to damage. */
   get isVerified(): boolean {
     return this.#comparison.isVerified;
   }

@@ -82,7 +82,7 @@ export class StreamSnapshot implements SnapshotSource {
     this.#tail = [
       write({ kind: "skip", next: lastSequence + 1 }),
       ...(tier?.archive ? [this.#epochEntry(tier.archive), lastIdRecord(stream)] : []),
-      // An upload in progress may hold these, and its entry follows the snapshot.
+      // An upload in progress may contain these, and its entry follows the snapshot.
       ...(tier?.archive
         ? runRecords(
             recordKind.erased,
@@ -252,7 +252,7 @@ export class StreamSnapshot implements SnapshotSource {
     const view = this.#view;
     const present = this.#next > this.#receivedUpTo ? this.#next : store.nextPresent(this.#next);
     const isReceived = present <= this.#receivedUpTo;
-    // Lost messages do not hold the snapshot up: it lists them.
+    // Lost messages do not delay the snapshot: it lists them.
     const isFound = isReceived || attemptRead(this.#readNext);
     if (view.isCold) {
       return;
@@ -325,7 +325,7 @@ export const recordKind = {
   lost: 3,
   /** From, below: the sender has lost these messages in the range of the last object. */
   lostRemote: 4,
-  /** From, below: these messages were erased, and an object may still hold them. */
+  /** From, below: these messages were erased, and an object may still contain them. */
   erased: 5,
   /** The last sequence and the id of its message, which the receiver cannot read if that is uploaded. */
   lastId: 6,
@@ -399,7 +399,7 @@ function recordOf(kind: number, numbers: readonly number[], text?: string): Uint
   return writer.bytes.slice();
 }
 
-/** Whether the entry holds consumer or source state, which is applied only after all of the snapshot's messages. */
+/** Whether the entry contains consumer or source state, which is applied only after all of the snapshot's messages. */
 export function isOfEnd(entry: Uint8Array): boolean {
   const [mark, kind] = entry;
   return mark !== snapshotTag && (kind === entryKind.consumer || kind === entryKind.origins);

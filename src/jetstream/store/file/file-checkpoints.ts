@@ -148,7 +148,7 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     if (this.checkpointed !== null) {
       this.wantCheckpoint(0);
     } else if (this.#bytes >= this.#weightedBytes * sizeTimes) {
-      // The tombstones of the omitted messages are gone. If the new file is lost, only a checkpoint shows which messages it held.
+      // The tombstones of the omitted messages are gone. If the new file is lost, only a checkpoint shows which messages it contained.
       this.request();
     }
   }

@@ -30,7 +30,7 @@ const awaitedMillis = 30_000;
 /** The delay during which changes accumulate before the list of lost messages is saved and segments are rewritten. */
 const reviewMillis = 100;
 const retryMillis = 1000;
-/** Restored records held in memory. At this limit their segments are rewritten before more are accepted. */
+/** Restored records kept in memory. At this limit their segments are rewritten before more are accepted. */
 const maxRestoredBytes = 64 * 1024 * 1024;
 /** Limits on one step of a recount. */
 const maxStepMessages = 2000;
@@ -66,7 +66,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   readonly #context: FileStoreContext;
   readonly #index: MessageIndex;
   readonly #lost: LostList;
-  /** Segments that are damaged or hold restored records, and have not been rewritten yet. */
+  /** Segments that are damaged or have restored records, and have not been rewritten yet. */
   readonly #unrepaired: Set<Segment> = new Set();
   readonly #waiting: Set<() => void> = new Set();
   #restoredBytes = 0;
@@ -206,7 +206,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
       }
       return false;
     }
-    // The last block of a run of reads is dropped, so that an idle store holds none.
+    // The last block of a run of reads is dropped, so that an idle store keeps none.
     this.#peeked = block.findFrom(sequence + 1) < 0 ? null : block;
     fillView(into, block.bytes, block.view, at);
     return true;

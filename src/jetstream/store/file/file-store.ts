@@ -1,5 +1,5 @@
 // Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
-// the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
+// the log handles the disk layout. Messages are read through a bounded cache; the store itself keeps none.
 
 import type { RecordRange } from "../../../base/delivery-batch.ts";
 import { atOnce } from "../../../base/gradual.ts";
@@ -281,13 +281,13 @@ export class FileStore implements MessageStore {
     }
   }
 
-  /** Holds back all writes until `described` is called. */
+  /** Pauses all writes until `described` is called. */
   hold(): void {
     this.#log.isPaused = true;
   }
 
   /**
-   * Reports the result of storing the stream's configuration. After a failure, the held changes are dropped without calling
+   * Reports the result of storing the stream's configuration. After a failure, the pending changes are dropped without calling
    * `onFailed`.
    */
   described(failure: string | null): void {

@@ -1,4 +1,4 @@
-// Holds the state of a message index, and serializes the parts of the index as a sequence of opaque byte arrays. The enclosing
+// Keeps the state of a message index, and serializes the parts of the index as a sequence of opaque byte arrays. The enclosing
 // file's checksums detect damage.
 
 import {
@@ -50,7 +50,7 @@ const fields = [
 ] as const;
 
 /**
- * Holds a store's state, which is updated in place so that a reference always shows current values. Only the message index writes
+ * Keeps a store's state, which is updated in place so that a reference always shows current values. Only the message index writes
  * it.
  */
 export class IndexState implements StoreState {

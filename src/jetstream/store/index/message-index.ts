@@ -1,5 +1,5 @@
 // Indexes a store's messages: the stream state, per-subject totals, deleted sequences, expiry times and tags. Both the file store
-// and the memory store use it. It holds no messages, and asks the store when one must be read.
+// and the memory store use it. It contains no messages, and asks the store when one must be read.
 
 import { assert } from "../../../base/assert.ts";
 import type { ByteSnapshot, ByteSource } from "../../../base/byte-snapshot.ts";
@@ -112,7 +112,7 @@ export class MessageIndex implements StoreIndex {
     return this.#deletes.size === 0 ? start : this.#deletes.nextAbsent(start);
   }
 
-  /** The first sequence at or after `from` that holds no message. */
+  /** The first sequence at or after `from` that has no message. */
   nextAbsent(from: number): number {
     if (!this.isPresent(from)) {
       return from;

@@ -1,4 +1,4 @@
-// Searches a store's messages by subject, using the index and a source that reads single messages. It holds no messages. A long
+// Searches a store's messages by subject, using the index and a source that reads single messages. It keeps no messages. A long
 // search alternates between a scan of the records and a walk of the subject tree, and so costs about as much as the cheaper one.
 
 import { atOnce, type Gradual } from "../../../base/gradual.ts";

@@ -1,4 +1,4 @@
-// Holds a stream's open batches of one kind, and defines the limits and replies that atomic and fast batches share. All batches
+// Keeps a stream's open batches of one kind, and defines the limits and replies that atomic and fast batches share. All batches
 // have the same idle timeout, so they expire in order of their last activity and one timer is enough.
 
 import { utf8Bytes } from "../../../base/text.ts";

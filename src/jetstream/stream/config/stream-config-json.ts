@@ -162,7 +162,7 @@ export interface StreamRequest {
   readonly isPedantic: boolean;
 }
 
-/** Decodes a request to create or update a stream. On failure, the result holds the reason. */
+/** Decodes a request to create or update a stream. On failure, the result contains the reason. */
 export function decodeStreamRequest(
   text: string,
   strictness: Strictness,

@@ -51,7 +51,7 @@ export interface AdmittingStream extends SchedulingStream {
 const hash: IdHash = new IdHash();
 const runIds: RunIds = new RunIds(maxRunMessages);
 
-/** Holds the result of `admit` in its own fields, which are valid until the next call. */
+/** Keeps the result of `admit` in its own fields, which are valid until the next call. */
 export class Admission {
   error: ApiError | null = null;
   /** The sequence of the earlier message with the same ID, or 0 if the message is not a duplicate. */

@@ -33,14 +33,14 @@ const wordsPerEntry = 5;
 const linkWord = 3;
 /** The number of entries added to the new index with each insertion. */
 const rehashBatchSize = 4;
-/** A link holds the low 31 bits of an entry's number. The top bit is set to distinguish it from an empty link. */
+/** A link contains the low 31 bits of an entry's number. The top bit is set to distinguish it from an empty link. */
 const numberMask = 0x7fffffff;
 const present: number = ~numberMask;
 
 class IdPage {
-  /** Holds `wordsPerEntry` words for each entry. */
+  /** Contains `wordsPerEntry` words for each entry. */
   readonly words: Int32Array;
-  /** Holds the sequence and the time of each entry. */
+  /** Contains the sequence and the time of each entry. */
   readonly numbers: Float64Array;
   readonly capacity: number;
   /** True if a snapshot may refer to the page, which must then not be reused. */
@@ -71,7 +71,7 @@ class IdIndex {
   readonly buckets: Int32Array;
   readonly mask: number;
   readonly capacity: number;
-  /** Which word of an entry holds this index's link to the next entry. */
+  /** Which word of an entry contains this index's link to the next entry. */
   readonly nextWord: number;
 
   constructor(capacity: number, nextWord: number) {
@@ -98,7 +98,7 @@ export class DuplicateWindow {
   #pages: IdPage[] = [];
   /** The page that was dropped last. */
   #spare: IdPage | null = null;
-  /** The numbers of the first entry that the pages can hold, and of the first beyond them. */
+  /** The numbers of the first entry that the pages can store, and of the first beyond them. */
   #base = 1;
   #limit = 1;
   #oldest = 1;

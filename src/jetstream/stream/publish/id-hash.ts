@@ -47,11 +47,11 @@ const wordsPerId = 4;
 /** The hash table is much larger than the capacity, so that collisions are rare. */
 const positionsPerId = 4;
 
-/** Holds the hashed message IDs of a run, and detects duplicates within it. */
+/** Stores the hashed message IDs of a run, and detects duplicates within it. */
 export class RunIds {
   #count = 0;
   readonly #words: Int32Array;
-  /** An open-addressing hash table of ID numbers, which start at 1. An empty position holds 0. */
+  /** An open-addressing hash table of ID numbers, which start at 1. An empty position contains 0. */
   readonly #table: Int32Array;
 
   /** `capacity` is the most IDs that may be added, and a power of two. */
@@ -87,7 +87,7 @@ export class RunIds {
     into.set(this.#words[at] ?? 0, this.#words[at + 1] ?? 0, this.#words[at + 2] ?? 0);
   }
 
-  /** Returns the table position that holds the ID, or the empty position where it belongs. */
+  /** Returns the table position that contains the ID, or the empty position where it belongs. */
   #positionOf({ one, two, three }: IdHash): number {
     const table = this.#table;
     const words = this.#words;

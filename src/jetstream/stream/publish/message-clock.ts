@@ -6,7 +6,7 @@ import type { Clock } from "../../../ports/clock.ts";
 
 /** The interval between wall clock readings. A jump of the wall clock is noticed up to this much later. */
 const calibrationMillis = 20;
-/** A smaller change of the wall clock is slewing, not a step. If it goes back, timestamps hold still until it catches up. */
+/** A smaller change of the wall clock is slewing, not a step. If it goes back, timestamps stop advancing until it catches up. */
 const slewMicros = 1_000_000;
 
 /** The wall clock has moved by `stepMicros` relative to the monotonic clock, and now reads `nowMicros`. */

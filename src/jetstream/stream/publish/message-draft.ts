@@ -176,7 +176,7 @@ export class MessageDraft {
     return this.id.length > 0;
   }
 
-  /** Whether subjects, headers, bodies and IDs describe the messages completely, so that a `changes` entry can hold them. */
+  /** Whether subjects, headers, bodies and IDs describe the messages completely, so that a `changes` entry can carry them. */
   get isPlain(): boolean {
     return (
       this.rollup === "" &&

@@ -1,5 +1,5 @@
 // Queues a stream's acknowledgements, errors, replies and republished messages in order. Each waits until its ticket is durable,
-// and all that are ready are sent together. The account client holds the queue; this file builds the messages.
+// and all that are ready are sent together. The account client keeps the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";

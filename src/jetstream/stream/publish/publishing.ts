@@ -60,10 +60,10 @@ export interface PublishingDeps {
   readonly expiry: Expiry;
 }
 
-/** Publishers are held above this many uncommitted bytes, which is half of what a Raft leader accepts. */
+/** Publishers are suspended above this many uncommitted bytes, which is half of what a Raft leader accepts. */
 const maxBytesBeforeSuspend = 32 * 1024 * 1024;
 
-/** Publishers are also held while this many bytes wait for a search or a load. */
+/** Publishers are also suspended while this many bytes wait for a search or a load. */
 const maxSearchBytesBeforeSuspend = 4 * 1024 * 1024;
 
 export class Publishing implements Backlog {

@@ -8,7 +8,7 @@
 // id with sequence 0 whose time is the Raft index. Earlier releases skip it as an expired id.
 //
 // A tiered stream also keeps the ids of its uploaded messages here before it deletes their local copies. A change with version byte 2
-// holds the sequence (f64) and the full id of what was then the last message.
+// contains the sequence (f64) and the full id of what was then the last message.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { textAt, utf8Bytes } from "../../../base/text.ts";
@@ -70,7 +70,7 @@ export class RemovedIds {
   #uploadedBelow = 0;
   /** The ids of lower sequences were written by `keepUploaded` since the start. */
   #keptBelow = 0;
-  /** The change that holds the last message's id. */
+  /** The change that contains the last message's id. */
   #lastId: Uint8Array | null = null;
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
 
@@ -90,7 +90,7 @@ export class RemovedIds {
     const lastId = records.findLast((one) => one[0] === lastIdVersion && one.length >= lastIdAt);
     this.#lastId = lastId?.slice() ?? null;
     const found = new IdList(records.map(idBytesOf));
-    // A checkpoint holds only the ids added since the one before, so any unreadable record invalidates it.
+    // A checkpoint contains only the ids added since the one before, so any unreadable record invalidates it.
     this.#isStale = this.#journal?.isDamaged === true;
     const hasMarker = found.sequence === markerSequence;
     this.checkpointIndex = hasMarker && !this.#isStale ? found.timeMicros : 0;
@@ -381,7 +381,7 @@ function idsView(count: number): DataView<ArrayBuffer> {
   return view;
 }
 
-/** Returns the IDs in a snapshot or change without the version byte, or no bytes if it holds something else. */
+/** Returns the IDs in a snapshot or change without the version byte, or no bytes if it contains something else. */
 export function idBytesOf(record: Uint8Array): Uint8Array {
   return record.subarray(1, record[0] === version ? record.length : 1);
 }

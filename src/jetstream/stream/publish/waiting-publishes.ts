@@ -17,7 +17,7 @@ import { natsHeader } from "./nats-headers.ts";
 const immediateSteps = 3;
 /** The estimated memory of a waiting publish besides its bytes. */
 const overheadBytes = 256;
-/** From this many waiting publishes and requests on, publishers are held until none waits. */
+/** From this many waiting publishes and requests on, publishers are suspended until none waits. */
 const maxWaitingBeforeSuspend = 2048;
 /** While this many bytes wait, further requests overtake the publishes. */
 const maxBytesBeforeRequest = 32 * 1024 * 1024;
@@ -57,7 +57,7 @@ export class WaitingPublishes {
   maxPerSubject = 0;
   /** True from a cold record until no publish waits. */
   isLoading = false;
-  /** Whether publishers should be held. Otherwise a fast one could keep the queue from ever emptying. */
+  /** Whether publishers should be suspended. Otherwise a fast one could keep the queue from ever emptying. */
   isHigh = false;
   readonly #deps: WaitingPublishesDeps;
   #queue: Waiting[] = [];

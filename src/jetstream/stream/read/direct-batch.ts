@@ -255,7 +255,7 @@ class BatchSender {
     this.#responder.sendStatus(this.#to, status, this.#awaitsSync);
   }
 
-  /** Sends the end-of-batch status. `more` holds further header lines. */
+  /** Sends the end-of-batch status. `more` contains further header lines. */
   end(pending: number | "unavailable", more = ""): void {
     if (pending === "unavailable") {
       this.status(missingStatus.unavailable);

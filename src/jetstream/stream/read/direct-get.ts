@@ -580,7 +580,7 @@ class BufferedRequests {
       headerLength: 0,
       body: noBytes,
       bodyLength: 0,
-      origin: required(this.#origins[0], "a held request"),
+      origin: required(this.#origins[0], "a buffered request"),
     };
     let at = 0;
     for (let index = 0; index < this.count; index++) {

@@ -1,4 +1,4 @@
-// Sends the messages and statuses that respond to direct gets. A message that is not durable yet is held until it is.
+// Sends the messages and statuses that respond to direct gets. A message that is not durable yet is delayed until it is.
 
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";

@@ -1,4 +1,4 @@
-// Declares how a stream that may be out of date holds back gets, and implements that for an unreplicated stream. A replica uses
+// Declares how a stream that may be out of date delays gets, and implements that for an unreplicated stream. A replica uses
 // replica/reads/replica-reads.ts.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";

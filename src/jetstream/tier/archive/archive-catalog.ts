@@ -1,4 +1,4 @@
-// Finds the streams of an account in the bucket, and holds what the API requests about them share: the bounded set of running
+// Finds the streams of an account in the bucket, and keeps what the API requests about them share: the bounded set of running
 // tasks, and the restores that clients can ask about.
 
 import { utf8Text } from "../../../base/bytes.ts";

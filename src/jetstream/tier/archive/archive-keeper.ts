@@ -52,7 +52,7 @@ export interface ArchiveKeeperDeps {
    * of the two runs on a copy of the store directory, and the stream must continue with a new owner.
    */
   readonly onDiverged: () => void;
-  /** Called once, when the bucket is known to be the stream's, and to hold no newer manifest of its owner. */
+  /** Called once, when the bucket is known to be the stream's, and to contain no newer manifest of its owner. */
   readonly onTakenOver: () => void;
   /** Called after each root. */
   readonly onPublished: () => void;
@@ -264,7 +264,7 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** Runs a round as soon as possible. Resolves to true when a root is written and all objects that are due, or hold erased messages, are deleted. */
+  /** Runs a round as soon as possible. Resolves to true when a root is written and all objects that are due, or contain erased messages, are deleted. */
   flush(): Promise<boolean> {
     if (this.#isDisposed) {
       return Promise.resolve(false);
@@ -666,7 +666,7 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** A refused deletion holds up nothing else. The next sweep finds its file again. */
+  /** A refused deletion delays nothing else. The next sweep finds its file again. */
   async #delete(due: readonly string[]): Promise<void> {
     const { archive, log, name } = this.#deps;
     const outdated = [...this.#outdated].sort();

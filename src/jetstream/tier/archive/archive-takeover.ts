@@ -95,7 +95,7 @@ async function read(deps: TakeoverDeps, root: ManifestRoot): Promise<Takeover> {
   };
 }
 
-/** Whether the object was uploaded after the store's state, and may hold the only copy of its messages. */
+/** Whether the object was uploaded after the store's state, and may contain the only copy of its messages. */
 function isUnknown({ archive, store }: TakeoverDeps, object: RemoteObject): boolean {
   const { name, firstSequence, lastSequence } = object;
   const { objects = [], uploadedSequence = 0 } = store.tier ?? {};

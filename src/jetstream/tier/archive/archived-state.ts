@@ -9,9 +9,9 @@ import type { ManifestPage, ManifestSummary } from "./manifest.ts";
 
 export interface ArchivedState
   extends Pick<ManifestSummary, "description" | "origins" | "firstSequence" | "lastSequence"> {
-  /** In order. They hold every message of the state. */
+  /** In order. They contain every message of the state. */
   readonly objects: readonly RemoteObject[];
-  /** The sequences from `firstSequence` on that hold no message. */
+  /** The sequences from `firstSequence` on that have no message. */
   readonly removed: SequenceSet;
   readonly messages: number;
 }

@@ -1,5 +1,5 @@
 // Tracks what becomes of each object of one uploader's stream. An object is in use while the store or the newest archived state lists
-// it, is then retired for `deletion_delay`, and is finally deleted. One that may hold an erased message is never retired.
+// it, is then retired for `deletion_delay`, and is finally deleted. One that may contain an erased message is never retired.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import type { SequenceView } from "../../store/store-integrity.ts";
@@ -169,7 +169,7 @@ export class ObjectLedger {
       }
     }
     this.#suspect(this.retired.take((object) => overlaps(erased, object)));
-    // The object that is being written may hold one of the messages.
+    // The object that is being written may contain one of the messages.
     if (this.uploading === null) {
       erased.clear();
     }

@@ -1,4 +1,4 @@
-// Holds consecutive blocks of an object, from the request for them until their eviction, and the readers that wait for them. A block
+// Keeps consecutive blocks of an object, from the request for them until their eviction, and the readers that wait for them. A block
 // is verified and opened by its first read, so that work is spread over the readers' turns.
 
 import { required } from "../../../base/assert.ts";

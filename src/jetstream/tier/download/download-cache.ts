@@ -12,7 +12,7 @@ export const maxDownloads = 32;
 /** Read-ahead leaves the other requests to readers that are waiting. */
 const maxAheadDownloads = 16;
 export const maxQueuedDownloads = 4096;
-/** The most that each kind of reservation may hold, however large the cache is. */
+/** The most that each kind of reservation may take, however large the cache is. */
 const maxReservedBytes = 64 * 1024 * 1024;
 /** The limit on ranges that a sequential reader has left. They serve redeliveries, and readers that follow closely. */
 const maxPassedBytes = 16 * 1024 * 1024;
@@ -210,7 +210,7 @@ export class DownloadCache {
         if (!(result instanceof Uint8Array)) {
           this.#drop(download);
         } else if (transfer.reservation === "demanded" && !download.isAwaited) {
-          // It may never be read, and must not hold up the queue.
+          // It may never be read, and must not delay the queue.
           this.markRead(download);
         }
         download.onEnded(result);

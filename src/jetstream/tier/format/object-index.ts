@@ -170,7 +170,7 @@ export class ObjectIndex {
     return filter.matchesAt(this.bytes, starts[id] ?? 0, lengths[id] ?? 0);
   }
 
-  /** Returns the number of the block that holds the sequence, if the object has it. */
+  /** Returns the number of the block that contains the sequence, if the object has it. */
   blockOf(sequence: number): number {
     return Math.max(0, lastAtMost(this.blocks.firstSequences, sequence));
   }

@@ -1,4 +1,4 @@
-// Implements the tier of a file store: applies its changes, tracks which objects still hold messages, and reads remote messages.
+// Implements the tier of a file store: applies its changes, tracks which objects still contain messages, and reads remote messages.
 // A store creates it with its first tier change, so that other stores pay nothing for it.
 
 import { assert } from "../../../base/assert.ts";
@@ -61,7 +61,7 @@ export class FileTier {
   readonly reader: RemoteReader;
   readonly saving: TierSaving;
   readonly retention: LocalRetention;
-  /** The objects that still hold a present message. */
+  /** The objects that still contain a present message. */
   objects: RemoteObject[];
   remoteBytes = 0;
   /** See `StoreTier.keyProblem`. */
@@ -312,7 +312,7 @@ export class FileTier {
     return true;
   }
 
-  /** Makes the lost messages that the objects hold present again. While an object's index is being fetched, readers wait for them. */
+  /** Makes lost messages present again if the objects contain them. While an object's index is being fetched, readers wait for them. */
   reclaimLost(): void {
     const { index, lost, log, integrity } = this.#deps;
     const { remote } = this;
@@ -492,7 +492,7 @@ export class FileTier {
     return isListed && attemptRead(() => remote.contains(sequence)) !== false;
   }
 
-  /** An object that may hold a lost message is kept too. */
+  /** An object that may contain a lost message is kept too. */
   #isLive(object: RemoteObject | undefined): boolean {
     const { store, lost } = this.#deps;
     return (

@@ -1,5 +1,5 @@
 // Decides which segments of a tiered store give up their local copy, by size and age, and finishes the newest segment if it is in
-// the way. Segments leave in order, and only when the objects hold all of their messages.
+// the way. Segments leave in order, and only when the objects contain all of their messages.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -174,7 +174,7 @@ export class LocalRetention {
     const storedMicros = storedTimeIn(index.shifts.periodOf(sequence), this.#view.timeMicros);
     const dueMillis = (storedMicros + this.#maxAgeMicros) / microsPerMilli;
     const leftMillis = dueMillis - deps.clock.wallMillis();
-    // A time that is further ahead than the age limit comes from a wrong clock, and would hold up all later segments.
+    // A time that is further ahead than the age limit comes from a wrong clock, and would delay all later segments.
     const isOld = leftMillis <= 0 || leftMillis > (2 * this.#maxAgeMicros) / microsPerMilli;
     if (!isOld) {
       this.#reviewLater(Math.min(leftMillis, maxAgeWaitMillis));

@@ -20,7 +20,7 @@ import {
 } from "../../codec.ts";
 import type { Archive, RemoteObject } from "../../store/store-tier.ts";
 
-/** The first entry of the catalog holds the whole state, and each later one adds to it. */
+/** The first entry of the catalog contains the whole state, and each later one adds to it. */
 export interface CatalogEntry {
   readonly archive: Archive | null;
   readonly uploadedSequence: number;
@@ -138,7 +138,7 @@ export class TierCatalog {
     this.#journal = new MirroredJournal(deps, tierDirectory(messagesDirectory), "catalog");
   }
 
-  /** True if the next entry must hold the whole state. */
+  /** True if the next entry must contain the whole state. */
   get wantsSnapshot(): boolean {
     return this.#journal.wantsSnapshot;
   }

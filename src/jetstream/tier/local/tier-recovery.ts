@@ -33,7 +33,7 @@ export interface TierContext {
 export interface OpenedTier {
   readonly catalog: TierCatalog;
   readonly remote: RemoteMessages;
-  /** The state that the catalog held. Null for a new tier. */
+  /** The state that the catalog contained. Null for a new tier. */
   readonly saved: CatalogEntry | null;
 }
 

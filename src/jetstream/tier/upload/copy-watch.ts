@@ -1,4 +1,4 @@
-// Finds the copies in the bucket that hold another history of a running stream: the other side of a fork, or an earlier stream of
+// Finds the copies in the bucket that contain another history of a running stream: the other side of a fork, or an earlier stream of
 // the same name. A listing may be incomplete, so the leader keeps looking, at growing intervals while it finds none.
 
 import { backoffMillis } from "../../../base/backoff.ts";

@@ -30,7 +30,7 @@ export interface UploadRange {
   readonly last: number;
   /** The memory to reserve. A new object ends early at this size. */
   readonly bytes: number;
-  /** Whether the object replaces the ones in its range, and must therefore hold all of it. */
+  /** Whether the object replaces the ones in its range, and must therefore contain all of it. */
   readonly isRewrite: boolean;
   /** The damaged object that it replaces. Its messages are taken from the replicas, not from the bucket. */
   readonly damaged?: RemoteObject;
@@ -48,7 +48,7 @@ export interface UploadDeps {
 }
 
 /**
- * `id` is unique within the epoch. Resolves to the size of the committed object, to 0 if the range holds no message any more, or to
+ * `id` is unique within the epoch. Resolves to the size of the committed object, to 0 if the range contains no message any more, or to
  * the reason for a failure. Rejects with SealError if the server lacks the archive's key.
  */
 export async function uploadObject(
@@ -79,7 +79,7 @@ export async function uploadObject(
       object.lastSequence <= stream.store.state.lastSequence,
       "an object holds only stored messages",
     );
-    // A crash must not take back a message that an object holds, because its sequence would be used again.
+    // A crash must not take back a message that an object contains, because its sequence would be used again.
     await term.after((done) => stream.store.whenSynced(done));
     mayExist = true;
     const failure = await deps.writes.put(objectKey(archive, name), built.bytes);

@@ -48,7 +48,7 @@ export interface TieringDeps {
 
 interface AwaitedErasure {
   readonly sequence: number;
-  /** The upload that was in progress at the time of the erasure, and may hold the message. */
+  /** The upload that was in progress at the time of the erasure, and may contain the message. */
   readonly attempt: UploadRange | null;
   readonly conclude: (isErased: boolean) => void;
   isFlushing: boolean;

@@ -35,7 +35,7 @@ export interface TierStatus extends Readonly<UploadCounts> {
   readonly lagMessages: number;
   readonly lagBytes: number;
   readonly lagMillis: number;
-  /** Erased messages that an object still holds. */
+  /** Erased messages that an object still contains. */
   readonly pendingErasures: number;
   /** Unused objects that may still be in the bucket. Only the uploader knows them. */
   readonly pendingDeletions: number;
@@ -48,7 +48,7 @@ export interface TierStatus extends Readonly<UploadCounts> {
   /** Whether `problem` is a limit on remote bytes. */
   readonly isAtLimit: boolean;
   readonly reads: RemoteReadStatus;
-  /** The copies in the bucket that hold another history of the stream. Only the uploader knows them. */
+  /** The copies in the bucket that contain another history of the stream. Only the uploader knows them. */
   readonly otherCopies: readonly OtherCopy[];
 }
 

@@ -1,5 +1,5 @@
 // Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that are damaged,
-// hold erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
+// contain erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
@@ -73,7 +73,7 @@ export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "l
   readonly isDiverged: boolean;
 }
 
-/** One kind of work. Each has its own backoff, so that a damaged object does not hold up the uploads. */
+/** One kind of work. Each has its own backoff, so that a damaged object does not delay the uploads. */
 interface Lane {
   /** Does the next piece of work and returns 0, or returns the milliseconds until there is one. */
   readonly work: (upload: UploadDeps) => Promise<number | string> | number;
@@ -148,7 +148,7 @@ export class Uploader implements Disposable {
     return this.#startProblem ?? lane?.problem ?? this.keeper?.problem ?? null;
   }
 
-  /** No object, committed or not, holds a later message. */
+  /** No object, committed or not, contains a later message. */
   get exposedSequence(): number {
     const isCopying = this.attempt?.isRewrite === false;
     return isCopying ? this.#deps.stream.store.state.lastSequence : this.#exposedSequence;
@@ -342,7 +342,7 @@ export class Uploader implements Disposable {
   }
 
   /**
-   * Until its first epoch, the stream is an ordinary local one that every server can hold. Likewise, its archive gets a key only when
+   * Until its first epoch, the stream is an ordinary local one that every server can host. Likewise, its archive gets a key only when
    * every server has one.
    */
   async #untilSupported(): Promise<void> {

@@ -96,7 +96,7 @@ describe("subjects that a reply names can be used at once", () => {
       failures.push(...(await servers.finish(createAndUse(client, api, `S${round}`))));
     }
     expect(failures).toEqual([]);
-    // Five replies of each round are held. Waiting for the 500 ms limit would alone take this long.
+    // Five replies of each round are delayed. Waiting for the 500 ms limit would alone take this long.
     expect((time.monotonicMillis() - began) / rounds).toBeLessThan(2500);
   });
 });
@@ -118,7 +118,7 @@ test.each([
   expect(time.monotonicMillis() - began).toBeLessThan(500);
 });
 
-describe("a server without JetStream holds a reply until the interest has reached it", () => {
+describe("a server without JetStream delays a reply until the interest has reached it", () => {
   const relay = 3;
   const login = (name: string): string => `users: [{ user: ${name}, password: ${name} }]`;
   const users = `accounts { A { jetstream: enabled, ${login("a")} }, SYS { ${login("sys")} } }

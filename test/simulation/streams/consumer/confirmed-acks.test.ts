@@ -6,7 +6,7 @@ import { bodiesOf, ConsumerStory, orderedByKey } from "../support/consumer-story
 const verbs = ["+ACK", "+TERM", "+WPI", '-NAK {"delay":60000000000}'];
 const push = { deliver_subject: "out", flow_control: true, idle_heartbeat: 5e9 };
 
-test.each(verbs)("%s is not confirmed for a message that was recovered as held back", (verb) => {
+test.each(verbs)("%s is not confirmed for a message that was recovered as backlogged", (verb) => {
   const story = new ConsumerStory(1);
   const { cluster } = story;
   return cluster.play(async () => {

@@ -18,7 +18,7 @@ const accounts = `
     B { users: [{ user: b, password: b }], imports: [{ service: { account: A, subject: "${next}" } }] }
   }`;
 
-/** Servers 0 to 2 hold the stream. Server 3 is in another cluster, and server 4 is a leaf node. */
+/** Servers 0 to 2 host the stream. Server 3 is in another cluster, and server 4 is a leaf node. */
 function startServers(): ConfiguredServers {
   const servers = new ConfiguredServers();
   const routes = [0, 1, 2].map((at) => `"nats://${ip(at)}:6222"`);

@@ -57,7 +57,7 @@ async function take(cluster: StreamCluster, at: number): Promise<string> {
   return taken[0]?.body ?? "";
 }
 
-test("a deleted stream is immediately not found, whichever server held it", async () => {
+test("a deleted stream is immediately not found, whichever server hosted it", async () => {
   const cluster = new StreamCluster(11);
   await cluster.play(async () => {
     for (let next = 0; next < 12; next++) {

@@ -82,7 +82,7 @@ function watchCopies(): Map<string, number> {
 }
 
 test("a replicated large publish is copied once per hop", async () => {
-  // The servers that earlier tests killed may still hold all of the shared instance's memory.
+  // The servers that earlier tests killed may still occupy all of the shared instance's memory.
   spyOn(Checksum, "shared").mockReturnValue(new Checksum(checksumModule()));
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {

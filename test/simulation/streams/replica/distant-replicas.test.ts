@@ -172,7 +172,7 @@ story(
 );
 
 story(
-  "messages that take seconds on the line cross it once, and do not hold up another stream",
+  "messages that take seconds on the line cross it once, and do not delay another stream",
   thin,
   async (world, cluster) => {
     await world.create();

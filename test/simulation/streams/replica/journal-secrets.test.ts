@@ -1,4 +1,4 @@
-// The Raft journal holds a second copy of every replicated message. Erasing a message and configuring a key must cover that copy too.
+// The Raft journal contains a second copy of every replicated message. Erasing a message and configuring a key must cover that copy too.
 
 import { expect, test } from "bun:test";
 import type { Options } from "../../../../src/config/options/options.ts";

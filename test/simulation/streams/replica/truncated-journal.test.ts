@@ -19,7 +19,7 @@ const journalAndWatermark = /jetstream-cluster\/journal/;
 const early = ["a", "b"];
 const late = ["c", "d", "e"];
 
-/** `before` holds the journal's files as they were before the late messages. */
+/** `before` contains the journal's files as they were before the late messages. */
 type Loss = (cluster: StreamCluster, at: number, before: ReadonlyMap<string, Uint8Array>) => void;
 
 const truncateTo =

@@ -13,7 +13,7 @@ export class ChurnWorkload implements Workload {
   readonly config: Workload["config"] = config;
   readonly #load: Load;
   readonly #publisher: Publisher;
-  /** Streams that must exist, with the sequence of a message that they must hold, or 0. */
+  /** Streams that must exist, with the sequence of a message that they must store, or 0. */
   readonly #kept: Map<string, number> = new Map();
   readonly #deleted: Set<string> = new Set();
 

@@ -5,7 +5,7 @@ import { sectorBytes } from "../../host/simulated-file.ts";
 import type { SimulatedRandom } from "../../host/simulated-random.ts";
 
 const segments = /\/messages\/.*\.log$/;
-/** Any file can be hit, but those that hold messages and the Raft log are chosen more often. */
+/** Any file can be hit, but those that contain messages and the Raft log are chosen more often. */
 const targets: readonly RegExp[] = [segments, /\/journal\//, /./, /./];
 
 const segmentHeaderBytes = 128;

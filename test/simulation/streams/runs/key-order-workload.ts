@@ -207,7 +207,7 @@ export class KeyOrderWorkload implements Workload {
   }
 
   /**
-   * A frozen server, a cut link or a long line can hold back a delivery that was correct when it was sent. A delivery is then
+   * A frozen server, a cut link or a long line can delay a delivery that was correct when it was sent. A delivery is then
    * judged by what had happened before its pull request. The same applies if it arrives in the instant of the confirmation on another
    * connection: a leader that commits a redelivery and then its acknowledgement sends both at once, on paths of different lengths.
    */

@@ -325,7 +325,7 @@ describe("replacing cold messages", () => {
       expect(await stateOf(stream)).toMatchObject({ messages: 1, last_seq: 601 + keys.length });
     }));
 
-  test("holds a publisher that floods the stream, and rejects nothing", () =>
+  test("suspends a publisher that floods the stream, and rejects nothing", () =>
     play({ max_msgs_per_subject: 1 }, async (stream) => {
       const all = range(100).flatMap(() => puts);
       expect(await stream.send(all)).toEqual(range(all.length, messages + 1));

@@ -80,7 +80,7 @@ class ReadErrorRun {
   }
 
   /**
-   * A server's cache would soon hold all of these small streams. This makes a lookup fail as if its block had been evicted and could
+   * A server's cache would soon contain all of these small streams. This makes a lookup fail as if its block had been evicted and could
    * not be read again, unless the block is unwritten or is the one that the stream used last.
    */
   #evictBlocks(): Disposable {

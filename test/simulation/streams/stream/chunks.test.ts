@@ -63,7 +63,7 @@ async function outcomeOf(
 }
 
 test.each(seeds(6))("bursts give what single publishes give: seed %i", async (seed) => {
-  // After a stream has shrunk, the other servers' late reports hold its space for a moment, so the outcome would depend on time.
+  // After a stream has shrunk, the other servers' late reports reserve its space for a moment, so the outcome would depend on time.
   using _ = spyOn(AccountResources.prototype, "setElsewhere").mockReturnValue();
   const random = new SimulatedRandom(seed);
   const replicas = seed % 3 === 0 ? 1 : 3;

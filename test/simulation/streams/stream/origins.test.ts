@@ -1,4 +1,4 @@
-// Tests a replicated mirror and a replicated stream with a source. Both must hold each message of their origin once and in order,
+// Tests a replicated mirror and a replicated stream with a source. Both must store each message of their origin once and in order,
 // even if leaders are killed or step down.
 
 import { expect, test } from "bun:test";

@@ -91,7 +91,7 @@ export class ConsumerStory {
     return reply !== null && !isStatus(reply);
   }
 
-  /** Advances time in steps of a millisecond until the condition holds. */
+  /** Advances time in steps of a millisecond until the condition is true. */
   async until(isMet: () => boolean): Promise<void> {
     for (let millis = 0; !isMet(); millis++) {
       if (millis === 10_000) {

@@ -55,7 +55,7 @@ export class LargeStream {
       this.leader?.skipTo(first + skipped + 1);
       cluster.client(0).publishAll(subjects, "x".repeat(128));
       await this.#until("STREAM.INFO.S", `"last_seq":${first + skipped + batchSize},`);
-      // An object then holds a few batches, and so is much smaller than the stream.
+      // An object then contains a few batches, and so is much smaller than the stream.
       await cluster.pause(this.#isTiered ? 250 : 0);
     }
     if (this.#isTiered) {

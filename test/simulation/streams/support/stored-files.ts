@@ -73,7 +73,7 @@ export async function lead(cluster: StreamCluster, at: number, stream: string): 
   throw new Error(`${preferred} does not become the leader of ${stream}`);
 }
 
-/** Makes the server the stream's leader and checks that it holds exactly these messages. */
+/** Makes the server the stream's leader and checks that it stores exactly these messages. */
 export async function expectMessages(
   cluster: StreamCluster,
   at: number,

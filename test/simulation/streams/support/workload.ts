@@ -33,7 +33,7 @@ export class Load {
   maxPauseMillis: number = Number.POSITIVE_INFINITY;
   /** The power cuts that hit the only copy of the workload's stream. */
   readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
-  /** A fault has held messages back, so clients of different servers may receive them in another order than they were sent. */
+  /** A fault has delayed messages, so clients of different servers may receive them in another order than they were sent. */
   mayDelayMessages = false;
   /** Some servers are at the end of a long or thin line, which has the same effect. */
   hasLine = false;

@@ -15,7 +15,7 @@ function token(): Jwt {
   return decoded.value;
 }
 
-test("the cache is bounded, evicts the least recently used JWT, and never holds long ones", () => {
+test("the cache is bounded, evicts the least recently used JWT, and never keeps long ones", () => {
   const recent = new JwtCache();
   const one = token();
   for (let index = 0; index < maxCachedJwts; index += 1) {

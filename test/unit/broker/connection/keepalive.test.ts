@@ -104,7 +104,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
 
 describe.each(fabrics)("keepalive of a paused client over %s", (_name, makeFabric) => {
   test.each([100, 9900])(
-    "keeps a client while its input is held, and until it has had time to reply (%i ms)",
+    "keeps a client while its input is suspended, and until it has had time to reply (%i ms)",
     (offsetMillis) => {
       const rig = openRig(makeFabric, { pingIntervalMillis: 10_000, pingMax: 1 });
       const client = connected(rig);

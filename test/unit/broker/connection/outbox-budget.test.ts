@@ -44,7 +44,7 @@ describe.each(fabrics)("the memory budget over %s", (_name, makeFabric) => {
     expect(quiet.hear().length).toBeGreaterThan(4 * body.length);
   });
 
-  test("holds the publisher earlier when many subscribers are slow, and disconnects none of them", () => {
+  test("suspends the publisher earlier when many subscribers are slow, and disconnects none of them", () => {
     const rig = openRig(makeFabric, { memoryBudget });
     const publisher = subscriber(rig, "none", Number.POSITIVE_INFINITY);
     const slow = Array.from({ length: 40 }, () => subscriber(rig, "busy", 0));

@@ -58,7 +58,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(published).toBeGreaterThan(10);
     expect(published).toBeLessThan(30);
     expect(scene.rig.broker.status().stalledClients).toBe(1);
-    // The publisher's further input is held too.
+    // The publisher's further input is suspended too.
     expect(scene.publisher.say("PING\r\n")).toBe("");
     scene.slow.socket.makeRoom(Number.POSITIVE_INFINITY);
     expect(scene.publisher.hear()).toBe("PONG\r\n");

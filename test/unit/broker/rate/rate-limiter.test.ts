@@ -197,7 +197,7 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       expectAbout(reconnects, others, 0.2);
     });
 
-    test("do not hold a light client's small messages behind each large one of a flood", () => {
+    test("do not queue a light client's small messages behind each large one of a flood", () => {
       const scene = open(accounts("rate_limit { bytes: 100000 }"));
       const light = scene.client();
       scene.client(publishes(200, 20_000));

@@ -241,7 +241,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(rig.broker.connections.closed()[0]?.reason).toBe("Authentication Timeout");
   });
 
-  test("with bcrypt holds the client's input until the check ends", async () => {
+  test("with bcrypt suspends the client's input until the check ends", async () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     expect(client.connect({ user: "h", pass: slowPassword })).toBe("");

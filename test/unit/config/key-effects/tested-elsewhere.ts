@@ -58,7 +58,7 @@ export const pointers: readonly Pointer[] = [
     "neither changes nor sees",
   ],
   ["oidc.rules: rate_limit", "acceptance/oidc", "oidc explain prints"],
-  ["oidc.rules.limits: max_payload max_subscriptions", oidc, "is held to the max_payload"],
+  ["oidc.rules.limits: max_payload max_subscriptions", oidc, "is limited to the max_payload"],
   ["mqtt: listen host port tls", "acceptance/mqtt", "connects over TLS"],
   ["mqtt: no_auth_user authorization authentication", mqtt, "the block's own credentials"],
   ["mqtt: js_domain", mqtt, "js_domain selects the streams of the hub"],

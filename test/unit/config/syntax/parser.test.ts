@@ -145,7 +145,7 @@ describe("variables", () => {
     expect(fault("a: $x\nx: 1")).toBe("variable reference for 'x' on line 1 can not be found");
   });
 
-  test("can hold maps and arrays", () => {
+  test("can contain maps and arrays", () => {
     expect(values("x { y: [a\nb] }\nz: $x")).toEqual({
       x: { y: ["a", "b"] },
       z: { y: ["a", "b"] },

@@ -83,14 +83,14 @@ const path = join(directory, ".lock");
 const { errno } = constants;
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test("a lock that another owner holds is reported as held", () => {
+test("a lock that has another owner is reported as taken", () => {
   using first = new BunFileLock(path);
   expect(first.isExclusive).toBe(true);
   expect(() => new BunFileLock(path)).toThrow("held by another process");
 });
 
 describe.skipIf(lacks("/proc"))("a lock that lasts until the exit", () => {
-  test("is mapped while it is held, and can be released earlier", () => {
+  test("is mapped while it is in use, and can be released earlier", () => {
     {
       using _first = new BunFileLock(path, { isUntilExit: true });
       expect(readFileSync("/proc/self/maps", "utf8")).toContain(path);

@@ -82,7 +82,7 @@ function synced(file: BunDiskFile): Promise<DiskError | null> {
   return new Promise((resolve) => file.sync(resolve));
 }
 
-test("a stalled sync holds up neither the event loop nor a later sync", async () => {
+test("a stalled sync delays neither the event loop nor a later sync", async () => {
   const { queue, syncs } = await stage();
   const results: string[] = [];
   syncs.start(1, (errno) => results.push(`stalled ${errno}`));

@@ -108,7 +108,7 @@ export class StageAccountClient implements AccountClient {
   }
 
   slowPublisher(): void {
-    // There is no connection to hold.
+    // There is no connection to suspend.
   }
 
   mustWait(): boolean {

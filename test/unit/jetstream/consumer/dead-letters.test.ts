@@ -449,7 +449,7 @@ describe("with ordering per key", () => {
     expect([bodiesOf(shop.stored("DEAD")), bodiesOf(shop.fetch())]).toEqual([["tea"], ["salt"]]);
   });
 
-  test("blocked and held-back messages get dead letters when they expire", () => {
+  test("blocked and backlogged messages get dead letters when they expire", () => {
     const blocking = { ...ordered, "midge.order.on_failure": "block" };
     const shop = new Shop({ metadata: blocking, maxDeliver: 1 }, old);
     shop.order("tea");

@@ -58,7 +58,7 @@ test("the subject of an acknowledgement has nine tokens", () => {
   expect(flowControlPrefix(names)).toBe("$JS.FC.S.C.");
 });
 
-test("a reused ack subject always holds the current message's numbers", () => {
+test("a reused ack subject always contains the current message's numbers", () => {
   const subject = new AckSubject(names);
   const view = new MessageView();
   const below = random(7);

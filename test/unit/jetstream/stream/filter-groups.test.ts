@@ -158,7 +158,7 @@ describe("groups of listeners", () => {
     expect(touched("e.>")).toEqual([]);
   });
 
-  test("are matched correctly when there are more subjects than the cache holds", () => {
+  test("are matched correctly when there are more subjects than the cache can store", () => {
     const groups = new FilterGroups();
     const listener = new TestListener("a.*");
     groups.add(listener);

@@ -406,7 +406,7 @@ export class StreamRig extends AccountRig {
     };
   }
 
-  /** Makes the writes durable and stops holding them back. */
+  /** Makes the writes durable and stops delaying them. */
   release(): void {
     this.delaysWrites = false;
     this.#settle();

@@ -37,7 +37,7 @@ function written(subject: string, headers: string, body: string): Uint8Array {
 }
 
 describe("a record", () => {
-  test("can hold every number up to 2^53 - 1", () => {
+  test("can represent every number up to 2^53 - 1", () => {
     const view = new DataView(new ArrayBuffer(8));
     fc.assert(
       fc.property(fc.nat({ max: Number.MAX_SAFE_INTEGER }), (value) => {
@@ -48,7 +48,7 @@ describe("a record", () => {
     );
   });
 
-  test("of a message holds its parts in order, however long they are", () => {
+  test("of a message contains its parts in order, however long they are", () => {
     for (const length of [0, 1, 24, 25, 1000]) {
       const [headers, body] = ["H".repeat(length), "b".repeat(length * 2)];
       const record = written("s.\udce9", headers, body);

@@ -27,7 +27,7 @@ test.each([0, 1, 503, 504, 505, 4031, 4032, 4033, 8064, 300_000])(
   },
 );
 
-test("the padding holds nothing of the buffer's previous contents", () => {
+test("the padding contains nothing of the buffer's previous contents", () => {
   expect(batchOf(600, 7).some((byte, at) => at % 512 < 504 && byte === 0xff)).toBe(false);
 });
 

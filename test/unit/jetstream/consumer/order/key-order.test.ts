@@ -230,8 +230,8 @@ describe("on_failure: block", () => {
   });
 });
 
-describe("held-back messages", () => {
-  test("they count as pending, hold the ack floor and stay in a work queue", () => {
+describe("backlogged messages", () => {
+  test("they count as pending, stop the ack floor and stay in a work queue", () => {
     const workers = new Workers({ maxAckPending: 2 }, { retention: "workqueue" }).publish("aaabc");
     expect(workers.take()).toEqual([1, 4]);
     expect(workers.reply(4)).toEqual([5]);
@@ -281,7 +281,7 @@ describe("held-back messages", () => {
   test("at 16 MiB the consumer reads no further and reports that, until messages leave", () => {
     const workers = new Workers().publish("a");
     const { stream, store } = workers.rig.rig;
-    // Each span of 65,536 sequences with a held-back message takes over 100 bytes.
+    // Each span of 65,536 sequences with a backlogged message takes over 100 bytes.
     const spans = Math.ceil((16 * 1024 * 1024) / 100);
     for (let span = 1; span <= spans; span++) {
       stream.skipTo(span * 65_536);
@@ -349,7 +349,7 @@ describe("held-back messages", () => {
     expect(() => readConsumerRecord("C", utf8Bytes(damaged))).toThrow("invalid held-back");
   });
 
-  test("a restore keeps only the held-back messages that the stream has, however many are listed", () => {
+  test("a restore keeps only the backlogged messages that the stream has, however many are listed", () => {
     const workers = new Workers().publish("aa");
     const last = 2 ** 50;
     workers.rig.rig.stream.skipTo(last);
@@ -362,7 +362,7 @@ describe("held-back messages", () => {
     expect([workers.reply(1), workers.reply(2)]).toEqual([[2], [last]]);
   });
 
-  test("a backup with more held-back ranges than a consumer can have is rejected", () => {
+  test("a backup with more backlogged ranges than a consumer can have is rejected", () => {
     const { consumer } = new Workers().rig;
     const record = JSON.parse(
       utf8Text(consumerRecordJson({ config: consumer.config, state: consumer.backup(0) })),

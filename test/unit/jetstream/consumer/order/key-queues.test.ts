@@ -24,7 +24,7 @@ class Run {
     const random = this.#random;
     for (let step = 0; this.#keyOf.length < messages || this.#backlogged.size > 0; step++) {
       if (step > 100 * messages) {
-        throw new Error("held-back messages are never delivered");
+        throw new Error("backlogged messages are never delivered");
       }
       if (this.#keyOf.length < messages && random.isOne(2000)) {
         this.#publish(random.below(6000));
@@ -82,7 +82,7 @@ test.each([1, 2, 3, 4, 5, 6])("every key offers its messages in order (seed %d)"
   expect(() => new Run(seed).play()).not.toThrow();
 });
 
-test("a key with a million held-back messages lists only the first 1,024", () => {
+test("a key with a million backlogged messages lists only the first 1,024", () => {
   const backlogged = new SequenceSet();
   const queues = new KeyQueues(backlogged);
   const key = queues.add(1);

@@ -46,7 +46,7 @@ test.each(seeds(64, 0))(
     const [local, replicated] = [new StreamRig(limits), new ManualCommitRig(limits, seed % 5 > 0)];
     const [localAcks, replicatedAcks] = [local.listen("acks"), replicated.listen("acks")];
     const keys = 1 + random.below(12);
-    /** The log position after each operation, and what the unreplicated stream held then. */
+    /** The log position after each operation, and what the unreplicated stream contained then. */
     const states: [index: number, sequences: readonly number[]][] = [];
     for (let step = 0; step < 80; step++) {
       const choice = random.below(12);

@@ -42,7 +42,7 @@ test("messages removed on the sender are removed on the receiver, but messages t
   expect(target.sequences).toEqual([1, 3, 5, 6, 7]);
 });
 
-test("a snapshot chunk holds few enough messages to be built quickly", () => {
+test("a snapshot chunk contains few enough messages to be built quickly", () => {
   const source = rigWith(520);
   const copy = new StreamSnapshot(source.stream, []);
   const sizes: number[] = [];

@@ -67,7 +67,7 @@ describe("downloads", () => {
     expect(rig.reader.status.downloadedBytes).toBeLessThan(sizeOf(rig) * 2);
   });
 
-  test("that no reader waits for do not hold up other readers", async () => {
+  test("that no reader waits for do not delay other readers", async () => {
     const rig = rigWith(1, 400, 1);
     for (const sequence of range(1, 300, 8)) {
       rig.tryRead(sequence);
