@@ -35,6 +35,7 @@ class SteppedClock {
 }
 
 const disk = new BunDisk();
+const logs: ConsoleLog[] = [];
 let directory = "";
 
 beforeEach(() => {
@@ -42,6 +43,10 @@ beforeEach(() => {
 });
 
 afterEach(() => {
+  // This closes the log files, so that Windows can remove their directory.
+  for (const log of logs.splice(0)) {
+    log.configure(settings);
+  }
   rmSync(directory, { recursive: true, force: true });
 });
 
@@ -50,7 +55,9 @@ function logTo(out: string[], isColored = false): { log: ConsoleLog; clock: Step
   const write = (text: string): void => {
     out.push(text);
   };
-  return { log: new ConsoleLog({ clock, disk, pid: 42, write, isColored }), clock };
+  const log = new ConsoleLog({ clock, disk, pid: 42, write, isColored });
+  logs.push(log);
+  return { log, clock };
 }
 
 describe("a log file that cannot be written", () => {
@@ -60,22 +67,27 @@ describe("a log file that cannot be written", () => {
     log.notice("lost");
   });
 
-  test("stays in use when it cannot be rotated or reopened", () => {
-    const { log } = logTo([]);
-    const within = join(directory, "logs");
-    const path = join(within, "log");
-    disk.makeDirectory(within);
-    log.configure({ ...settings, file: path, sizeLimit: 100 });
-    const descriptor = openSync(path, "r");
-    rmSync(within, { recursive: true });
-    expect(() => log.reopen()).toThrow("no such file or directory");
-    for (const line of ["first", "second", "third"]) {
-      log.notice(line.padEnd(60));
-    }
-    const text = readFileSync(descriptor, "utf8");
-    closeSync(descriptor);
-    expect(text).toMatch(/first.*\n.*second.*\n.*Unable to rotate the log file \(open .*\n.*third/);
-  });
+  test.skipIf(lacks("unlinking of open files"))(
+    "stays in use when it cannot be rotated or reopened",
+    () => {
+      const { log } = logTo([]);
+      const within = join(directory, "logs");
+      const path = join(within, "log");
+      disk.makeDirectory(within);
+      log.configure({ ...settings, file: path, sizeLimit: 100 });
+      const descriptor = openSync(path, "r");
+      rmSync(within, { recursive: true });
+      expect(() => log.reopen()).toThrow("no such file or directory");
+      for (const line of ["first", "second", "third"]) {
+        log.notice(line.padEnd(60));
+      }
+      const text = readFileSync(descriptor, "utf8");
+      closeSync(descriptor);
+      expect(text).toMatch(
+        /first.*\n.*second.*\n.*Unable to rotate the log file \(open .*\n.*third/,
+      );
+    },
+  );
 });
 
 describe("the log", () => {
@@ -223,7 +235,7 @@ describe("the log", () => {
     expect(backup).toMatch(/^a\.log\.2026\.11\.2[123]\.\d\d\.\d\d\.52\.349810123$/);
     expect(disk.readText(join(directory, backup))).toContain("longer than what is left");
     expect(disk.readText(file)).toBe(
-      `[42] [INF] Rotated log, backup saved as "${join(directory, backup)}"\n`,
+      `[42] [INF] Rotated log, backup saved as ${JSON.stringify(join(directory, backup))}\n`,
     );
   });
 
