@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the current commit with Bun for Windows under Wine: scripts/wine/run.sh [STEP...]
-# The steps are server, platform, smoke, package and fast; the default is all of them. It needs
+# The steps are server, cluster, platform, smoke, package and fast; the default is all. It needs
 # Node.js, and Debian's wine, wine64 and gcc-mingw-w64-x86-64-win32. The package step needs
 # WINDOWS_NODE, a directory with node.exe and npm. WINE_WORK names a directory to keep and reuse.
 # shellcheck disable=SC2317,SC2329  # The steps are called by name.
@@ -43,22 +43,56 @@ windows() {
   return "$status"
 }
 
-# Starts a server in a console, presses Ctrl-C when it is ready, and expects a clean stop.
-serves_until_ctrl_c() {
-  rm -rf "$drive/store" "$drive/server.log"
+# Waits for a text in a file: await_text SECONDS TEXT FILE
+await_text() {
+  for _ in $(seq "$1"); do
+    if grep -qs "$2" "$3"; then return; fi
+    sleep 1
+  done
+  return 1
+}
+
+# Runs a command in a console, and presses Ctrl-C when a function returns: in_console FUNCTION WORD...
+in_console() {
+  rm -rf "$drive/store" "$drive/server.log" "$work/console" "$work/status"
   {
-    for _ in $(seq 600); do
-      if grep -qs "Server is ready" "$drive/server.log"; then break; fi
-      sleep 0.5
-    done
+    "$1" >&2
     printf '\003'
-    for _ in $(seq 120); do
-      if grep -qs "Server Exiting" "$drive/server.log"; then break; fi
-      sleep 0.5
-    done
-  } | timeout -k 10 400 script -qec "exec wine $* -js -a 127.0.0.1 -p -1 -sd 'C:\\store' -l 'C:\\server.log'" /dev/null
-  cat "$drive/server.log"
-  grep -q "Server Exiting" "$drive/server.log" && [ -f "$drive/store/jetstream/.clean" ]
+    await_text 120 . "$work/status"
+  } | {
+    timeout -k 10 400 script -qefc "stty cols 200 rows 50 && exec wine ${*:2}" "$work/console"
+    echo "$?" >"$work/status"
+  }
+  [ "$(cat "$work/status")" = 0 ]
+}
+
+await_server() { await_text 300 "Server is ready" "$drive/server.log"; }
+
+serves_until_ctrl_c() {
+  in_console await_server "$@" "-js -a 127.0.0.1 -p -1 -sd 'C:\\store' -l 'C:\\server.log'" &&
+    grep "Server Exiting" "$drive/server.log" && [ -f "$drive/store/jetstream/.clean" ]
+}
+
+# A client on Linux stores a message in a replicated stream.
+use_cluster() {
+  await_text 300 NATS_URL "$work/console" &&
+    timeout 120 node --input-type=module -e '
+      import { jetstreamManager } from "@nats-io/jetstream";
+      import { connect } from "@nats-io/transport-node";
+      const connection = await connect({ servers: process.argv[1] });
+      const manager = await jetstreamManager(connection, { timeout: 30_000 });
+      await manager.streams.add({ name: "S", num_replicas: 3 });
+      await manager.jetstream().publish("S", "replicated payload");
+      await connection.close();
+    ' "$(grep -aom 1 'nats://127.0.0.1:[0-9]*' "$work/console")"
+}
+
+step_cluster() {
+  in_console use_cluster bun run server cluster "-p -1 -m -1 -sd 'C:\\store'" || return
+  for name in n1 n2 n3; do
+    [ -f "$drive/store/$name/jetstream/.clean" ] &&
+      grep -rl "replicated payload" "$drive/store/$name" || return
+  done
 }
 
 step_server() { serves_until_ctrl_c bun run server; }
@@ -82,16 +116,20 @@ step_package() (
 )
 
 prepare
-[ "$#" -gt 0 ] || set -- server platform smoke package fast
+[ "$#" -gt 0 ] || set -- server cluster platform smoke package fast
 failed=0
 for step in "$@"; do
+  SECONDS=0
   if [ "$step" = package ] && [ -z "${WINDOWS_NODE:-}" ]; then
     echo "wine: skipped package, because WINDOWS_NODE is not set"
   elif "step_$step"; then
-    echo "wine: ok $step"
+    echo "wine: ok $step in $SECONDS s"
   else
-    echo "wine: FAILED $step"
+    echo "wine: FAILED $step in $SECONDS s"
     failed=1
   fi
+  # Wine's server may keep polling the sockets of a process that has ended, which takes a whole CPU.
+  wineserver -k || true
+  wineserver -w
 done
 exit "$failed"
