@@ -3,7 +3,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
+import manifest from "../../../package.json" with { type: "json" };
 import { runtimeSettings } from "../../../src/host/runtime-settings.ts";
 import { lacks } from "../../support/system-features.ts";
 
@@ -23,7 +24,7 @@ test.skipIf(lacks("a Unix shell"))(
 );
 
 test.skipIf(lacks("exec")).each([
-  ["bun run server", [process.execPath, "scripts/server.ts"]],
+  ["the script `server`", ["/bin/sh", "-c", `${manifest.scripts.server} "$@"`, "sh"]],
   ["the package's command", ["src/node/midge"]],
 ])("%s runs the program with the settings, under its own process ID", (_, command) => {
   const directory = mkdtempSync(join(tmpdir(), "midge-launch-"));
@@ -31,7 +32,7 @@ test.skipIf(lacks("exec")).each([
   const report = "console.log(JSON.stringify({ ...process.env, pid: process.pid }))";
   writeFileSync(probe, `if (/main\\.[jt]s$/.test(Bun.main)) { ${report}; process.exit(7); }`);
   const env = {
-    PATH: process.env["PATH"],
+    PATH: `${dirname(process.execPath)}:${process.env["PATH"]}`,
     BUN_OPTIONS: `--preload=${probe.replaceAll(" ", "\\ ")}`,
   };
   const done = Bun.spawnSync([...command, "--version"], { cwd: root, env });
