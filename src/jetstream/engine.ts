@@ -16,7 +16,7 @@ import type { ClusterStatus } from "./api/cluster-status.ts";
 import { tierObstacle } from "./api/server-support.ts";
 import { AccountAssets } from "./assets/account-assets.ts";
 import type { AccountDeps, AssetFailure, Tenant } from "./assets/account-deps.ts";
-import { recoverStream } from "./assets/account-recovery.ts";
+import { checkAccountSpelling, recoverStream } from "./assets/account-recovery.ts";
 import type { AccountStream } from "./assets/account-stream.ts";
 import { type KeptStream, keepMemoryStreams, reopenKeptStream } from "./assets/kept-streams.ts";
 import type { NatsHashOf } from "./backup/message-block.ts";
@@ -244,6 +244,9 @@ export class Engine {
       this.#checkReservations();
     }
     const all = this.stores.find();
+    if (!this.#deps.isOperatorMode) {
+      checkAccountSpelling(this.stores, all, this.#accounts);
+    }
     const found = this.#unreplicated(all);
     if (this.#cluster === null && found.length < all.length) {
       const what = `${all.length - found.length} streams have replicas on other servers`;

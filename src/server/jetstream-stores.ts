@@ -10,6 +10,7 @@ import {
   openFileStores,
   type Pages,
   type Stores,
+  storedNameOf,
 } from "../jetstream/public/stores.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
@@ -165,6 +166,7 @@ export function openStores(deps: StoresDeps): Stores {
     syncIntervalMillis,
     maxConcurrentIo,
     scrubRate,
+    storedNameOf,
     sealers: sealersOf(host, options),
     tieredStorage,
     wake,

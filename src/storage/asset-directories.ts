@@ -25,21 +25,29 @@ interface Siblings {
   readonly foldedEntries: Set<string>;
 }
 
+/** Runs before a directory's first use, and returns whether it has changed the entries. */
+type Repair = (parent: string, entries: readonly string[]) => boolean;
+
 export class AssetDirectories {
   readonly #disk: Disk;
   readonly #ignoresCase: boolean;
+  readonly #repair: Repair;
   /** Null for a directory in which every asset has its usual name and none can clash. */
   readonly #byParent: Map<string, Siblings | null> = new Map();
 
-  constructor(disk: Disk, ignoresCase: boolean) {
+  constructor(disk: Disk, ignoresCase: boolean, repair: Repair) {
     this.#disk = disk;
     this.#ignoresCase = ignoresCase;
+    this.#repair = repair;
   }
 
   /** Returns the usual names of the entries of `parent`. Throws DiskError. */
   list(parent: string): readonly string[] {
-    const entries = this.#disk.isDirectory(parent) ? this.#disk.list(parent) : [];
+    let entries = this.#disk.isDirectory(parent) ? this.#disk.list(parent) : [];
     if (!this.#byParent.has(parent)) {
+      if (this.#repair(parent, entries)) {
+        entries = this.#disk.list(parent);
+      }
       this.#byParent.set(parent, null);
       for (const entry of entries.filter((one) => this.#mayClash(one))) {
         this.#assign(parent, usualNameOf(entry), entry);
@@ -90,6 +98,16 @@ export class AssetDirectories {
     };
   }
 
+  /** Whether `usualName` has no directory, and leads to that of `other`. Throws DiskError. */
+  leadsTo(parent: string, usualName: string, other: string): boolean {
+    return (
+      this.#ignoresCase &&
+      foldedCase(usualName) === foldedCase(other) &&
+      this.#disk.list(parent).includes(other) &&
+      !this.list(parent).includes(usualName)
+    );
+  }
+
   /** Whether an existing path below `root` has exactly this spelling. Throws DiskError. */
   isSpelledAs(root: string, path: string): boolean {
     let parent = root;
@@ -108,8 +126,8 @@ export class AssetDirectories {
     const isReserved =
       this.#ignoresCase && (deviceName.test(usualName) || aliasName.test(usualName));
     for (let number = isReserved ? 1 : 0; ; number++) {
-      const wanted = number === 0 ? usualName : `${alternatePrefix}${usualName}_${number}`;
-      const isUsable = !isIllegal && utf8Bytes(wanted).length <= maxEntryBytes;
+      const wanted = number === 0 ? usualName : alternateName(usualName, number);
+      const isUsable = !isIllegal && fitsEntry(wanted);
       const entry = isUsable ? wanted : `${unusablePrefix}${number}`;
       if (taken?.has(this.#folded(entry)) !== true) {
         return entry;
@@ -133,8 +151,7 @@ export class AssetDirectories {
   }
 
   #folded(entry: string): string {
-    const normal = entry.normalize("NFD");
-    return this.#ignoresCase ? normal.toLowerCase().toUpperCase().normalize("NFD") : normal;
+    return this.#ignoresCase ? foldedCase(entry) : entry.normalize("NFD");
   }
 }
 
@@ -145,7 +162,19 @@ export function directoryProblem(path: string): string | null {
     : null;
 }
 
-function usualNameOf(entry: string): string {
+export function foldedCase(entry: string): string {
+  return entry.normalize("NFD").toLowerCase().toUpperCase().normalize("NFD");
+}
+
+export function fitsEntry(entry: string): boolean {
+  return utf8Bytes(entry).length <= maxEntryBytes;
+}
+
+export function alternateName(usualName: string, number: number): string {
+  return `${alternatePrefix}${usualName}_${number}`;
+}
+
+export function usualNameOf(entry: string): string {
   return entry.startsWith(alternatePrefix)
     ? entry.slice(alternatePrefix.length, entry.lastIndexOf("_"))
     : entry;

@@ -15,7 +15,7 @@ import {
   decodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
 import { apiLevel } from "../engine-settings.ts";
-import type { FoundConsumer, FoundStream } from "../store/stores.ts";
+import type { FoundConsumer, FoundStream, Stores } from "../store/stores.ts";
 import {
   decodeStreamDescription,
   type StreamDescription,
@@ -93,6 +93,39 @@ export function* recoverStream(
     local.stream?.resumeRetention();
   }
   return local;
+}
+
+/**
+ * Throws if stored streams may belong to a configured account whose name differs only in case.
+ * Only the directory records a stream's account, so they may as well belong to a removed account.
+ */
+export function checkAccountSpelling(
+  stores: Stores,
+  found: readonly FoundStream[],
+  accounts: ReadonlyMap<string, AccountAssets>,
+): void {
+  const owners = new Set(found.map(({ location }) => location.account));
+  for (const owner of owners.difference(accounts)) {
+    for (const { name, isEnabled } of accounts.values()) {
+      const path = isEnabled ? stores.sharedDirectory?.(name, owner) : null;
+      if (path) {
+        const [stored, configured] = [owner, name].map((one) => JSON.stringify(one));
+        throw new Error(
+          `${path} has the streams of account ${stored}, which differs only in case from the configured account ${configured}: if they are the same account, rename the directory to match; otherwise move it out of the store`,
+        );
+      }
+    }
+  }
+}
+
+/** Returns the name in a stream's or consumer's stored configuration, or null if it is invalid. */
+export function storedNameOf(description: Uint8Array): string | null {
+  const stream = decodeStreamDescription(description);
+  if (stream.ok) {
+    return stream.value.config.name;
+  }
+  const consumer = decodeConsumerDescription(description);
+  return consumer.ok ? consumer.value.name : null;
 }
 
 function* recoverConsumer(

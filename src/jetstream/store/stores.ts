@@ -89,6 +89,11 @@ export interface Stores {
   find(account?: string): readonly FoundStream[];
   /** Lists the consumers at a location that `find` does not list. Absent for stores in memory. */
   findConsumers?(location: StreamLocation): Iterable<FoundConsumer>;
+  /**
+   * Returns the directory of the account `owner` if `account` has none, and a release before 1.7.0
+   * would have used that one for both. Absent for stores in memory.
+   */
+  sharedDirectory?(account: string, owner: string): string | null;
   /** Stores or replaces a stream's configuration. `onDone` gets null once it is durable, or the reason for a failure. */
   describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void;
   /**

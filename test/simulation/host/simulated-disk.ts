@@ -51,6 +51,8 @@ export class SimulatedDisk implements Disk {
   fault: Fault = () => null;
   /** False for a file system that refuses direct writes. */
   canOverwrite: boolean | null = true;
+  /** Whether a directory or file is also found under a name that differs only in case. */
+  ignoresCase = false;
   /** Whether the file system can allocate space without writing it. */
   canPreallocate = false;
   /** The space of preallocated files, by path. Their contents are not simulated. */
@@ -208,7 +210,7 @@ export class SimulatedDisk implements Disk {
       this.#preallocate(path, 0);
     }
     this.#used -= file.size;
-    this.#directoryOf(path).change([[nameOf(path), null]]);
+    this.#directoryOf(path).change([[this.#entryOf(path), null]]);
   }
 
   rename(from: string, to: string): void {
@@ -222,12 +224,12 @@ export class SimulatedDisk implements Disk {
     this.#used -= isFile(replaced) && replaced !== node ? replaced.size : 0;
     if (source === target) {
       source.change([
-        [nameOf(from), null],
-        [nameOf(to), node],
+        [this.#entryOf(from), null],
+        [this.#entryOf(to), node],
       ]);
     } else {
-      target.change([[nameOf(to), node]]);
-      source.change([[nameOf(from), null]]);
+      target.change([[this.#entryOf(to), node]]);
+      source.change([[this.#entryOf(from), null]]);
     }
   }
 
@@ -251,7 +253,7 @@ export class SimulatedDisk implements Disk {
     this.#alive(path);
     let directory = this.#root;
     for (const part of partsOf(path)) {
-      let inner = directory.get(part);
+      let inner = directory.get(this.#spelling(directory, part));
       if (inner === undefined) {
         inner = new SimulatedDirectory();
         directory.change([[part, inner]]);
@@ -309,7 +311,7 @@ export class SimulatedDisk implements Disk {
     const directory = this.#lookUp(path);
     if (isDirectory(directory)) {
       this.#used -= this.#count(directory);
-      this.#directoryOf(path).change([[nameOf(path), null]]);
+      this.#directoryOf(path).change([[this.#entryOf(path), null]]);
     }
   }
 
@@ -463,6 +465,7 @@ export class SimulatedDisk implements Disk {
     const found = new SimulatedDisk({ random: this.#random, timers, capacity }, root);
     found.#used = found.#count(root);
     found.canOverwrite = this.canOverwrite;
+    found.ignoresCase = this.ignoresCase;
     found.canPreallocate = this.canPreallocate;
     for (const [path, length] of this.#preallocated) {
       found.#preallocate(path, found.exists(path) ? length : 0);
@@ -505,10 +508,20 @@ export class SimulatedDisk implements Disk {
     }
   }
 
+  #spelling(directory: SimulatedDirectory, name: string): string {
+    return this.ignoresCase
+      ? (directory.list().find((one) => one.toLowerCase() === name.toLowerCase()) ?? name)
+      : name;
+  }
+
+  #entryOf(path: string): string {
+    return this.#spelling(this.#directoryOf(path), nameOf(path));
+  }
+
   #lookUp(path: string): SimulatedFile | SimulatedDirectory | undefined {
     let node: SimulatedFile | SimulatedDirectory | undefined = this.#root;
     for (const part of partsOf(path)) {
-      node = isDirectory(node) ? node.get(part) : undefined;
+      node = isDirectory(node) ? node.get(this.#spelling(node, part)) : undefined;
     }
     return node;
   }

@@ -17,6 +17,7 @@ import {
 import { releaseIdleBlocks } from "../../../storage/block/idle-blocks.ts";
 import { keyName, readKeyFile, writeKeyCopy } from "../../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../../storage/crypto/sealing.ts";
+import { repairDirectories } from "../../../storage/directory-repair.ts";
 import {
   type OnReplaced,
   readWhole,
@@ -71,6 +72,9 @@ export interface FileStoresOptions extends StorageOptions {
   readonly sealers: SealerSource | null;
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: TieredStorage | null;
+
+  /** Returns the name in a stream's or consumer's stored configuration, or null if it is invalid. */
+  readonly storedNameOf?: (description: Uint8Array) => string | null;
 
   /** The stores for streams and consumers with memory storage. */
   readonly memory: Stores;
@@ -140,7 +144,9 @@ class FileStores implements Stores {
     onFailure.defer(() => this.#scrubber?.close());
     this.#removal = new DirectoryRemoval(disk, timers);
     const ignoresCase = disk.exists(`${directory}/${lockName.toUpperCase()}`);
-    this.#directories = new AssetDirectories(disk, ignoresCase);
+    this.#directories = new AssetDirectories(disk, ignoresCase, (parent, entries) =>
+      this.#repair(parent, entries, ignoresCase),
+    );
     this.#small = new SmallFiles(this.#deps, directory, (path) => {
       // After the deletion of "orders", the same path may lead to a new stream "ORDERS".
       if (this.#directories.isSpelledAs(directory, path)) {
@@ -182,6 +188,14 @@ class FileStores implements Stores {
       }
     }
     return found.sort(byLocation);
+  }
+
+  sharedDirectory(account: string, owner: string): string | null {
+    const { directory } = this.#options;
+    const entry = accountDirectoryName(owner);
+    return this.#directories.leadsTo(directory, accountDirectoryName(account), entry)
+      ? `${directory}/${entry}`
+      : null;
   }
 
   describeStream(location: StreamLocation, description: Uint8Array, onDone: OnDone): void {
@@ -357,6 +371,19 @@ class FileStores implements Stores {
   }
 
   // --- internals
+
+  #repair(parent: string, entries: readonly string[], ignoresCase: boolean): boolean {
+    const { disk, log, directory, storedNameOf } = this.#options;
+    // Encrypted assets never shared a directory, because their keys are bound to their names.
+    const storedNameIn = (path: string): string | null => {
+      const content = ignoresCase ? readWhole(this.#deps, `${path}/${descriptionName}`) : null;
+      return content && (storedNameOf?.(content) ?? null);
+    };
+    return (
+      `${parent}/`.startsWith(`${directory}/`) &&
+      repairDirectories({ disk, log, small: this.#small, storedNameIn }, parent, entries)
+    );
+  }
 
   /** Deletes the messages and ids that a replica has on disk. Throws DiskError. */
   #discardMessages(stream: string): void {

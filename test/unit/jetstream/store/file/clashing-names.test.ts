@@ -161,7 +161,7 @@ test("a clashing name that is too long for an alternate directory is refused", a
 });
 
 test("where case is respected, only names that differ in normalization get an alternate", () => {
-  const directories = new AssetDirectories(host.disk, false);
+  const directories = new AssetDirectories(host.disk, false, () => false);
   const entries = ["s", "S", "CON", "\u00e9", "e\u0301"].map((name) =>
     directories.pathOf(root, name).slice(root.length + 1),
   );
