@@ -128,7 +128,7 @@ for step in "$@"; do
     echo "wine: FAILED $step in $SECONDS s"
     failed=1
   fi
-  # Wine's server may keep polling the sockets of a process that has ended, which takes a whole CPU.
+  # Wine's server may keep polling a closed socket, which takes a whole CPU.
   wineserver -k || true
   wineserver -w
 done

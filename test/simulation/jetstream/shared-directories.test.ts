@@ -3,6 +3,8 @@
 
 import { expect, test } from "bun:test";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
+import { examineStore } from "../../../src/doctor/store-examination.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 import { Simulation } from "../host/simulation.ts";
@@ -88,6 +90,14 @@ class Rig {
     expect(await this.api(`STREAM.INFO.${stream}`)).toHaveProperty("state.messages", messages);
   }
 
+  async expectHealthyStore(): Promise<void> {
+    const before = this.machine.disk.files();
+    const wanted = { directory: store, options: defaultOptions.jetStream, isThorough: true };
+    const findings = Array.fromAsync(examineStore(this.machine.begin(), wanted));
+    expect(await this.#run(findings)).toEqual([]);
+    expect(this.machine.disk.files()).toEqual(before);
+  }
+
   async #run<T>(work: T): Promise<Awaited<T>> {
     let isDone = false;
     void Promise.allSettled([work]).then(() => {
@@ -106,6 +116,7 @@ test("a stream and a consumer keep their state in directories of another spellin
   await rig.stop();
   rig.rename("A/streams/S/consumers/W", "A/streams/S/consumers/w");
   rig.rename("A/streams/S", "A/streams/s");
+  await rig.expectHealthyStore();
   await rig.start();
   await rig.addStream("s", 1);
   await rig.addConsumer("S", "w", 1);

@@ -2,7 +2,7 @@
 // ignores case and Unicode normalization, and that reserves the names which Windows reserves.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
@@ -31,7 +31,7 @@ function foldedPath(path: string): string {
   let found = root;
   for (const part of path.slice(root.length + 1).split("/")) {
     expect(part).not.toMatch(/^con$|\.$/i);
-    const entries = existsSync(found) ? readdirSync(found) : [];
+    const entries = host.disk.isDirectory(found) ? readdirSync(found) : [];
     found += `/${entries.find((one) => one.toLowerCase() === part.toLowerCase()) ?? part}`;
   }
   return found;
