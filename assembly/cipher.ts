@@ -7,7 +7,7 @@ const LIMB: u64 = 0x3ffffff;
 
 /** The 16 words of the ChaCha20 state, which the caller writes: constants, key, block counter and nonce. */
 const state: usize = memory.data(64, 16);
-/** Vector n holds word n of four consecutive blocks. */
+/** Vector n contains word n of four consecutive blocks. */
 const blocks: usize = memory.data(256, 16);
 const window: usize = memory.data(WINDOW_BYTES, 16);
 

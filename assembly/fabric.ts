@@ -35,10 +35,10 @@ import {
   bodyTook as bodyTookBy,
   dropKept,
   freeSpentBody,
-  hold as holdRest,
   ingest as ingestBytes,
   leave,
   resume as resumeSlot,
+  saveInput as saveSlotInput,
   takeInput as takeInputOf,
   windowTarget as windowTargetOf,
 } from "./delivery/ingest";
@@ -457,8 +457,8 @@ export function now(): f64 {
   return cursor.nowMillis;
 }
 
-export function hold(index: u32): bool {
-  return holdRest(slotAt(index));
+export function saveInput(index: u32): bool {
+  return saveSlotInput(slotAt(index));
 }
 
 export function stalledBy(): u32 {

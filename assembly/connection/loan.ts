@@ -1,12 +1,12 @@
 // Lets outboxes share a large message without copying it. The message stays in the buffer where it was assembled or staged, each
-// outbox borrows a reference, and the last holder frees the buffer.
+// outbox borrows a reference, and releasing the last one frees the buffer.
 
 import { alloc, free } from "../memory/arena";
 
-/** A reference count on an arena allocation. `holders` counts the owner and the borrowers. */
+/** A reference count on an arena allocation. `references` counts the owner and the borrowers. */
 @unmanaged
 class Loan {
-  holders: u32;
+  references: u32;
   piece: u32;
   pieceBytes: u32;
 }
@@ -49,15 +49,15 @@ export function borrow(start: usize, length: usize): usize {
   if (openLoan == 0) {
     openLoan = beginLoan(offered, offeredBytes);
   }
-  return addHolder(openLoan);
+  return addReference(openLoan);
 }
 
-/** Returns a loan of an arena allocation, whose owner is the only holder, or 0 if the limit on loans is reached. */
+/** Returns a loan of an arena allocation, whose owner has the only reference, or 0 if the limit on loans is reached. */
 export function beginLoan(piece: usize, bytes: usize): usize {
   const record: usize = sharedBytes + bytes > MAX_SHARED_BYTES ? 0 : alloc(offsetof<Loan>());
   if (record != 0) {
     const loan = changetype<Loan>(record);
-    loan.holders = 1;
+    loan.references = 1;
     loan.piece = <u32>piece;
     loan.pieceBytes = <u32>bytes;
     sharedBytes += bytes;
@@ -65,18 +65,18 @@ export function beginLoan(piece: usize, bytes: usize): usize {
   return record;
 }
 
-/** Counts another holder unless `record` is 0, and returns `record`. */
-export function addHolder(record: usize): usize {
+/** Counts another reference unless `record` is 0, and returns `record`. */
+export function addReference(record: usize): usize {
   if (record != 0) {
-    changetype<Loan>(record).holders++;
+    changetype<Loan>(record).references++;
   }
   return record;
 }
 
 export function endLoan(record: usize): void {
   const loan = changetype<Loan>(record);
-  loan.holders--;
-  if (loan.holders == 0) {
+  loan.references--;
+  if (loan.references == 0) {
     sharedBytes -= loan.pieceBytes;
     free(loan.piece, loan.pieceBytes);
     free(record, offsetof<Loan>());

@@ -170,7 +170,7 @@ export function appendBorrowed(slot: Slot, source: usize, length: usize): bool {
   return length >= MIN_BORROWED_BYTES && appendLoan(slot, source, length, borrow(source, length));
 }
 
-/** Appends a range of a loan, and takes over one of its holders. Returns false if `loan` is 0 or memory is exhausted. */
+/** Appends a range of a loan, and takes over one of its references. Returns false if `loan` is 0 or memory is exhausted. */
 export function appendLoan(slot: Slot, source: usize, length: usize, loan: usize): bool {
   if (loan == 0) {
     return false;
@@ -192,7 +192,7 @@ export function appendLoan(slot: Slot, source: usize, length: usize, loan: usize
   return true;
 }
 
-// Replaces the outbox's only block, a small one, with a large block that holds the same unsent bytes.
+// Replaces the outbox's only block, a small one, with a large block that contains the same unsent bytes.
 function enlarge(slot: Slot): bool {
   const small = changetype<Block>(<usize>slot.firstBlock);
   const length = slot.writePointer - small.start;

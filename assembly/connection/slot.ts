@@ -22,8 +22,8 @@ export const FLAG_TOUCHED: u32 = 1024;
 export const FLAG_OVERFLOWED: u32 = 2048;
 export const FLAG_STUCK: u32 = 4096;
 export const FLAG_AWAITS_PONG: u32 = 8192;
-/** The kept bytes are unparsed input saved by `hold`, not a single incomplete op. */
-export const FLAG_HELD: u32 = 16384;
+/** The kept bytes are unparsed input saved by `saveInput`, not a single incomplete op. */
+export const FLAG_INPUT_SAVED: u32 = 16384;
 /** A parse error was reported, so further input is ignored. */
 export const FLAG_BROKEN: u32 = 32768;
 /** The pedantic-mode error for the incomplete op has already been sent. */

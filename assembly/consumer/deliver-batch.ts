@@ -29,7 +29,7 @@ export function targetsAddress(): usize {
   return targets;
 }
 
-/** A batch ends when it has reached this many receivers in total, so that a wide fan-out cannot hold the event loop. */
+/** A batch ends when it has reached this many receivers in total, so that a wide fan-out cannot block the event loop. */
 const MAX_BATCH_FRAMES: u32 = 4096;
 /** Five numbers of at most 20 digits, and their dots. */
 const NUMBERS_BYTES: usize = 5 * 21;

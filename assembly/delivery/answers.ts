@@ -35,7 +35,7 @@ export class Answers {
   listed: u32;
 }
 
-/** A chunk of memory that holds consecutive responses. */
+/** A chunk of memory that contains consecutive responses. */
 @unmanaged
 class Piece {
   next: u32;
@@ -205,7 +205,7 @@ export function answerRows(
   return answered;
 }
 
-/** Queues a response. `parts` holds the subject, header block and body consecutively. Returns false when out of memory. */
+/** Queues a response. `parts` contains the subject, header block and body consecutively. Returns false when out of memory. */
 export function answerWith(
   answers: Answers,
   ticket: f64,

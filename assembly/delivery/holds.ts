@@ -5,6 +5,7 @@
 
 import { LINK_TAKES_HOLDS, LINK_TAKES_MOVES, Slot } from "../connection/slot";
 import { writeDecimal } from "../memory/copy";
+import { fnvOfBytes } from "../memory/fnv";
 import { QueueName, queueBytes } from "../subject/queue-name";
 import { SUB_AT_ENTRY, SUB_GATE, SUB_OBSERVER, Subscription } from "../subject/subscription";
 import { addRow } from "./handoff";
@@ -146,12 +147,7 @@ export function isHeldForLeaf(slot: Slot): bool {
 
 /** See `leafHoldKey` in src/base/holds.ts. */
 function keyAtLeaf(key: u32, cluster: QueueName | null): u32 {
-  let hash: u32 = 0x811c9dc5;
-  if (cluster != null) {
-    for (let offset: usize = 0; offset < <usize>cluster.length; offset++) {
-      hash = (hash ^ load<u8>(queueBytes(cluster) + offset)) * 0x01000193;
-    }
-  }
+  const hash = cluster != null ? fnvOfBytes(queueBytes(cluster), cluster.length) : fnvOfBytes(0, 0);
   return (key ^ hash) & (MIN_LEAF_KEY - 1);
 }
 

@@ -2,7 +2,13 @@
 // parsing after an interruption.
 
 import { endLoan, offer, withdraw } from "../connection/loan";
-import { FLAG_BROKEN, FLAG_CONNECTED, FLAG_HELD, FLAG_STOPS, Slot } from "../connection/slot";
+import {
+  FLAG_BROKEN,
+  FLAG_CONNECTED,
+  FLAG_INPUT_SAVED,
+  FLAG_STOPS,
+  Slot,
+} from "../connection/slot";
 import { alloc, free, roomFor } from "../memory/arena";
 import { windowBase } from "../memory/layout";
 import {
@@ -35,7 +41,7 @@ export function dropKept(slot: Slot): void {
   slot.keptLength = 0;
   slot.keptCapacity = 0;
   slot.bodyNeed = 0;
-  slot.flags &= ~FLAG_HELD;
+  slot.flags &= ~FLAG_INPUT_SAVED;
 }
 
 function outOfMemory(slot: Slot): i32 {
@@ -64,7 +70,7 @@ function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
 
 /** Returns how many of the next input bytes belong to the op being assembled and fit at `bodyTarget`. */
 export function bodyRoom(slot: Slot): u32 {
-  if (slot.bodyNeed == 0 || slot.flags & FLAG_HELD) {
+  if (slot.bodyNeed == 0 || slot.flags & FLAG_INPUT_SAVED) {
     return 0;
   }
   return min(slot.bodyNeed, slot.keptCapacity) - slot.keptLength;
@@ -219,7 +225,7 @@ export function leave(): void {
   cursor.stalledBy = 0;
 }
 
-/** Continues parsing where it was interrupted, or parses the input saved by `hold`. */
+/** Continues parsing where it was interrupted, or parses the input saved by `saveInput`. */
 export function resume(slot: Slot, nowMillis: f64): i32 {
   if (slot.flags & FLAG_BROKEN) {
     return OUTCOME_DONE;
@@ -230,7 +236,7 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
     }
     return parseFromCursor(slot);
   }
-  if (!(slot.flags & FLAG_HELD)) {
+  if (!(slot.flags & FLAG_INPUT_SAVED)) {
     return OUTCOME_DONE;
   }
   const length = slot.keptLength;
@@ -255,7 +261,7 @@ export function takeInput(slot: Slot): usize {
 }
 
 /** Saves the unparsed input in the slot. Returns false when out of memory. */
-export function hold(slot: Slot): bool {
+export function saveInput(slot: Slot): bool {
   if (cursor.slot != slot) {
     return true;
   }
@@ -275,7 +281,7 @@ export function hold(slot: Slot): bool {
     slot.keptLength = <u32>length;
     slot.keptCapacity = <u32>capacity;
     slot.bodyNeed = 0;
-    slot.flags |= FLAG_HELD;
+    slot.flags |= FLAG_INPUT_SAVED;
   }
   leave();
   return true;

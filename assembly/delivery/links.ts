@@ -3,6 +3,7 @@
 
 import { Slot, slotAt } from "../connection/slot";
 import { equalBytes } from "../memory/copy";
+import { fnvOfBytes } from "../memory/fnv";
 import { cursor } from "../protocol/op";
 import { isWhitespace } from "../protocol/scan";
 import { Account, countOnLink } from "../subject/account";
@@ -163,16 +164,8 @@ export function nameAccount(account: Account, name: usize, length: u32): void {
     named.account = account;
   }
   account.name = named;
-  account.nameHash = hashOfName(name, length);
-}
-
-/** Returns the FNV-1a hash that the servers of a cluster use to assign accounts to pooled routes. */
-function hashOfName(name: usize, length: u32): u32 {
-  let hash: u32 = 0x811c9dc5;
-  for (let offset: u32 = 0; offset < length; offset++) {
-    hash = (hash ^ load<u8>(name + offset)) * 0x01000193;
-  }
-  return hash;
+  // The servers of a cluster use this hash to assign accounts to pooled routes.
+  account.nameHash = fnvOfBytes(name, length);
 }
 
 /** Sets whether the account has dedicated routes. If so, its interest is not advertised on pooled routes. */

@@ -1,4 +1,4 @@
-// Holds the message being delivered: the addresses of its parts, and the pieces of the control line that all receivers share.
+// Describes the message being delivered: the addresses of its parts, and the pieces of the control line that all receivers share.
 //
 //   frame:   | MSG subject␣ | sid | ␣[reply␣][header␣]size CRLF | payload CRLF |
 //              prefix               middle

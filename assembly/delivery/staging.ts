@@ -1,8 +1,8 @@
-// Provides the staging area, which holds the server's own messages until the rows that point to them have been processed. When
+// Provides the staging area, which keeps the server's own messages until the rows that point to them have been processed. When
 // the region is full, space is allocated from the arena and freed together with the rest. A large replication frame or stored
 // message is always staged in the arena, so that outboxes can keep it instead of copying it.
 
-import { addHolder, beginLoan, endLoan } from "../connection/loan";
+import { addReference, beginLoan, endLoan } from "../connection/loan";
 import { appendLoan, MIN_BORROWED_BYTES } from "../connection/outbox";
 import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -70,7 +70,10 @@ export function appendStaged(slot: Slot, start: usize, length: usize): bool {
     return false;
   }
   const header = changetype<Spill>(piece);
-  if (start - piece >= header.bytes || !appendLoan(slot, start, length, addHolder(header.loan))) {
+  if (
+    start - piece >= header.bytes ||
+    !appendLoan(slot, start, length, addReference(header.loan))
+  ) {
     return false;
   }
   if (slot.writeEnd == header.tail) {
@@ -87,7 +90,7 @@ export function unstageFrom(pointer: usize): void {
   }
 }
 
-/** Frees everything that was staged. A payload on loan is freed by its last holder. */
+/** Frees everything that was staged. A payload on loan is freed with its last reference. */
 export function clearStaging(): void {
   used = 0;
   while (firstSpill != 0) {

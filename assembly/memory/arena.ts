@@ -25,7 +25,7 @@ class FreePiece {
 const RELEASED: u32 = 2;
 /** Smaller pieces have too few whole pages to be worth a system call. */
 const MIN_RELEASED_BYTES: usize = 32768;
-/** Limits the pages that one call of `idlePieces` offers, because releasing them holds the event loop. */
+/** Limits the pages that one call of `idlePieces` offers, because releasing them blocks the event loop. */
 const MAX_RELEASED_BYTES: usize = 0x4000000;
 
 let arenaNext: usize = arenaBase;

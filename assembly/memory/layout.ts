@@ -12,7 +12,7 @@ export const memoryEnd: usize = <usize>memory.size() * 65536;
  */
 export const readableEnd: usize = min(memoryEnd, <usize>0x7fff0000);
 
-/** The input window fits an incomplete control line plus one socket read (at most 512 KiB), or the input saved by `hold`. */
+/** The input window fits an incomplete control line plus one socket read (at most 512 KiB), or the input saved by `saveInput`. */
 export const WINDOW_BYTES: usize = 0x120000;
 /** The largest chunk that may be passed to `ingest`. */
 export const CHUNK_BYTES: usize = 0x80000;
@@ -54,7 +54,7 @@ export const MAX_INTEREST_CHANGES: u32 = 0x10000;
 /** The number of subscriptions removed per `closeSlot` call. */
 export const CLOSE_BATCH_SIZE: u32 = 1024;
 
-/** Size of the staging area, which holds the server's own messages while rows may point to them. */
+/** Size of the staging area, which keeps the server's own messages while rows may point to them. */
 export const STAGING_BYTES: usize = 0x4000000;
 
 function pageAligned(address: usize): usize {

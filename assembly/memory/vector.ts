@@ -36,7 +36,7 @@ export function maskOfWhitespace(at: usize): i32 {
   return wordMask(load<u64>(at), 32) | (wordMask(load<u64>(at, 8), 32) << 8);
 }
 
-/** The mask of the offsets that hold the letter `first`, with `second` `distance` bytes later. Both match in either case. */
+/** The mask of the offsets that contain the letter `first`, with `second` `distance` bytes later. Both match in either case. */
 export function maskOfLetters(at: usize, first: u8, second: u8, distance: usize): i32 {
   if (ASC_FEATURE_SIMD) {
     const lower = i8x16.splat(CASE_BIT);

@@ -21,7 +21,7 @@ import {
 const packetsBase: usize = windowBase + WINDOW_BYTES - CHUNK_BYTES;
 
 if (WINDOW_BYTES < 2 * CHUNK_BYTES + SLACK_BYTES) {
-  ERROR("the window must hold the packets and their frames");
+  ERROR("the window must fit the packets and their frames");
 }
 
 /** The most bytes of a frame besides its payload. A byte of the topic becomes up to three bytes of the subject. */

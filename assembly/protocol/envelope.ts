@@ -1,6 +1,6 @@
 // Decides whether a message from a leaf node or hub exceeds the payload limit only by what a server added to it. Direct gets, service
 // imports and sources add headers, and STREAM.MSG.GET encodes the message in base64. MQTT storage combines several messages in one.
-// The limit holds exactly for all other messages.
+// The limit applies exactly to all other messages.
 
 import { Slot } from "../connection/slot";
 import { KIND_HUB, KIND_LEAF } from "../delivery/hops";

@@ -276,7 +276,7 @@ export function parsePublish(
     if (payloadEnd < end && load<u8>(payloadEnd) != CR) {
       return setError(ERROR_UNKNOWN_OPERATION, payloadEnd, end);
     }
-    // This is also set without metering, which may begin later: an assembled op is too large to be held.
+    // This is also set without metering, which may begin later: an assembled op is too large to be saved.
     slot.flags |= FLAG_ALLOWED;
     return payloadUnfinished(start, end);
   }

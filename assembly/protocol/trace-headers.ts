@@ -29,7 +29,7 @@ export function setReportsRetained(isOn: u32): void {
 }
 
 // Searches for Nmqtt-Retain, using its q as the filter.
-function holdsRetain(start: usize, end: usize): bool {
+function containsRetain(start: usize, end: usize): bool {
   for (let pointer = start; pointer + RETAIN_LENGTH <= end; pointer += 16) {
     let mask = inline.always(maskOfByte(pointer + 2, 113));
     while (mask != 0) {
@@ -52,7 +52,7 @@ function isParent(at: usize): bool {
 }
 
 // Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only where one is found.
-function holdsDest16(pointer: usize, last: usize): bool {
+function containsDest16(pointer: usize, last: usize): bool {
   let mask = inline.always(maskOfByte(pointer, 68));
   while (mask != 0) {
     const at = pointer + <usize>ctz(mask);
@@ -65,14 +65,14 @@ function holdsDest16(pointer: usize, last: usize): bool {
 }
 
 // Scans a long block 64 bytes at a time. It reads up to 64 bytes past the block.
-function holdsDestFar(start: usize, last: usize): bool {
+function containsDestFar(start: usize, last: usize): bool {
   for (let pointer = start; pointer < last; pointer += 64) {
     if (
       inline.always(containsByte64(pointer, 68)) &&
-      (holdsDest16(pointer, last) ||
-        holdsDest16(pointer + 16, last) ||
-        holdsDest16(pointer + 32, last) ||
-        holdsDest16(pointer + 48, last))
+      (containsDest16(pointer, last) ||
+        containsDest16(pointer + 16, last) ||
+        containsDest16(pointer + 32, last) ||
+        containsDest16(pointer + 48, last))
     ) {
       return true;
     }
@@ -80,14 +80,14 @@ function holdsDestFar(start: usize, last: usize): bool {
   return false;
 }
 
-function holdsDest(start: usize, end: usize): bool {
+function containsDest(start: usize, end: usize): bool {
   const last = end - BEHIND_D;
   let pointer = start + BEFORE_D;
   if (pointer + 64 < last) {
-    return holdsDestFar(pointer, last);
+    return containsDestFar(pointer, last);
   }
   for (; pointer < last; pointer += 16) {
-    if (holdsDest16(pointer, last)) {
+    if (containsDest16(pointer, last)) {
       return true;
     }
   }
@@ -95,7 +95,7 @@ function holdsDest(start: usize, end: usize): bool {
 }
 
 // Searches for traceparent in any case, using its t and p as the filter.
-function holdsParent(start: usize, end: usize): bool {
+function containsParent(start: usize, end: usize): bool {
   for (let pointer = start; pointer + PARENT_LENGTH <= end; pointer += 16) {
     let mask = inline.always(maskOfLetters(pointer, 116, 112, 5));
     while (mask != 0) {
@@ -114,8 +114,8 @@ export function wantsTrace(account: Account, block: usize, length: usize): bool 
   const start = block + VERSION_LENGTH;
   const end = block + length;
   return (
-    holdsDest(start, end) ||
-    (account.tracesParents != 0 && holdsParent(start, end)) ||
-    (reportsRetained && holdsRetain(start, end))
+    containsDest(start, end) ||
+    (account.tracesParents != 0 && containsParent(start, end)) ||
+    (reportsRetained && containsRetain(start, end))
   );
 }

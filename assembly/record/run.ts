@@ -12,7 +12,7 @@ function sumOf(sum: Sum, start: usize, length: u32, salt: u64): u64 {
   return finishSum(sum, start, length - CHECKSUM_BYTES) ^ salt;
 }
 
-/** Writes each record's checksum. The range must hold only complete records. */
+/** Writes each record's checksum. The range must contain only complete records. */
 export function sealRun(sum: Sum, start: usize, length: u32, salt: u64): void {
   const end = start + length;
   let record = start;

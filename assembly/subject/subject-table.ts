@@ -1,4 +1,4 @@
-// Implements the table of literal subjects. An entry holds the subscriptions to exactly that subject, and its cached match. An
+// Implements the table of literal subjects. An entry contains the subscriptions to exactly that subject, and its cached match. An
 // entry without subscriptions is only a cache entry, which the ring (a clock algorithm) may evict.
 
 import { alloc, free } from "../memory/arena";

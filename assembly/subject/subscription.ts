@@ -6,7 +6,7 @@ import { Buckets, hasChainToSplit, headOf, makeBuckets, wantsGrowth } from "../m
 import { equalBytes, hashBytes } from "../memory/copy";
 import { QueueName } from "./queue-name";
 
-/** An internal subscriber's subscription. `sid` holds the receiver number. */
+/** An internal subscriber's subscription. `sid` is the receiver number. */
 export const SUB_INTERNAL: u16 = 1;
 /** The subscription is in a list of patterns that end with `>`. */
 export const SUB_TAIL: u16 = 2;

@@ -1,4 +1,4 @@
-// Lists the keys that hold back a key-ordered consumer, with buttons to view, retry or skip a blocked message.
+// Lists the keys that block a key-ordered consumer, with buttons to view, retry or skip a blocked message.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -31,7 +31,7 @@ export function blockedKeyCount(consumer: ConsumerInfo): number {
   return Number(orderStatus(consumer, "blocked_keys"));
 }
 
-export function heldBackCount(consumer: ConsumerInfo): number {
+export function backloggedCount(consumer: ConsumerInfo): number {
   return Number(orderStatus(consumer, "held"));
 }
 
@@ -162,7 +162,7 @@ export function BlockedKeys({
     return null;
   }
   const keys = keysOf(consumer);
-  const totals = `${count(blockedKeyCount(consumer))} blocked, ${count(Number(status("keys_in_flight")))} in flight, ${plural(heldBackCount(consumer), "message")} held back`;
+  const totals = `${count(blockedKeyCount(consumer))} blocked, ${count(Number(status("keys_in_flight")))} in flight, ${plural(backloggedCount(consumer), "message")} held back`;
   const actions: Column<BlockedKey> = {
     title: "Actions",
     render: (blocked) => (

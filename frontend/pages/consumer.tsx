@@ -7,7 +7,7 @@ import { messagesOf } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
 import { usePolled } from "../api/use-polled.ts";
 import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
-import { BlockedKeys, blockedKeyCount, heldBackCount } from "../jetstream/blocked-keys.tsx";
+import { BlockedKeys, backloggedCount, blockedKeyCount } from "../jetstream/blocked-keys.tsx";
 import { ConsumerActions, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
 import { StoredBody } from "../jetstream/message-body.tsx";
@@ -125,7 +125,7 @@ function Unacknowledged({ account, stream, consumer }: ConsumerProps): JSX.Eleme
 function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
   const from = consumer.delivered.stream_seq + 1;
   const filters = filtersOf(consumer.config);
-  const held = heldBackCount(consumer);
+  const backlogged = backloggedCount(consumer);
   const wanted = Math.min(pendingListed, consumer.num_pending);
   const { value, error, reload } = useFetched(`${from} ${wanted} ${filters}`, async () => {
     const subjects = filters.length === 0 ? [""] : filters;
@@ -148,9 +148,14 @@ function Pending({ stream, consumer }: ConsumerProps): JSX.Element {
       title="Pending messages"
       note={`the next ${value?.length ?? 0} of ${countOrBound(consumer.num_pending, consumer.counting)}`}
     >
-      {held === 0 ? null : (
+      {backlogged === 0 ? null : (
         <p class="quiet">
-          {plural(held, "message is held back by its key", "messages are held back by their keys")}.
+          {plural(
+            backlogged,
+            "message is held back by its key",
+            "messages are held back by their keys",
+          )}
+          .
         </p>
       )}
       <ErrorText text={error} />

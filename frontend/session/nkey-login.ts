@@ -16,15 +16,15 @@ const seedForm = /\bSU[A-Z2-7]{56}\b/;
 function decoded(text: string): Uint8Array {
   const bytes: number[] = [];
   let bits = 0;
-  let held = 0;
+  let buffer = 0;
   for (const letter of text) {
-    held = (held << bitsPerLetter) | letters.indexOf(letter);
+    buffer = (buffer << bitsPerLetter) | letters.indexOf(letter);
     bits += bitsPerLetter;
     if (bits >= 8) {
       bits -= 8;
-      bytes.push((held >> bits) & 0xff);
+      bytes.push((buffer >> bits) & 0xff);
     }
-    held &= 0xff;
+    buffer &= 0xff;
   }
   return Uint8Array.from(bytes);
 }
@@ -32,17 +32,17 @@ function decoded(text: string): Uint8Array {
 function encoded(bytes: readonly number[]): string {
   let text = "";
   let bits = 0;
-  let held = 0;
+  let buffer = 0;
   for (const byte of bytes) {
-    held = (held << 8) | byte;
+    buffer = (buffer << 8) | byte;
     bits += 8;
     while (bits >= bitsPerLetter) {
       bits -= bitsPerLetter;
-      text += letters[(held >> bits) & 31];
+      text += letters[(buffer >> bits) & 31];
     }
-    held &= 0xff;
+    buffer &= 0xff;
   }
-  return bits === 0 ? text : text + letters[(held << (bitsPerLetter - bits)) & 31];
+  return bits === 0 ? text : text + letters[(buffer << (bitsPerLetter - bits)) & 31];
 }
 
 /** Computes the CRC-16/XMODEM that ends every nkey. */

@@ -275,7 +275,7 @@ export class JetStreamService implements Service {
     this.#isLeaving = true;
     const engine = this.#engine;
     const isRunning =
-      engine?.cluster && this.#stopping === null && !this.#clusterImport?.holdsRequests;
+      engine?.cluster && this.#stopping === null && !this.#clusterImport?.delaysRequests;
     return isRunning ? this.#handOver(engine) : this.#stopping;
   }
 
@@ -609,7 +609,7 @@ export class JetStreamService implements Service {
       balancesLeaders: () => options().jetStream.balancesLeaders,
       onDuplicate: this.#deps.onDuplicate,
       onGroupChanged: this.#deps.onGroupChanged,
-      holdsRequests: () => this.#clusterImport?.holdsRequests === true,
+      delaysRequests: () => this.#clusterImport?.delaysRequests === true,
       formerPlacement: (account, stream) => this.#clusterImport?.formerPlacement(account, stream),
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");

@@ -74,7 +74,7 @@ export class Ingress {
   }
 
   saveInput(slot: SlotIndex): void {
-    if (this.#exports.hold(slot) === 0) {
+    if (this.#exports.saveInput(slot) === 0) {
       throw new FabricFull("fabric-full", "out of memory for a connection's input buffer");
     }
   }

@@ -65,7 +65,7 @@ export interface FabricExports {
   ingest(slot: number, length: number, nowMillis: number): number;
   resume(slot: number): number;
   now(): number;
-  hold(slot: number): number;
+  saveInput(slot: number): number;
   stalledBy(): number;
   takeStall(): number;
   takeFullLink(): number;

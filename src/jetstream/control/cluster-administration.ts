@@ -273,7 +273,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
         this.#completeRemoval(peer);
       }
     }
-    if (this.#deps.holdsRequests?.() !== true) {
+    if (this.#deps.delaysRequests?.() !== true) {
       this.#restoreMissingReplicas();
     }
   }

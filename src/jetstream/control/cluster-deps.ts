@@ -40,7 +40,7 @@ export interface ClusteredEngineDeps
   readonly balancesLeaders: () => boolean;
   readonly systemAccount: string;
   /** Whether API requests must wait, because imported streams are still joining the meta group. */
-  readonly holdsRequests?: () => boolean;
+  readonly delaysRequests?: () => boolean;
   /** Defined for an imported stream until it has all its replicas. */
   readonly formerPlacement?: (account: string, stream: string) => FormerPlacement | undefined;
 }

@@ -57,7 +57,7 @@ export class RequestRouting {
   ): Destination {
     const { meta, isLocalUnreplicated, linked } = this.#deps;
     const isOfStream = scope === "stream" || scope === "show";
-    if (this.#deps.holdsRequests?.() === true) {
+    if (this.#deps.delaysRequests?.() === true) {
       return { kind: isLate ? "unavailable" : "wait" };
     }
     const placed = isOfStream ? meta.state?.find(account, stream) : undefined;
@@ -152,8 +152,8 @@ export class RequestRouting {
       return destination;
     }
     const last = this.#leaders.get(placed);
-    const holders = [...placed.replicas, ...placed.leaving].map(peerOf);
-    const peers = holders
+    const replicaServers = [...placed.replicas, ...placed.leaving].map(peerOf);
+    const peers = replicaServers
       .filter((peer) => this.isReachable(peer))
       .sort((one, other) => Number(other === last) - Number(one === last));
     return peers.length === 0 ? { kind: "wait" } : { kind: "peers", peers, isProbe: false };

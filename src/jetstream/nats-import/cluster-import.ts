@@ -116,7 +116,7 @@ export class ClusterImport {
   notReady: string | null = null;
   #remainder: Remainder = nothing;
   /** Whether API requests, and the meta leader's repairs, must wait for streams or servers to join the meta group. */
-  holdsRequests = false;
+  delaysRequests = false;
   /** The streams that still lack replicas, by account and name. */
   readonly #placements: Map<string, FormerPlacement> = new Map();
   readonly #lostPeers: Set<string> = new Set();
@@ -260,15 +260,15 @@ export class ClusterImport {
         importedBytes.set(name, (importedBytes.get(name) ?? 0) + bytes);
       }
     }
-    this.holdsRequests = awaited.length + requests.length + servers.length > 0;
+    this.delaysRequests = awaited.length + requests.length + servers.length > 0;
     startEngine();
-    if (this.notReady === null && !this.holdsRequests) {
+    if (this.notReady === null && !this.delaysRequests) {
       this.#watchPlacements();
       return;
     }
     this.notReady = "JetStream import is waiting for its streams to join the cluster";
     this.#whenJoined(awaited, servers, () => {
-      this.holdsRequests = false;
+      this.delaysRequests = false;
       this.#send(0, 1);
     });
   }
