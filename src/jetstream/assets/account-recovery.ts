@@ -139,10 +139,10 @@ function* recoverConsumer(
   const quoted = JSON.stringify(description.name);
   // An unsupported consumer takes its stream offline. A damaged one does so only if the retention policy would otherwise remove
   // messages that it may still need.
-  const holdsMessages = local.access.config.retention !== "limits";
+  const retainsMessages = local.access.config.retention !== "limits";
   if (offlineReason !== "") {
     log.warn(`  Detected unsupported consumer ${where}: ${offlineReason}`);
-    if (found.description !== null || holdsMessages) {
+    if (found.description !== null || retainsMessages) {
       local.takeOffline(`stopped - unsupported consumer ${quoted}`);
     }
     local.consumerSet.adoptOffline(offlineConsumer(description, offlineReason));
@@ -151,7 +151,7 @@ function* recoverConsumer(
   try {
     yield* local.consumerSet.recover(description);
   } catch (failure) {
-    if (holdsMessages) {
+    if (retainsMessages) {
       local.takeOffline(`stopped - consumer ${quoted} could not be recovered`);
     }
     log.warn(`    Error adding consumer ${where}: ${messageOf(failure)}`);

@@ -125,7 +125,7 @@ export class SimulatedDisk implements Disk {
   }
 
   /** A disk with these files, all durable. */
-  static holding(
+  static withFiles(
     files: ReadonlyMap<string, Uint8Array>,
     options: SimulatedDiskOptions,
   ): SimulatedDisk {

@@ -24,7 +24,7 @@ class Stage {
     const random = new SimulatedRandom(1);
     const segmentLimits = { minBytes: segmentBytes, maxBytes: segmentBytes, minMillis: 0 };
     const wake = (): void => void this.time.after(0, () => stores.commitTurn());
-    this.disk = SimulatedDisk.holding(files, { random, timers: this.time });
+    this.disk = SimulatedDisk.withFiles(files, { random, timers: this.time });
     const stores = openStores(this.disk, this.time, random, {
       segmentLimits,
       checkpointBytes,

@@ -113,7 +113,7 @@ async function filesOf(
 
 function read(files: ReadonlyMap<string, Uint8Array>, variety: StoreVariety = {}): Found {
   const time = new SimulatedTime();
-  const disk = SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });
+  const disk = SimulatedDisk.withFiles(files, { random: new SimulatedRandom(1), timers: time });
   const store = open(disk, time, variety);
   if (store.failure !== null) {
     throw new Error(store.failure);

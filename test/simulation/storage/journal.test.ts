@@ -205,7 +205,7 @@ async function journalFiles(): Promise<Map<string, Uint8Array>> {
 function read(files: ReadonlyMap<string, Uint8Array>): { state: State; isDamaged: boolean } {
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();
-  const disk = SimulatedDisk.holding(files, { random, timers: time });
+  const disk = SimulatedDisk.withFiles(files, { random, timers: time });
   const journal = openStores(disk, time, random, {}).openConsumer(location, "C", "file");
   return { state: stateOf(journal), isDamaged: journal.isDamaged };
 }

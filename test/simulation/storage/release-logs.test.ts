@@ -28,7 +28,7 @@ async function startWith(files: ReadonlyMap<string, Uint8Array>): Promise<RedoSt
     await stage.round(text);
   }
   stage.crash("losePower");
-  stage.disk = SimulatedDisk.holding(files, { random: stage.random, timers: stage.time });
+  stage.disk = SimulatedDisk.withFiles(files, { random: stage.random, timers: stage.time });
   await stage.start();
   return stage;
 }
@@ -51,7 +51,7 @@ test.each([
     const sector = Math.floor(segment.findLastIndex(Boolean) / 512) * 512;
     segment.fill(0, sector, sector + lost);
     const stage = new JournalStage(1);
-    stage.disk = SimulatedDisk.holding(files, { random: stage.random, timers: stage.time });
+    stage.disk = SimulatedDisk.withFiles(files, { random: stage.random, timers: stage.time });
     for (let added = 0; added < 3; added++) {
       stage.restart(false);
       const { log, state } = stage.journal.found.get("group 1")?.saved ?? {};

@@ -78,7 +78,10 @@ test.each([false, true])("lost messages can be restored (encrypted: %p)", async 
     // The first time nothing is damaged.
     bytes[at] = (bytes[at] ?? 0) ^ (left === damages ? 0 : 1 << random.below(8));
     const time = new SimulatedTime();
-    let disk = SimulatedDisk.holding(new Map([...files, [path, bytes]]), { random, timers: time });
+    let disk = SimulatedDisk.withFiles(new Map([...files, [path, bytes]]), {
+      random,
+      timers: time,
+    });
     const stores = openStores(disk, time, random, variety);
     const store = stores.openMessages(location, options);
     for (const sequence of [...(store.lost?.sequences ?? [])]) {
@@ -105,7 +108,10 @@ test("a message that was removed in the meantime is not restored", async () => {
   bytes.fill(0xff, 1000, 1010);
   const time = new SimulatedTime();
   const random = new SimulatedRandom(1);
-  const disk = SimulatedDisk.holding(new Map([...files, [path, bytes]]), { random, timers: time });
+  const disk = SimulatedDisk.withFiles(new Map([...files, [path, bytes]]), {
+    random,
+    timers: time,
+  });
   const store = openStores(disk, time, random, {}).openMessages(location, options);
   const [lost = 0] = store.lost?.sequences ?? [];
   expect(lost).toBeGreaterThan(1);

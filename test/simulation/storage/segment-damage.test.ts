@@ -56,7 +56,7 @@ async function filesOf(): Promise<Map<string, Uint8Array>> {
 /** Throws if the missing messages differ from those reported as lost. Returns the number of remaining messages. */
 function check(files: ReadonlyMap<string, Uint8Array>): number {
   const time = new SimulatedTime();
-  const disk = SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });
+  const disk = SimulatedDisk.withFiles(files, { random: new SimulatedRandom(1), timers: time });
   const store = openStores(disk, time, new SimulatedRandom(1), variety).openMessages(
     location,
     options,

@@ -282,7 +282,7 @@ export class FileStore implements MessageStore {
   }
 
   /** Pauses all writes until `described` is called. */
-  hold(): void {
+  pauseWrites(): void {
     this.#log.isPaused = true;
   }
 

@@ -260,7 +260,7 @@ class FileStores implements Stores {
     };
     const store = new FileStore(context, yield* attemptRecovery(context));
     if (options.isNew === true) {
-      store.hold();
+      store.pauseWrites();
       this.#undescribed.set(stream, store);
     }
     return store;
@@ -471,7 +471,7 @@ class FileStores implements Stores {
           replaceFileNow(this.#deps, directory, keyName, key);
           this.#small.renew(path, key);
         } else {
-          // The asset is not acknowledged until its configuration is durable, and the journal holds that after this key.
+          // The asset is not acknowledged until its configuration is durable, and the journal stores that after this key.
           this.#small.replaceSync(path, key);
         }
         writeKeyCopy(this.#deps, directory, key);

@@ -19,7 +19,7 @@ function oldDisk(time: SimulatedTime): SimulatedDisk {
       new Uint8Array(Buffer.from(text, "base64")),
     ]),
   );
-  return SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });
+  return SimulatedDisk.withFiles(files, { random: new SimulatedRandom(1), timers: time });
 }
 
 test("a store without a configuration journal opens with all its data, even after the next power failure", async () => {
