@@ -1,7 +1,8 @@
 // Measures tiered storage against a stand-in for S3 on loopback: publishing, replay, the waits of another client, memory and restart
 // time at two sizes, and downloads for expiry and stream info. It needs disk space for the larger size. Linux only.
 //
-//   bun run bench tiered-storage [--small 2] [--large 20] [--message-bytes 1024] [--rounds 3] [--server PATH] [--directory PATH]
+//   bun run bench tiered-storage [--small 2] [--large 20] [--message-bytes 1024] [--rounds 3] \
+//     [--server PATH] [--directory PATH]
 //
 // The sizes are in GB. Publishing and replay use the smaller one.
 

@@ -1,7 +1,8 @@
 // Encodes the archive format of version 2 backups: a sequence of entries, each with a name, a time, a sequence number
 // and content. Which entries a backup contains is decided by the caller.
 //
-//   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
+//   entry  name length | time, zigzag | sequence | header length | body length | name | headers |
+//          body
 
 import { utf8Bytes } from "../base/text.ts";
 import { VarintWriter } from "./varint-writer.ts";

@@ -99,7 +99,8 @@ export interface SavedMember {
 /**
  * Each method checks its argument before it changes anything, so a member that halts on an assertion still has a sound log:
  *
- *     log.snapshotPoint.index <= committed, storedIndex <= log.lastIndex          log.lastTerm <= state.term
+ *     log.snapshotPoint.index <= committed, storedIndex <= log.lastIndex
+ *     log.lastTerm <= state.term
  */
 export class MemberStore {
   readonly log: RaftLog;

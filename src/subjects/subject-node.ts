@@ -1,7 +1,8 @@
 // Defines the arena layout of the nodes of a subject radix tree. A leaf contains a subject's message count, its first and last
 // sequence, and the remaining bytes of the subject. A fork (inner node) contains a shared prefix and sorted children.
 //
-// leaf   head | messages low | first low | last low | first high + messages high << 21 | last high | rest of the subject
+// leaf   head | messages low | first low | last low | first high + messages high << 21 |
+//        last high | rest of the subject
 // fork   head | count, capacity << 16 | leaf that ends here | prefix | keys (sparse) | children
 //
 // The head contains the kind (2 bits), a leaf's stale flags for first and last (2 bits), and the length of the bytes.

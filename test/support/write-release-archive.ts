@@ -1,6 +1,7 @@
 // Has a release of Midge write a small bucket of tiered storage, and prints it as a module for release-stores/:
 //
-//   bun test/support/write-release-archive.ts COMMAND... > test/support/release-stores/COMMIT-bucket.ts
+//   bun test/support/write-release-archive.ts COMMAND... \
+//     > test/support/release-stores/COMMIT-bucket.ts
 //
 // test/simulation/tier/release-archives.test.ts describes what the bucket must contain.
 

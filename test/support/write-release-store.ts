@@ -1,6 +1,7 @@
 // Has a release of Midge write a small store, and prints it as a module for release-stores/:
 //
-//   bun test/support/write-release-store.ts SERVERS COMMAND... > test/support/release-stores/COMMIT.ts
+//   bun test/support/write-release-store.ts SERVERS COMMAND... \
+//     > test/support/release-stores/COMMIT.ts
 //
 // SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store must contain.
 // With "mqtt" for SERVERS, one server stores MQTT sessions instead, for test/simulation/mqtt/release-sessions.test.ts.

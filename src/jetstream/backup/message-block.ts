@@ -1,8 +1,8 @@
 // Reads a nats-server message block, from its store or a version 1 backup: a sequence of checksummed records. It reports each
 // record, and the caller works out which messages remain. Field sizes are in bytes:
 //
-//   record  length 4, top bit: has headers | sequence 8, top bits: erased, tombstone | time 8 | subject length 2
-//           subject | [header length 4 | headers] | body | checksum 8
+//   record  length 4, top bit: has headers | sequence 8, top bits: erased, tombstone | time 8 |
+//           subject length 2 | subject | [header length 4 | headers] | body | checksum 8
 
 const headBytes = 22;
 const checksumBytes = 8;

@@ -273,7 +273,8 @@ export interface MessageStore {
   /** Returns the first present message at or after `from`, or Infinity if there is none. */
   nextPresent(from: number): number;
 
-  // --- reading. A read fills the view and returns true, or returns false if there is no such message. Every method of this group
+  // --- reading
+  // A read fills the view and returns true, or returns false if there is no such message. Every method of this group
   // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.
   // A read of a remote message that is not cached starts its download and throws too; see `whenReadable`. So does a read that
   // would wait for the disk, if the `coldMode` of its view allows it.

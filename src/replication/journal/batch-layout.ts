@@ -1,13 +1,16 @@
 // Encodes and decodes a journal batch, which contains one turn's changes for all groups:
 //
 //    +------+-------+-------+-- ... --+--------+------+
-//    | head | entry | entry |         | filler | tail |     tail: a copy of the head, in a different sector
+//    | head | entry | entry |         | filler | tail |
+//                                      tail: a copy of the head, in another sector
 //    +------+-------+-------+-- ... --+--------+------+
 //
 //    record: total length (u32), kind (u8), content, checksum (u64) XORed with the segment's salt
-//    head:   batch length (u32), zero (u32), batch number, group summaries. In a segment of version 1, the low 24 bits of the
-//            second field count the all-zero sectors, and the high ones make the batch's last byte non-zero.
-//    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
+//    head:   batch length (u32), zero (u32), batch number, group summaries. In a segment of version
+//            1, the low 24 bits of the second field count the all-zero sectors, and the high ones
+//            make the batch's last byte non-zero.
+//    entry:  position of its group's summary, index, term, term of the previous entry, kind,
+//            payload
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";

@@ -1,14 +1,21 @@
 // Defines the binary format of a log record, independently of segments and files. assembly/consumer/stored-record.ts also reads it.
 //
-//    0        4    5    6         8          16           24              32             36            38        40
-//    +--------+----+----+---------+----------+------------+---------------+--------------+-------------+---------+------+
-//    | length |kind|tags|restNanos| sequence | timeMicros | expiresMicros | headerLength |subjectLength| leftOut | back |
-//    |  u32   | u8 | u8 |   u16   |   u64    |    u64     |      u64      |     u32      |     u16     |   u16   | u32  |
-//    +--------+----+----+---------+----------+------------+---------------+--------------+-------------+---------+------+
-//   44
-//    +---------+--------+------+----------+
-//    | subject | header | body | checksum |   `length` covers the whole record. The checksum (u64) is the XXH64 of the
-//    +---------+--------+------+----------+   preceding bytes, XORed with the log's salt. All integers are little-endian.
+//    offset  field          type
+//    0       length         u32, of the whole record
+//    4       kind           u8
+//    5       tags           u8
+//    6       restNanos      u16
+//    8       sequence       u64
+//    16      timeMicros     u64
+//    24      expiresMicros  u64
+//    32      headerLength   u32
+//    36      subjectLength  u16
+//    38      leftOut        u16
+//    40      back           u32
+//    44      subject, header and body
+//    last    checksum       u64, the XXH64 of the preceding bytes, XORed with the log's salt
+//
+// All integers are little-endian.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";

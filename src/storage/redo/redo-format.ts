@@ -1,8 +1,10 @@
 // Defines the format of a redo file, and replays its records. The header and the framing of records are those of a journal.
 // The records are stored in stamped blocks after the header's block; in version 1, they follow the header directly.
 //
-//    record:   length (u32), zero (u32; batch start in version 1), offset (u64), identity, bytes, checksum (u64) XORed with the salt
-//    identity: checksums of the two copies of the file's header (u64 each), length of a copy (u16), path length (u16), path
+//    record:   length (u32), zero (u32; batch start in version 1), offset (u64), identity, bytes,
+//              checksum (u64) XORed with the salt
+//    identity: checksums of the two copies of the file's header (u64 each), length of a copy (u16),
+//              path length (u16), path
 
 import { required } from "../../base/assert.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";

@@ -1,11 +1,12 @@
 // Encodes and decodes the footer of a finished segment. It lists the segment's blocks and tombstones, so that lookups and
 // recovery need not read the whole file. It is only an optimization: without it, the records are scanned.
 //
-//    A record of kind `footer`: sequence = the segment's last sequence, timeMicros = its highest `removedBelow`, and this body:
-//    +----------+------------------------------------+----------------+-----------------+---------------+
-//    | blocks   | per block: first sequence (u64),   | tombstone runs | per run: first  | length of the |
-//    |  (u32)   | file offset (u64)                  |     (u32)      | last (u64 each) | record (u32)  |
-//    +----------+------------------------------------+----------------+-----------------+---------------+
+// The footer is a record of kind `footer`. Its sequence is the segment's last one, its timeMicros
+// is the segment's highest `removedBelow`, and this is its body:
+//
+//    number of blocks (u32); for each: first sequence (u64), file offset (u64)
+//    number of tombstone runs (u32); for each: first and last sequence (u64 each)
+//    length of the record (u32)
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";

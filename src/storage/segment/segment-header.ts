@@ -1,11 +1,18 @@
 // Encodes and decodes the header of a segment file, which identifies the segment and records the log's state when it was started.
 // The 64 bytes are stored twice, so that damage to one copy loses nothing.
 //
-//    0       8      9     12           16     24       32           40              48             56         64 .. 128
-//    +-------+------+-----+------------+------+--------+------------+---------------+--------------+----------+------+
-//    | magic | vers |flags| previous   | salt | number | lastNumber | firstSequence | nextSequence | checksum | copy |
-//    |  u64  |  u8  | u8  | End u32    | u64  |  u64   |    u64     |      u64      |     u64      |   u64    |      |
-//    +-------+------+-----+------------+------+--------+------------+---------------+--------------+----------+------+
+//    offset  field          type
+//    0       magic          u64
+//    8       version        u8
+//    9       flags          u8
+//    12      previousEnd    u32
+//    16      salt           u64
+//    24      number         u64
+//    32      lastNumber     u64
+//    40      firstSequence  u64
+//    48      nextSequence   u64
+//    56      checksum       u64
+//    64      the copy, up to offset 128
 
 import { readUint64, writeUint64 } from "../log/record.ts";
 import type { HeaderFormat, RecordChecksum } from "../log/record-checksum.ts";

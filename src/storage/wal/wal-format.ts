@@ -2,7 +2,8 @@
 // sector ends with a stamp, so recovery knows which sectors a power failure left unwritten, whatever they contained before.
 //
 //    sector: content (504 bytes), state (u32), generation (u32, scrambled with the state)
-//    state:  bytes of content in the block (bits 0-11), the block ends its batch (bit 12), blocks that were durable (bits 13-31)
+//    state:  bytes of content in the block (bits 0-11), the block ends its batch (bit 12), blocks
+//            that were durable (bits 13-31)
 
 import { sectorBytes } from "../log/torn.ts";
 

@@ -2,21 +2,29 @@
 // A server is named by its role for the stream (leader, follower, or other for the second follower), or by its role at the last
 // "roles" command (first, second, third).
 //
-//   wait 15                             seconds; after 10 idle seconds, logs drop the entries that are persisted elsewhere
+//   wait 15                             seconds; after 10 idle seconds, logs drop the entries that
+//                                       are persisted elsewhere
 //   stream max_msgs=5                   create a stream with three replicas
 //   consumer                            create a pull consumer with acknowledgements
 //   publish a b c                       retry each message until it is acknowledged or rejected
 //   try a                               publish once
-//   at once a b c, stepdown             publish concurrently, then run another command before any reply
-//   take 3                              fetch from the consumer and acknowledge; keep 3 does not acknowledge
-//   ack a                               acknowledge a kept message; a new leader may not know the delivery and stay silent
-//   read follower                       read the last message from that replica; read cut: from the last one cut off
+//   at once a b c, stepdown             publish concurrently, then run another command before any
+//                                       reply
+//   take 3                              fetch from the consumer and acknowledge; keep 3 does not
+//                                       acknowledge
+//   ack a                               acknowledge a kept message; a new leader may not know the
+//                                       delivery and stay silent
+//   read follower                       read the last message from that replica; read cut: from the
+//                                       last one cut off
 //   kill leader   power leader   wipe leader   cut leader   restart leader     power all
-//   damage leader meta                  flip one bit in a file whose path contains this text, and end the process
+//   damage leader meta                  flip one bit in a file whose path contains this text, and
+//                                       end the process
 //   damage leader messages/0 abc        the same, within that message
-//   start                               start all stopped servers and heal the network; start first: only that one
+//   start                               start all stopped servers and heal the network; start
+//                                       first: only that one
 //   stepdown   remove follower          transfer leadership, or move the replica to another server
-//   flood other                         its client requests a lot of data from another server and does not read it
+//   flood other                         its client requests a lot of data from another server and
+//                                       does not read it
 //   streams                             list the streams
 //   same                                print what all replicas store once the cluster is idle
 

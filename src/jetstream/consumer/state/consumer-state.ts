@@ -2,9 +2,11 @@
 // If the clock was set back in between, ack waits get longer, because elapsed time is never negative.
 //
 //   snapshot   version, wall time, resume, delivered (2), floor (2),
-//              pending count, then for each: sequence delta, consumer sequence delta, age, deliveries
+//              pending count, then for each: sequence delta, consumer sequence delta, age,
+//                deliveries
 //              exceeded count, then for each: sequence, deliveries
-//              in version 2, for ordering per key: last backlogged sequence, set of backlogged sequences, set of blocked ones
+//              in version 2, for ordering per key: last backlogged sequence, set of backlogged
+//                sequences, set of blocked ones
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 

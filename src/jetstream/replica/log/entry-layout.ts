@@ -2,11 +2,12 @@
 // prefixed with their length.
 //
 // An entry is a version byte, a kind byte, and then:
-//   messages    the count, then for each message: flags; sequence, time in microseconds, remaining nanoseconds; subject;
-//               expiry; tags; subject of the schedule that it ends; reply; message ID if the message is not stored;
-//               headers; body. The flags say which fields are present.
-//   run         messages without headers, while a member cannot read `changes`: the count, sequence and time of the first;
-//               then for each subject: the subject, its count and the bodies
+//   messages    the count, then for each message: flags; sequence, time in microseconds, remaining
+//               nanoseconds; subject; expiry; tags; subject of the schedule that it ends; reply;
+//               message ID if the message is not stored; headers; body. The flags say which fields
+//               are present.
+//   run         messages without headers, while a member cannot read `changes`: the count, sequence
+//               and time of the first; then for each subject: the subject, its count and the bodies
 //   skip        the next sequence
 //   remove      flags, sequence
 //   purge       flags, filter, the sequence below which messages are removed
@@ -15,17 +16,22 @@
 //   configure   the stream's stored configuration, in its on-disk format
 //   origins     the stream's positions in its mirror and sources, in their on-disk format
 //   epoch       the archive's directory, owner, epoch and wrapped key
-//   object      the epoch, then the object's name, first and last sequence, first and last time, messages, message bytes,
-//               size and index size; then its index
-//   adopt       an object and its index as above, then the removed sequences in its range (SequenceSet.dump)
-//   consumer    name, kind of change, and the consumer's configuration or state in its on-disk format
-//   changes     1 if a change is of kind `ledger`, otherwise 0; then changes up to the end, each a kind byte and:
-//                 run           flags; sequence and time of the first message; subject; count; and for each message:
-//                               offset and length of its ID within the headers; headers; body
+//   object      the epoch, then the object's name, first and last sequence, first and last time,
+//               messages, message bytes, size and index size; then its index
+//   adopt       an object and its index as above, then the removed sequences in its range
+//               (SequenceSet.dump)
+//   consumer    name, kind of change, and the consumer's configuration or state in its on-disk
+//               format
+//   changes     1 if a change is of kind `ledger`, otherwise 0; then changes up to the end, each a
+//               kind byte and:
+//                 run           flags; sequence and time of the first message; subject; count; and
+//                               for each message: offset and length of its ID within the headers;
+//                               headers; body
 //                 remove        sequence
 //                 acknowledged  sequence of a message that no consumer needs any more
 //                 evict         filter, the sequence below which limits push messages out
-//                 ledger        name of a consumer, its deliveries and acknowledgements in their on-disk format
+//                 ledger        name of a consumer, its deliveries and acknowledgements in their
+//                               on-disk format
 //
 // The format of a version never changes. Anything it cannot express needs a new kind or a new version.
 

@@ -199,7 +199,7 @@ export class LostMessageRepair {
     return { kind: "fetched", ...reply, next: (wanted.at(-1) ?? 0) + 1 };
   }
 
-  // --- the format of a release before 1.0: a request lists sequences, and a reply lists log entries
+  // --- the format before 1.0: a request lists sequences, and a reply lists log entries
 
   /** Sends messages only, because the requester would give up a message if a single replica reported it as removed. */
   answerLegacy(question: Uint8Array): Uint8Array | null {

@@ -1,8 +1,9 @@
 // Stores messages with nearby sequences as consecutive records in one buffer, and finds them by sequence. It defines the record
 // layout; the store decides which messages exist and maintains the links between those of a subject.
 //
-// record  previous | next | time low | time high, restNanos << 21, expires << 31 | body length | lengths of subject and
-//         headers, 16 bits each | [expiry low | high] | subject, headers, body
+// record  previous | next | time low | time high, restNanos << 21, expires << 31 | body length |
+//         lengths of subject and headers, 16 bits each | [expiry low | high] |
+//         subject, headers, body
 //
 // The fields are 32-bit words. `previous` and `next` are the distances to the neighbouring messages with the same subject.
 // assembly/consumer/stored-record.ts also reads this layout.

@@ -2,8 +2,8 @@
 // garbage collector does not scan. The caller decides when an entry is too old.
 //
 //   entries   Numbered 1, 2, 3 ... in order of arrival, in pages that are added and dropped whole.
-//   index     Each bucket points to its newest entry, and each entry to the next older one. A chain ends at the first
-//             expired entry, so expiry does not touch the index.
+//   index     Each bucket points to its newest entry, and each entry to the next older one. A chain
+//             ends at the first expired entry, so expiry does not touch the index.
 //
 // When the index has become too small or too large, another one is built next to it, a few entries per insertion. The fields that a lookup
 // reads are adjacent, because in a large window every separate access is a CPU cache miss.

@@ -1,7 +1,8 @@
 // Keeps the subjects that several index files have in common in one numbered list, and converts an object's index to and from the
 // short form that refers to that list. The short form treats the bytes before each subject as an opaque gap:
 //
-//   form (u8) | checksum of the index (u64) | its size | subjects | for each: code, gap, subject | the rest of the index
+//   form (u8) | checksum of the index (u64) | its size | subjects | for each: code, gap, subject |
+//     the rest of the index
 //
 // The code is four times the step from the previous number, plus flags that say whether the gap and the subject follow.
 

@@ -43,11 +43,12 @@ export interface PullTakeoverDeps {
 /**
  * The views of a request, best first:
  *
- * | Source                      | Knows                        | Replaces                  | Is served            |
- * |-----------------------------|------------------------------|---------------------------|----------------------|
- * | The entry server, "entry"   | What the client has received | What its tally counts     | At once              |
- * | The former leader, "leader" | What it has sent             | The parked requests       | After `settleMillis` |
- * | This replica, `inherit`     | The last report              | Nothing                   | After `settleMillis` |
+ * - The entry server ("entry") knows what the client has received. Its requests replace those that
+ *   its tally counts, and are served at once.
+ * - The former leader ("leader") knows what it has sent. Its requests replace the parked ones, and
+ *   are served after `settleMillis`.
+ * - This replica (`inherit`) knows the last report. Its requests replace nothing, and are served
+ *   after `settleMillis`.
  *
  * A "late" request was never reported or tallied, so it replaces nothing and is served at once.
  *
