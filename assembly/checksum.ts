@@ -1,6 +1,7 @@
-// Exports the checksum module, which computes the XXH64 of bytes in its own memory. Other bytes are first copied into its input
-// window; longer input takes several windows, all full except the last. A run of records is sealed or verified in one call.
-// It also computes HighwayHash, for reading the files of nats-server.
+// Exports the checksum module, which computes the XXH64 of bytes in its own memory. Other bytes are
+// first copied into its input window; longer input takes several windows, all full except the last.
+// A run of records is sealed or verified in one call. It also computes HighwayHash, for reading the
+// files of nats-server.
 
 import { addStripes, beginSum, finishSum, Sum } from "./record/checksum";
 import {
@@ -59,7 +60,9 @@ export function sealRecords(start: usize, length: u32, salt: u64): void {
   sealRun(sum, start, length, salt);
 }
 
-/** Returns the number of leading bytes in the range that are complete records with valid checksums. */
+/**
+ * Returns the number of leading bytes in the range that are complete records with valid checksums.
+ */
 export function checkRecords(start: usize, length: u32, salt: u64): u32 {
   return checkRun(sum, start, length, salt);
 }
@@ -78,7 +81,10 @@ export function highwayFinish(): u64 {
   return finishHighway(highway);
 }
 
-/** Like `checkRecords`, for records of a nats-server message block in the window, with the key of the last `highwayBegin`. */
+/**
+ * Like `checkRecords`, for records of a nats-server message block in the window, with the key of
+ * the last `highwayBegin`.
+ */
 export function highwayCheckRecords(length: u32): u32 {
   return checkBlockRecords(highway, windowBase, length);
 }

@@ -1,11 +1,14 @@
-// Exports the cipher module: ChaCha20 and Poly1305 as in RFC 8439. The caller copies its data through a window. No branch or address
-// depends on a key or on the data.
+// Exports the cipher module: ChaCha20 and Poly1305 as in RFC 8439. The caller copies its data
+// through a window. No branch or address depends on a key or on the data.
 
 /** A multiple of the 256 bytes that ChaCha20 produces at once. */
 const WINDOW_BYTES: u32 = 0x8000;
 const LIMB: u64 = 0x3ffffff;
 
-/** The 16 words of the ChaCha20 state, which the caller writes: constants, key, block counter and nonce. */
+/**
+ * The 16 words of the ChaCha20 state, which the caller writes: constants, key, block counter and
+ * nonce.
+ */
 const state: usize = memory.data(64, 16);
 /** Vector n contains word n of four consecutive blocks. */
 const blocks: usize = memory.data(256, 16);
@@ -104,7 +107,10 @@ function applyScalarKeyStream(length: u32): void {
   }
 }
 
-/** Combines the window with the key stream, up to the next multiple of 256 bytes, and advances the block counter. */
+/**
+ * Combines the window with the key stream, up to the next multiple of 256 bytes, and advances the
+ * block counter.
+ */
 export function applyKeyStream(length: u32): void {
   if (ASC_FEATURE_SIMD) {
     applyVectorKeyStream(length);
@@ -186,13 +192,15 @@ export function addToTag(length: u32): void {
 
 /** Writes the tag to the first 16 bytes of the window. */
 export function finishTag(): void {
-  // The accumulator is below twice the prime, 2^130 - 5. It has reached the prime if adding 5 carries into bit 130.
+  // The accumulator is below twice the prime, 2^130 - 5. It has reached the prime if adding 5
+  // carries into bit 130.
   let carry = (poly.h0 + 5) >> 26;
   carry = (poly.h1 + carry) >> 26;
   carry = (poly.h2 + carry) >> 26;
   carry = (poly.h3 + carry) >> 26;
   carry = (poly.h4 + carry) >> 26;
-  // The sum of the reduced accumulator and the key's second half, modulo 2^128, in words of 32 bits.
+  // The sum of the reduced accumulator and the key's second half, modulo 2^128, in words of 32
+  // bits.
   let sum = poly.h0 + 5 * carry + (poly.h1 << 26) + <u64>(<u32>poly.sLow);
   store<u32>(window, <u32>sum);
   sum = (sum >> 32) + (poly.h2 << 20) + (poly.sLow >> 32);

@@ -1,5 +1,6 @@
-// Exports the compression module: S2 blocks (Snappy blocks plus repeat offsets) and the checksum that precedes each block in the
-// stream format. It processes one block at a time, and blocks are independent of each other.
+// Exports the compression module: S2 blocks (Snappy blocks plus repeat offsets) and the checksum
+// that precedes each block in the stream format. It processes one block at a time, and blocks are
+// independent of each other.
 
 import { fillTables, maskedChecksum, TABLES_BYTES } from "./compression/checksum";
 import { decodeBlock } from "./compression/decode-block";
@@ -42,14 +43,17 @@ export function checksumOfOutput(length: u32): u32 {
   return maskedChecksum(crcTables, output, length);
 }
 
-/** Decodes the block at `offset` of the input. Returns the decoded length, or -1 if the block is invalid. */
+/**
+ * Decodes the block at `offset` of the input. Returns the decoded length, or -1 if the block is
+ * invalid.
+ */
 export function decode(offset: u32, length: u32): i32 {
   return decodeBlock(input + offset, length, output, BLOCK_BYTES);
 }
 
 /**
- * Encodes `length` bytes at `offset` of the input to the same offset of the output. Returns the encoded length, or 0 if
- * compression saves too little.
+ * Encodes `length` bytes at `offset` of the input to the same offset of the output. Returns the
+ * encoded length, or 0 if compression saves too little.
  */
 export function encode(offset: u32, length: u32): u32 {
   return encodeBlock(hashTable, input + offset, length, output + offset);

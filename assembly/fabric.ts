@@ -1,5 +1,6 @@
-// Exports the functions of the fabric, the server's WASM core. Handles are addresses of records; slots and accounts are numbered
-// from 1. TypeScript stages every string that it passes in. The only caller is src/wasm/wasm-fabric.ts.
+// Exports the functions of the fabric, the server's WASM core. Handles are addresses of records;
+// slots and accounts are numbered from 1. TypeScript stages every string that it passes in. The
+// only caller is src/wasm/wasm-fabric.ts.
 
 import {
   append,
@@ -218,13 +219,19 @@ export function closeAccount(account: Account): void {
   freeAccount(account);
 }
 
-/** Sets the account's pattern set of mapped subjects (0 for none). The account takes ownership of it. */
+/**
+ * Sets the account's pattern set of mapped subjects (0 for none). The account takes ownership of
+ * it.
+ */
 export function setMapped(account: Account, set: u32): void {
   freeOwnedSet(account.mapped);
   account.mapped = set;
 }
 
-/** Sets one of the account's pattern sets of inspected subjects (0 for none). The account takes ownership of it. */
+/**
+ * Sets one of the account's pattern sets of inspected subjects (0 for none). The account takes
+ * ownership of it.
+ */
 export function setInspected(account: Account, isForConfined: bool, set: u32): void {
   if (isForConfined) {
     freeOwnedSet(account.inspectedForConfined);
@@ -357,7 +364,10 @@ export function silenceSlot(index: u32): void {
   }
 }
 
-/** Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called again. */
+/**
+ * Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called
+ * again.
+ */
 export function closeSlot(index: u32): bool {
   const slot = slotAt(index);
   slot.divertedTo = 0;

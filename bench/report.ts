@@ -3,7 +3,8 @@
 //
 //   bun run bench report --server MIDGE --reference NATS_SERVER [--only ROW,...] [--quick]
 //
-// `--only` measures those rows again and keeps the others. `--quick` writes to a preview directory instead of the documents.
+// `--only` measures those rows again and keeps the others. `--quick` writes to a preview directory
+// instead of the documents.
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, totalmem } from "node:os";

@@ -34,7 +34,10 @@ function Content({
   status,
 }: {
   readonly route: Route;
-  /** Null until the first response. Most pages do not need it, and send their own requests meanwhile. */
+  /**
+   * Null until the first response. Most pages do not need it, and send their own requests
+   * meanwhile.
+   */
   readonly varz: Varz | null;
   readonly status: Polled<ClusterStatus>;
 }): JSX.Element {

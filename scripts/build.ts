@@ -1,5 +1,6 @@
-// Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and the dashboard in frontend-bundle/. With
-// --check, it changes nothing, and exits with code 1 if a committed artefact differs from a fresh build.
+// Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and
+// the dashboard in frontend-bundle/. With --check, it changes nothing, and exits with code 1 if a
+// committed artefact differs from a fresh build.
 
 import { isPageCurrent, makePage } from "./frontend-bundle.ts";
 import { makeModules, modulesThatDiffer } from "./modules.ts";

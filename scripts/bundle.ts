@@ -1,5 +1,6 @@
-// Bundles the program and the child process of midge/node into one file each, so that an installed package starts faster. The
-// bundles are created for packing and removed afterwards, so a clone always runs its sources.
+// Bundles the program and the child process of midge/node into one file each, so that an installed
+// package starts faster. The bundles are created for packing and removed afterwards, so a clone
+// always runs its sources.
 
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";

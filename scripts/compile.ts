@@ -1,9 +1,10 @@
-// Builds a single executable that contains Bun and the WASM modules, and runs from any directory and under any name. The result
-// is dist/midge for this machine, or dist/midge-TARGET with --target. --outfile sets another path.
-// Where possible, the code is compiled ahead of time (decision 0102). With --jit, it is always compiled at run time.
-// --emulator names a program that runs the compiler of another architecture, such as qemu-aarch64.
-// --ordered compiles twice, and places the code together that a recorded run has used. That saves
-// resident memory. It affects only an executable that is compiled ahead of time for this machine.
+// Builds a single executable that contains Bun and the WASM modules, and runs from any directory
+// and under any name. The result is dist/midge for this machine, or dist/midge-TARGET with
+// --target. --outfile sets another path. Where possible, the code is compiled ahead of time
+// (decision 0102). With --jit, it is always compiled at run time. --emulator names a program that
+// runs the compiler of another architecture, such as qemu-aarch64. --ordered compiles twice, and
+// places the code together that a recorded run has used. That saves resident memory. It affects
+// only an executable that is compiled ahead of time for this machine.
 
 import { mkdirSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
@@ -26,9 +27,11 @@ function aheadOfTimeCommand(target: string, emulator: string | undefined): reado
     installCompiler(target),
     "build",
     "--aot",
-    // The server parses untrusted input, so it keeps the bounds checks that the compiler believes unnecessary.
+    // The server parses untrusted input, so it keeps the bounds checks that the compiler believes
+    // unnecessary.
     "--aot-harden=bounds-checks",
-    // Keeps BUN_OPTIONS=--preload working, and the runtime's modules that only the source text of a worker uses.
+    // Keeps BUN_OPTIONS=--preload working, and the runtime's modules that only the source text of a
+    // worker uses.
     "--compile-inspector",
     "--define=midgeIsAheadOfTime=true",
   ];
@@ -93,7 +96,8 @@ function buildOrdered(command: readonly string[], platform: string, path: string
 }
 
 function build(command: readonly string[], platform: string, path: string): void {
-  // Build in a temporary directory and then rename, because a running executable cannot be overwritten.
+  // Build in a temporary directory and then rename, because a running executable cannot be
+  // overwritten.
   const directory = join(dirname(path), `.aside-${process.pid}`);
   const aside = join(directory, executableName("midge", platform));
   mkdirSync(directory, { recursive: true });

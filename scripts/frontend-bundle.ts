@@ -1,5 +1,6 @@
-// Builds the dashboard from frontend/ into one HTML page with inline script and styles. Like the WASM modules, the result is
-// committed, in frontend-bundle/, so that the server needs no build step.
+// Builds the dashboard from frontend/ into one HTML page with inline script and styles. Like the
+// WASM modules, the result is committed, in frontend-bundle/, so that the server needs no build
+// step.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";

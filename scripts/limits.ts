@@ -1,5 +1,6 @@
-// Updates the values in docs/internals/limits.md from the constants in the source: bun scripts/limits.ts. Each table row
-// names a constant and its file. A test checks that the page is current.
+// Updates the values in docs/internals/limits.md from the constants in the source: bun
+// scripts/limits.ts. Each table row names a constant and its file. A test checks that the page is
+// current.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -40,7 +41,9 @@ function evaluate(expression: string): number {
   return expression.trim() === "" ? Number.NaN : Number(expression.replaceAll("_", ""));
 }
 
-/** The exports of the files whose constants are computed from others, which `evaluate` cannot do. */
+/**
+ * The exports of the files whose constants are computed from others, which `evaluate` cannot do.
+ */
 const importedFiles: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
   "src/jetstream/failover/timing.ts": await import("../src/jetstream/failover/timing.ts"),
 };
@@ -60,7 +63,10 @@ export function readConstant(name: string, file: string): number {
   return value;
 }
 
-/** The name determines the unit. If it has none, the value stays in bytes if the page shows it in bytes. */
+/**
+ * The name determines the unit. If it has none, the value stays in bytes if the page shows it in
+ * bytes.
+ */
 function format(value: number, name: string, previous: string): string {
   const isBytes = /bytes/i.test(name) || byteUnits.some(([word]) => previous.endsWith(word));
   const units = name.endsWith("Millis") ? timeUnits : isBytes ? byteUnits : [];

@@ -1,5 +1,6 @@
-// Compiles assembly/ into the WASM modules. The release builds are committed in wasm/, so that users need no compiler. The debug
-// builds are only for tests, and are created in build/ on each machine.
+// Compiles assembly/ into the WASM modules. The release builds are committed in wasm/, so that
+// users need no compiler. The debug builds are only for tests, and are created in build/ on each
+// machine.
 
 import { createHash } from "node:crypto";
 import {
@@ -15,7 +16,10 @@ import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
 
-/** The name, entry file and overrides of asconfig.json for each module. Only the fabric starts with much memory. */
+/**
+ * The name, entry file and overrides of asconfig.json for each module. Only the fabric starts with
+ * much memory.
+ */
 const modules: readonly (readonly [string, string, readonly string[]])[] = [
   ["fabric", "assembly/fabric.ts", []],
   ["checksum", "assembly/checksum.ts", ["--initialMemory", "32"]],
@@ -57,8 +61,8 @@ function digestOf(bytes: Uint8Array | string): string {
 }
 
 /**
- * Hashes the compiler version and the names and contents of its inputs. Modification times are unreliable after a checkout or
- * copy.
+ * Hashes the compiler version and the names and contents of its inputs. Modification times are
+ * unreliable after a checkout or copy.
  */
 function sourcesDigest(): string {
   const { devDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
@@ -125,7 +129,8 @@ function make(build: Build): boolean {
   if (isCurrent(build)) {
     return false;
   }
-  // Rename the files into place, so that a server or test that starts meanwhile never reads a partial module.
+  // Rename the files into place, so that a server or test that starts meanwhile never reads a
+  // partial module.
   compiledAside(build, (aside) => {
     mkdirSync(build.directory, { recursive: true });
     for (const name of readdirSync(aside)) {
@@ -140,12 +145,16 @@ export function areModulesCurrent(): boolean {
   return isCurrent(release);
 }
 
-/** Rebuilds the modules in wasm/ if assembly/ has changed. Returns false if they were up to date. */
+/**
+ * Rebuilds the modules in wasm/ if assembly/ has changed. Returns false if they were up to date.
+ */
 export function makeModules(): boolean {
   return make(release);
 }
 
-/** Returns the files in wasm/ that differ from a fresh build, regardless of the recorded digests. */
+/**
+ * Returns the files in wasm/ that differ from a fresh build, regardless of the recorded digests.
+ */
 export function modulesThatDiffer(): readonly string[] {
   const different: string[] = [];
   compiledAside(release, (aside) => {

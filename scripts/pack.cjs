@@ -11,7 +11,8 @@ if (process.argv[2] === "clean") {
 } else {
   const found = spawnSync("bun --version", { shell: true, encoding: "utf8" }).stdout.trim();
   const bun = found === version ? "bun" : `npx -y bun@${version}`;
-  // npm passes its flags on in the environment. With `npm pack --dry-run`, npx would install nothing.
+  // npm passes its flags on in the environment. With `npm pack --dry-run`, npx would install
+  // nothing.
   const env = { ...process.env, npm_config_dry_run: undefined, npm_config_json: undefined };
   execSync(`${bun} scripts/setup.ts && ${bun} scripts/bundle.ts`, { env, stdio: "inherit" });
 }

@@ -1,6 +1,7 @@
 // Runs everyday operations on an executable that was built with --aot-record-order, and prints the
 // paths of the recorded profiles as --aot-order takes them. The arguments are the executable and a
-// directory for the profiles. The simplest server comes first, so that its code is the most compact.
+// directory for the profiles. The simplest server comes first, so that its code is the most
+// compact.
 
 import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

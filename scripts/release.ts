@@ -1,5 +1,5 @@
-// Builds the files of a release in dist/release: an archive for each platform, the npm package, and SHA256SUMS. Arguments
-// select platforms; the default is all of them. It publishes nothing.
+// Builds the files of a release in dist/release: an archive for each platform, the npm package, and
+// SHA256SUMS. Arguments select platforms; the default is all of them. It publishes nothing.
 
 import { createHash } from "node:crypto";
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

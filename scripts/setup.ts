@@ -1,5 +1,6 @@
-// Prepares a fresh clone by installing the dependencies from bun.lock. It also rejects WASM modules that are older than
-// assembly/. It is silent and fast when there is nothing to do, and otherwise writes to stderr.
+// Prepares a fresh clone by installing the dependencies from bun.lock. It also rejects WASM modules
+// that are older than assembly/. It is silent and fast when there is nothing to do, and otherwise
+// writes to stderr.
 
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,6 +1,7 @@
-// Runs the compiled executable under another name and in another directory, as stock test harnesses do, and tests it with the
-// official client. It prints one line per check, and exits with code 1 if any failed. The optional arguments are the
-// executable (by default dist/midge) and a command that runs it, such as an emulator.
+// Runs the compiled executable under another name and in another directory, as stock test harnesses
+// do, and tests it with the official client. It prints one line per check, and exits with code 1 if
+// any failed. The optional arguments are the executable (by default dist/midge) and a command that
+// runs it, such as an emulator.
 
 import {
   copyFileSync,

@@ -1,4 +1,5 @@
-// Lists the platforms that the executable is built for, and installs Bun's runtime or compiler for each from the configured npm registry.
+// Lists the platforms that the executable is built for, and installs Bun's runtime or compiler for
+// each from the configured npm registry.
 
 import { copyFileSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
@@ -30,7 +31,10 @@ export function executableName(name: string, target: string = ownTarget()): stri
   return target.startsWith("windows-") ? `${name}.exe` : name;
 }
 
-/** Also accepts the spellings of Bun (`bun-linux-x64`), Docker (`amd64`) and uname (`aarch64`). Throws for an unknown target. */
+/**
+ * Also accepts the spellings of Bun (`bun-linux-x64`), Docker (`amd64`) and uname (`aarch64`).
+ * Throws for an unknown target.
+ */
 export function targetNamed(text: string): string {
   const name = text.replace(/^bun-/, "").replace("amd64", "x64").replace("aarch64", "arm64");
   if (!targets.includes(name)) {
@@ -40,8 +44,9 @@ export function targetNamed(text: string): string {
 }
 
 /**
- * Returns the path of the target's Bun runtime. `bun build` would download it from a fixed address. Installing the project's
- * dependencies for that platform instead uses the configured registry, and verifies the checksum in bun.lock.
+ * Returns the path of the target's Bun runtime. `bun build` would download it from a fixed address.
+ * Installing the project's dependencies for that platform instead uses the configured registry, and
+ * verifies the checksum in bun.lock.
  */
 export function installRuntime(target: string): string {
   return installBun(root, target, join(root, "build", "runtimes", target));
@@ -52,13 +57,19 @@ export function canCompileAheadOfTime(target: string, hasEmulator: boolean): boo
   return aheadOfTimeTargets.includes(target) && (hasEmulator || target === ownTarget());
 }
 
-/** Returns the path of the Bun release that scripts/compiler names. It is large, so it is not a dependency of the project. */
+/**
+ * Returns the path of the Bun release that scripts/compiler names. It is large, so it is not a
+ * dependency of the project.
+ */
 export function installCompiler(target: string): string {
   const project = join(root, "scripts", "compiler");
   return installBun(project, target, join(root, "build", "compiler"));
 }
 
-/** Installs the dependencies of `project` for the target in `directory`, and returns the path of Bun among them. */
+/**
+ * Installs the dependencies of `project` for the target in `directory`, and returns the path of Bun
+ * among them.
+ */
 function installBun(project: string, target: string, directory: string): string {
   mkdirSync(directory, { recursive: true });
   const files = [

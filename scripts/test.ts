@@ -1,5 +1,6 @@
-// Runs one tier of the tests: bun scripts/test.ts fast|full|rest [arguments of bun test]. If the arguments select tests by path or
-// by name, it runs those tests instead, in one process and with all of their seeds.
+// Runs one tier of the tests: bun scripts/test.ts fast|full|rest [arguments of bun test]. If the
+// arguments select tests by path or by name, it runs those tests instead, in one process and with
+// all of their seeds.
 
 import { writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -18,9 +19,9 @@ const env: Record<string, string | undefined> = {
 };
 
 /**
- * Returns the options that run the files in several workers. The files are not isolated, because each would then load and
- * JIT-compile the server again. The tests of the fabric start first: they cause many garbage collections, which are three times
- * cheaper while a worker's heap is small.
+ * Returns the options that run the files in several workers. The files are not isolated, because
+ * each would then load and JIT-compile the server again. The tests of the fabric start first: they
+ * cause many garbage collections, which are three times cheaper while a worker's heap is small.
  */
 function inParallel(paths: readonly string[]): readonly string[] {
   const isEarly = (path: string): boolean =>
@@ -82,8 +83,8 @@ function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
     env["MIDGE_SCALE"] ??= String(fastScale);
     return [[...bunTest, ...inParallel(files), ...argumentsFor(files)]];
   }
-  // Tests of real processes restart servers on fixed ports and wait in real time, so they run one at a time. The other tests
-  // use the remaining CPU time, at a lower priority.
+  // Tests of real processes restart servers on fixed ports and wait in real time, so they run one
+  // at a time. The other tests use the remaining CPU time, at a lower priority.
   const nice = Bun.which("nice") === null ? [] : ["nice", "-n", "5"];
   const others = files.filter((path) => !usesRealProcesses(path));
   return [

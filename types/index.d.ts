@@ -1,4 +1,5 @@
-// The public API of "midge" for Bun programs. The source imports these types, so the two cannot diverge.
+// The public API of "midge" for Bun programs. The source imports these types, so the two cannot
+// diverge.
 
 /// <reference lib="esnext.disposable" />
 
@@ -34,9 +35,15 @@ export type {
 export interface EmbeddedServer extends ServerFacts, AsyncDisposable {
   /** Opens an in-process client connection, which uses no socket. */
   connect(): InProcessConnection;
-  /** Reloads the configuration file. Throws ServerError if it is rejected; the previous configuration then stays in effect. */
+  /**
+   * Reloads the configuration file. Throws ServerError if it is rejected; the previous
+   * configuration then stays in effect.
+   */
   reload(): void;
-  /** Like `reload`, but spread over several event loop iterations so that a large file does not delay clients. Rejects with ServerError. */
+  /**
+   * Like `reload`, but spread over several event loop iterations so that a large file does not
+   * delay clients. Rejects with ServerError.
+   */
   reloadGradually(): Promise<void>;
   /** Closes every connection; resolves when the server has shut down completely. */
   stop(): Promise<void>;

@@ -33,7 +33,10 @@ export type {
  * await server.stop();
  */
 export interface ServerProcess extends ServerFacts, AsyncDisposable {
-  /** Reloads the configuration file. Rejects with ServerError if it is invalid or cannot be applied; the previous one then stays in effect. */
+  /**
+   * Reloads the configuration file. Rejects with ServerError if it is invalid or cannot be applied;
+   * the previous one then stays in effect.
+   */
   reload(): Promise<void>;
   /** Closes every connection; resolves when the process has exited. */
   stop(): Promise<void>;

@@ -16,21 +16,33 @@ export interface CreateServerOptions {
   readonly port?: number;
   /** The HTTP monitoring port; 0 picks a free port. Default: no HTTP monitoring. */
   readonly httpPort?: number;
-  /** The port of the HTTP gateway, in a cluster the first of consecutive ones; 0 picks a free port. Default: as configured, or off. */
+  /**
+   * The port of the HTTP gateway, in a cluster the first of consecutive ones; 0 picks a free port.
+   * Default: as configured, or off.
+   */
   readonly httpGatewayPort?: number;
   readonly name?: string;
-  /** Configuration text, in configuration file syntax. The other options in this object override it. */
+  /**
+   * Configuration text, in configuration file syntax. The other options in this object override it.
+   */
   readonly config?: string;
   /** Like `config`, but read from this file. */
   readonly configFile?: string;
-  /** Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in memory (in a cluster, in a temporary directory) unless the configuration sets a store directory. */
+  /**
+   * Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in
+   * memory (in a cluster, in a temporary directory) unless the configuration sets a store
+   * directory.
+   */
   readonly jetStream?: boolean | JetStreamSettings;
   /** Enables TLS for client connections. Default: as configured. */
   readonly tls?: TlsFiles;
   readonly user?: string;
   readonly password?: string;
   readonly token?: string;
-  /** "stderr" logs like the midge executable. By default, the server logs only if the configuration has a `log_file`. */
+  /**
+   * "stderr" logs like the midge executable. By default, the server logs only if the configuration
+   * has a `log_file`.
+   */
   readonly log?: "silent" | "stderr";
 }
 
@@ -50,7 +62,10 @@ export interface CreateClusterOptions extends CreateServerOptions {
   readonly port?: number;
   /** The first of consecutive monitoring ports. Default: free ports. */
   readonly httpPort?: number;
-  /** Default: true. Each member uses a subdirectory of the store directory, or of a temporary one that `stop` deletes. */
+  /**
+   * Default: true. Each member uses a subdirectory of the store directory, or of a temporary one
+   * that `stop` deletes.
+   */
   readonly jetStream?: boolean | JetStreamSettings;
 }
 
@@ -67,7 +82,10 @@ export interface LocalCluster extends AsyncDisposable {
   readonly urls: string[];
   /** The monitoring URL of the first member. */
   readonly dashboardUrl: string;
-  /** A user of the system account, with a random password. Null in operator mode and with `no_system_account`. */
+  /**
+   * A user of the system account, with a random password. Null in operator mode and with
+   * `no_system_account`.
+   */
   readonly systemUser: SystemUser | null;
   /** Stops all members. */
   stop(): Promise<void>;
@@ -126,9 +144,15 @@ export interface TlsFiles {
  * await startServer({ jetStream: { storeDir: "data", maxStore: 1024 ** 3 } });
  */
 export interface JetStreamSettings {
-  /** The storage directory. Without one, streams are kept in memory and are lost when the server stops. */
+  /**
+   * The storage directory. Without one, streams are kept in memory and are lost when the server
+   * stops.
+   */
   readonly storeDir?: string;
-  /** "always" (the default): messages are synced before they are acknowledged. A duration like "2m": files are synced at that interval. */
+  /**
+   * "always" (the default): messages are synced before they are acknowledged. A duration like "2m":
+   * files are synced at that interval.
+   */
   readonly syncInterval?: string;
   /** The maximum total size of memory streams, in bytes. */
   readonly maxMemory?: number;

@@ -1,4 +1,5 @@
-// Computes CRC-32C with the slicing-by-16 method: each of the 16 bytes of a step has its own lookup table.
+// Computes CRC-32C with the slicing-by-16 method: each of the 16 bytes of a step has its own lookup
+// table.
 
 const POLYNOMIAL: u32 = 0x82f63b78;
 const STRIDE: usize = 16;
@@ -30,7 +31,10 @@ function lookUpWord(tables: usize, firstTable: usize, word: u32): u32 {
   );
 }
 
-/** Returns the CRC masked as the Snappy stream format requires, which makes it safe for data that itself contains CRCs. */
+/**
+ * Returns the CRC masked as the Snappy stream format requires, which makes it safe for data that
+ * itself contains CRCs.
+ */
 export function maskedChecksum(tables: usize, start: usize, length: u32): u32 {
   let sum: u32 = 0xffffffff;
   let pointer = start;

@@ -1,5 +1,6 @@
-// Decodes one S2 block. The input is untrusted: an invalid block, or one too large for the output, is reported as an error. Reads
-// and writes may run a few bytes past the end, into the buffers' slack.
+// Decodes one S2 block. The input is untrusted: an invalid block, or one too large for the output,
+// is reported as an error. Reads and writes may run a few bytes past the end, into the buffers'
+// slack.
 
 import { copyBytes } from "../memory/copy";
 import { copy16 } from "../memory/vector";
@@ -13,7 +14,9 @@ const LITERAL: u32 = 0;
 const NEAR: u32 = 1;
 const FAR: u32 = 2;
 
-/** Copies from `offset` bytes before the target. The ranges may overlap, which repeats the bytes. */
+/**
+ * Copies from `offset` bytes before the target. The ranges may overlap, which repeats the bytes.
+ */
 function copyMatch(target: usize, offset: u32, length: u32): void {
   const end = target + length;
   let pointer = target;
@@ -46,7 +49,10 @@ function varint(pointer: usize, bytes: u32): u32 {
   return value;
 }
 
-/** Returns the size of a literal's header: the tag, plus the length bytes if the length does not fit in the tag. */
+/**
+ * Returns the size of a literal's header: the tag, plus the length bytes if the length does not fit
+ * in the tag.
+ */
 function literalHead(tag: u32): u32 {
   return max(tag >> 2, 59) - 58;
 }
@@ -93,7 +99,9 @@ function copyLength(pointer: usize, tag: u32): u32 {
   return code == 6 ? (more & 0xffff) + 260 : (more & 0xff) + 8;
 }
 
-/** Returns the decoded length, or -1 if the block is invalid or decodes to more than `max` bytes. */
+/**
+ * Returns the decoded length, or -1 if the block is invalid or decodes to more than `max` bytes.
+ */
 export function decodeBlock(start: usize, length: u32, target: usize, max: u32): i32 {
   const end = start + length;
   const head = varintBytes(start);

@@ -1,10 +1,13 @@
-// Encodes one S2 block, favouring speed over ratio. A hash table records where each four-byte sequence was last seen, and the
-// search takes longer steps while it finds no match.
+// Encodes one S2 block, favouring speed over ratio. A hash table records where each four-byte
+// sequence was last seen, and the search takes longer steps while it finds no match.
 
 import { copyBytes } from "../memory/copy";
 
 const TABLE_BITS: u32 = 14;
-/** The table's first word is the position where the previous block ended. Entries below that position are stale. */
+/**
+ * The table's first word is the position where the previous block ended. Entries below that
+ * position are stale.
+ */
 export const TABLE_BYTES: usize = 4 + (4 << 14);
 
 const REACH: u32 = 65_535;
@@ -112,7 +115,10 @@ function beginTable(table: usize, length: u32): u32 {
   return base;
 }
 
-/** Returns the encoded length, or 0 if compression saves too little. The output is undefined in that case. */
+/**
+ * Returns the encoded length, or 0 if compression saves too little. The output is undefined in that
+ * case.
+ */
 export function encodeBlock(table: usize, start: usize, length: u32, target: usize): u32 {
   const end = start + length;
   const full = target + length - (length >> GAIN_SHIFT);

@@ -1,5 +1,6 @@
-// Lets outboxes share a large message without copying it. The message stays in the buffer where it was assembled or staged, each
-// outbox borrows a reference, and releasing the last one frees the buffer.
+// Lets outboxes share a large message without copying it. The message stays in the buffer where it
+// was assembled or staged, each outbox borrows a reference, and releasing the last one frees the
+// buffer.
 
 import { alloc, free } from "../memory/arena";
 
@@ -11,7 +12,10 @@ class Loan {
   pieceBytes: u32;
 }
 
-/** Limit on the total bytes on loan, because their addresses stay in one size class. Above it, messages are copied, which is slower. */
+/**
+ * Limit on the total bytes on loan, because their addresses stay in one size class. Above it,
+ * messages are copied, which is slower.
+ */
 const MAX_SHARED_BYTES: usize = 0x10000000;
 
 /** The buffer that may currently be borrowed. */
@@ -32,7 +36,10 @@ export function offer(piece: usize, bytes: usize): void {
   openLoan = 0;
 }
 
-/** Ends the offer. Returns the loan, which the owner must pass to `endLoan`, or 0 if the buffer was never borrowed. */
+/**
+ * Ends the offer. Returns the loan, which the owner must pass to `endLoan`, or 0 if the buffer was
+ * never borrowed.
+ */
 export function withdraw(): usize {
   const loan = openLoan;
   offered = 0;
@@ -41,7 +48,10 @@ export function withdraw(): usize {
   return loan;
 }
 
-/** Returns a loan to be released with `endLoan`, or 0 if the range is not on offer or the limit on loans is reached. */
+/**
+ * Returns a loan to be released with `endLoan`, or 0 if the range is not on offer or the limit on
+ * loans is reached.
+ */
 export function borrow(start: usize, length: usize): usize {
   if (start < offered || start + length > offered + offeredBytes) {
     return 0;
@@ -52,7 +62,10 @@ export function borrow(start: usize, length: usize): usize {
   return addReference(openLoan);
 }
 
-/** Returns a loan of an arena allocation, whose owner has the only reference, or 0 if the limit on loans is reached. */
+/**
+ * Returns a loan of an arena allocation, whose owner has the only reference, or 0 if the limit on
+ * loans is reached.
+ */
 export function beginLoan(piece: usize, bytes: usize): usize {
   const record: usize = sharedBytes + bytes > MAX_SHARED_BYTES ? 0 : alloc(offsetof<Loan>());
   if (record != 0) {

@@ -1,6 +1,7 @@
-// Implements the outbox, a connection's output buffer, as a chain of blocks. The first block is small, so that many nearly idle
-// connections use little memory; if it fills up, its bytes move to a large block. A large message is added as a borrowed block
-// that points to a shared buffer. An empty outbox owns no block.
+// Implements the outbox, a connection's output buffer, as a chain of blocks. The first block is
+// small, so that many nearly idle connections use little memory; if it fills up, its bytes move to
+// a large block. A large message is added as a borrowed block that points to a shared buffer. An
+// empty outbox owns no block.
 
 import { KIND_CLIENT } from "../delivery/hops";
 import { alloc, free } from "../memory/arena";
@@ -19,7 +20,10 @@ class Block {
   end: u32;
 }
 
-/** A block that points to borrowed bytes. It allocates no storage, but may append to spare space after those bytes. */
+/**
+ * A block that points to borrowed bytes. It allocates no storage, but may append to spare space
+ * after those bytes.
+ */
 @unmanaged
 class BorrowedBlock extends Block {
   loan: u32;
@@ -46,7 +50,10 @@ export function setMaxPending(bytes: u32, linkBytes: u32): void {
   maxLinkPending = linkBytes;
 }
 
-/** Whether the slot may keep more than `maxPending` bytes. Only an authenticated link may, up to its own limit. */
+/**
+ * Whether the slot may keep more than `maxPending` bytes. Only an authenticated link may, up to its
+ * own limit.
+ */
 function mayExceed(slot: Slot): bool {
   return (
     slot.kind != KIND_CLIENT && (slot.flags & FLAG_CONNECTED) != 0 && slot.pending <= maxLinkPending
@@ -61,8 +68,9 @@ export function outboxBytes(): usize {
   return blockBytes;
 }
 
-// Output is flushed when the open blocks are nearly full; any later, and each would need a second, short write. With very many
-// receivers it is flushed sooner, while the pending bytes are still in the CPU cache.
+// Output is flushed when the open blocks are nearly full; any later, and each would need a second,
+// short write. With very many receivers it is flushed sooner, while the pending bytes are still in
+// the CPU cache.
 const FLUSH_BYTES: usize = 0x38000;
 const FLUSH_BYTES_EACH: usize = 0x1c000;
 const FLUSH_BYTES_ENOUGH: usize = 0x100000;
@@ -126,7 +134,10 @@ function noteOverflow(slot: Slot): void {
   }
 }
 
-/** Whether a message may be added. If the pending bytes exceed the limit, marks the slot as overflowed. */
+/**
+ * Whether a message may be added. If the pending bytes exceed the limit, marks the slot as
+ * overflowed.
+ */
 export function hasRoom(slot: Slot): bool {
   if (slot.pending > maxPending && !mayExceed(slot)) {
     noteOverflow(slot);
@@ -165,12 +176,18 @@ function link(slot: Slot, record: usize): void {
   slot.lastBlock = <u32>record;
 }
 
-/** Appends a large range without copying it. Returns false, having done nothing, if it is too small or cannot be borrowed. */
+/**
+ * Appends a large range without copying it. Returns false, having done nothing, if it is too small
+ * or cannot be borrowed.
+ */
 export function appendBorrowed(slot: Slot, source: usize, length: usize): bool {
   return length >= MIN_BORROWED_BYTES && appendLoan(slot, source, length, borrow(source, length));
 }
 
-/** Appends a range of a loan, and takes over one of its references. Returns false if `loan` is 0 or memory is exhausted. */
+/**
+ * Appends a range of a loan, and takes over one of its references. Returns false if `loan` is 0 or
+ * memory is exhausted.
+ */
 export function appendLoan(slot: Slot, source: usize, length: usize, loan: usize): bool {
   if (loan == 0) {
     return false;
@@ -192,7 +209,8 @@ export function appendLoan(slot: Slot, source: usize, length: usize, loan: usize
   return true;
 }
 
-// Replaces the outbox's only block, a small one, with a large block that contains the same unsent bytes.
+// Replaces the outbox's only block, a small one, with a large block that contains the same unsent
+// bytes.
 function enlarge(slot: Slot): bool {
   const small = changetype<Block>(<usize>slot.firstBlock);
   const length = slot.writePointer - small.start;
@@ -238,7 +256,10 @@ function makeRoom(slot: Slot, length: usize): bool {
   return addBlock(slot, LARGE_BLOCK);
 }
 
-/** Appends bytes. Call `hasRoom` before each message. When out of memory, marks the slot as overflowed and returns false. */
+/**
+ * Appends bytes. Call `hasRoom` before each message. When out of memory, marks the slot as
+ * overflowed and returns false.
+ */
 export function append(slot: Slot, source: usize, length: usize): bool {
   if (<usize>slot.writePointer + length <= <usize>slot.writeEnd) {
     copyBytes(slot.writePointer, source, length);

@@ -1,11 +1,14 @@
-// Defines the slot, the record of one connection: its account, flags, limits, counters and the heads of its lists.
+// Defines the slot, the record of one connection: its account, flags, limits, counters and the
+// heads of its lists.
 
 import { SLOT_BYTES, SLOT_CAPACITY, slotsBase } from "../memory/layout";
 import { Account } from "../subject/account";
 import { PermissionSet } from "../subject/permission";
 import { QueueName } from "../subject/queue-name";
 
-/** Cleared while a closing slot still has subscriptions, so that nothing more is delivered to it. */
+/**
+ * Cleared while a closing slot still has subscriptions, so that nothing more is delivered to it.
+ */
 export const FLAG_OPEN: u32 = 1;
 export const FLAG_CONNECTED: u32 = 2;
 export const FLAG_VERBOSE: u32 = 4;
@@ -30,22 +33,31 @@ export const FLAG_BROKEN: u32 = 32768;
 export const FLAG_COMPLAINED: u32 = 65536;
 /** The parser stops before the slot's next publish. */
 export const FLAG_STOPS: u32 = 131072;
-/** The control line of the incomplete publish has been accepted, so FLAG_STOPS does not apply to it. */
+/**
+ * The control line of the incomplete publish has been accepted, so FLAG_STOPS does not apply to it.
+ */
 export const FLAG_ALLOWED: u32 = 262144;
 /** The slot's queue members get a message only if no other member takes it. */
 export const FLAG_AVOIDED: u32 = 524288;
 
-/** Protocol lines on this link name the account. Without this flag the link belongs to one account. */
+/**
+ * Protocol lines on this link name the account. Without this flag the link belongs to one account.
+ */
 export const LINK_NAMES_ACCOUNT: u32 = 1;
 /** This route supports lines that name the origin cluster of a leaf node's message. */
 export const LINK_TAKES_ORIGIN: u32 = 2;
 /** This leaf node or hub receives neither the interest nor the messages of other leaf nodes. */
 export const LINK_IS_ISOLATED: u32 = 4;
-/** The link also carries accounts that have dedicated routes, because there are none to this peer. */
+/**
+ * The link also carries accounts that have dedicated routes, because there are none to this peer.
+ */
 export const LINK_IS_ONLY: u32 = 8;
 /** The remote server reports message traces itself. */
 export const LINK_TAKES_TRACES: u32 = 16;
-/** The route leads to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
+/**
+ * The route leads to a nats-server, which applies imports and mappings to its own copy of each
+ * message from the hub.
+ */
 export const LINK_IS_NATS_SERVER: u32 = 32;
 /** On this leaf node link, the frames from the hub carry the keys of held messages. */
 export const LINK_TAKES_HOLDS: u32 = 64;
@@ -53,8 +65,9 @@ export const LINK_TAKES_HOLDS: u32 = 64;
 export const LINK_TAKES_MOVES: u32 = 128;
 
 /**
- * A connection. `pending` is the number of bytes in its outbox. `kept` buffers incomplete input; when `bodyNeed` is not 0, that
- * input is one op of this total length, of which `keptLength` bytes have arrived.
+ * A connection. `pending` is the number of bytes in its outbox. `kept` buffers incomplete input;
+ * when `bodyNeed` is not 0, that input is one op of this total length, of which `keptLength` bytes
+ * have arrived.
  *
  *   keptLength ≤ keptCapacity;  bodyNeed = 0 or keptLength ≤ bodyNeed
  */
@@ -102,35 +115,54 @@ export class Slot {
   cluster: QueueName | null;
   // 148: for a link that interest is advertised to (subject/link-advertising.ts)
   nextAdvertising: u32;
-  /** The link carries the accounts whose name hash modulo `shares` equals `share`. 0: no interest is advertised to it. */
+  /**
+   * The link carries the accounts whose name hash modulo `shares` equals `share`. 0: no interest is
+   * advertised to it.
+   */
   shares: u32;
   share: u32;
   // 160: progress in advertising the interest that existed when the link connected
   advertisePhase: u32;
   advertiseCursor: u32;
-  // 168: the hash by which gateway replies address the remote side (delivery/gateway-replies.ts), or 0
+  // 168: the hash by which gateway replies address the remote side (delivery/gateway-replies.ts),
+  // or 0
   peer: u64;
   nextPeer: u32;
-  /** The sequence number of a gateway that interest is advertised to (subject/introduced-accounts.ts). */
+  /**
+   * The sequence number of a gateway that interest is advertised to
+   * (subject/introduced-accounts.ts).
+   */
   gateway: u32;
   /** The round-trip time to the remote side, in microseconds. */
   distance: u32;
-  /** On a leaf cluster's link to its hub: the queue group in which service imports and mappings are advertised. */
+  /**
+   * On a leaf cluster's link to its hub: the queue group in which service imports and mappings are
+   * advertised.
+   */
   importGroup: QueueName | null;
   /** The receiver number in the rows of subscriptions with SUB_HANDED. */
   receiver: u32;
-  /** The MQTT version in which those subscriptions get common messages without a row (mqtt/write-publish.ts), or 0. */
+  /**
+   * The MQTT version in which those subscriptions get common messages without a row
+   * (mqtt/write-publish.ts), or 0.
+   */
   mqttVersion: u32;
   /** The `rowRound` in which the last such row was added. */
   handedRound: u64;
   /** The number of the last message that was written as a packet, outside queue groups. */
   lastPacket: u64;
-  /** If not 0, the link that carries this link's messages of `divertedAccount`, or all if that is null. */
+  /**
+   * If not 0, the link that carries this link's messages of `divertedAccount`, or all if that is
+   * null.
+   */
   divertedTo: u32;
   divertedAccount: Account | null;
   /** Whether `consumerDeliveries` is counted. */
   isMetered: u32;
-  /** The messages with a reply subject of JetStream that the slot has received since this was last read. */
+  /**
+   * The messages with a reply subject of JetStream that the slot has received since this was last
+   * read.
+   */
   consumerDeliveries: u32;
 }
 

@@ -1,5 +1,6 @@
-// Delivers consecutive records of a store block for a consumer (see src/base/delivery-batch.ts). It writes each message's
-// acknowledgement subject and then routes the message as `deliverInternal` does, so every kind of receiver gets the same bytes.
+// Delivers consecutive records of a store block for a consumer (see src/base/delivery-batch.ts). It
+// writes each message's acknowledgement subject and then routes the message as `deliverInternal`
+// does, so every kind of receiver gets the same bytes.
 
 import { rowCount } from "../delivery/handoff";
 import { routeWithDisplaySubject } from "../delivery/internal";
@@ -29,14 +30,20 @@ export function targetsAddress(): usize {
   return targets;
 }
 
-/** A batch ends when it has reached this many receivers in total, so that a wide fan-out cannot block the event loop. */
+/**
+ * A batch ends when it has reached this many receivers in total, so that a wide fan-out cannot
+ * block the event loop.
+ */
 const MAX_BATCH_FRAMES: u32 = 4096;
 /** Five numbers of at most 20 digits, and their dots. */
 const NUMBERS_BYTES: usize = 5 * 21;
 /** "1.": the delivery count of a first delivery. */
 const FIRST_DELIVERY: u16 = 0x2e31;
 
-/** Stages the constant part of an acknowledgement subject, with space for the rest. Returns 0 when out of memory. */
+/**
+ * Stages the constant part of an acknowledgement subject, with space for the rest. Returns 0 when
+ * out of memory.
+ */
 function stageReply(prefix: usize, length: usize): usize {
   const reply = stage(length + NUMBERS_BYTES);
   if (reply != 0) {
@@ -63,8 +70,9 @@ function writeToken(target: usize, value: u64): usize {
 }
 
 /**
- * Returns the number of messages sent, and leaves their sequences in ranges.ts. The records, the acknowledgement prefix, the filter
- * and the targets' subjects are the last thing that was staged, in this order, with at least two free bytes after the records.
+ * Returns the number of messages sent, and leaves their sequences in ranges.ts. The records, the
+ * acknowledgement prefix, the filter and the targets' subjects are the last thing that was staged,
+ * in this order, with at least two free bytes after the records.
  */
 export function deliverBatch(
   account: Account,

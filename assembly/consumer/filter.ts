@@ -1,4 +1,5 @@
-// Matches a stored message's subject against a consumer's filter, which is a list of valid patterns separated by spaces.
+// Matches a stored message's subject against a consumer's filter, which is a list of valid patterns
+// separated by spaces.
 
 import { DOT, tokenEnd } from "../subject/trie";
 

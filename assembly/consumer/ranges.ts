@@ -1,4 +1,5 @@
-// Collects sequences as ranges for TypeScript, which reads them as pairs of doubles: the first sequence and the length.
+// Collects sequences as ranges for TypeScript, which reads them as pairs of doubles: the first
+// sequence and the length.
 
 /** `maxBatchMessages` in src/base/delivery-batch.ts. Callers add at most this many sequences. */
 export const MAX_SEQUENCES: u32 = 1024;

@@ -1,4 +1,5 @@
-// Parses consecutive handoff rows that are plain acknowledgements for one consumer into ranges of stream sequences.
+// Parses consecutive handoff rows that are plain acknowledgements for one consumer into ranges of
+// stream sequences.
 
 import { Row, rowAt, rowCount } from "../delivery/handoff";
 import { DOT } from "../subject/trie";
@@ -9,7 +10,10 @@ const ACK: u32 = 0x4b43412b;
 /** Any number of this many digits is exact as a double. */
 const MAX_DIGITS: usize = 15;
 
-/** Returns the stream sequence, or 0 unless the first three numeric tokens are short decimal numbers that end in a dot. */
+/**
+ * Returns the stream sequence, or 0 unless the first three numeric tokens are short decimal numbers
+ * that end in a dot.
+ */
 function sequenceOf(row: Row, prefixLength: u32): u64 {
   const end: usize = row.subject + row.subjectLength;
   let pointer: usize = row.subject + prefixLength;
@@ -45,7 +49,10 @@ function isPlainAck(row: Row): bool {
   );
 }
 
-/** Returns the number of rows that were parsed, and leaves their sequences in ranges.ts. See `HandoffRows.readAcks`. */
+/**
+ * Returns the number of rows that were parsed, and leaves their sequences in ranges.ts. See
+ * `HandoffRows.readAcks`.
+ */
 export function readAcks(index: u32, prefixLength: u32, below: f64): u32 {
   const subscription = rowAt(index).subscription;
   const end = min(rowCount(), index + MAX_SEQUENCES);

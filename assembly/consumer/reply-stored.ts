@@ -85,7 +85,10 @@ function writePair(target: usize, value: u32, separator: u8): usize {
   return target + 3;
 }
 
-/** Writes "2026-07-01T" for a number of days since 1970. Years are counted from March, so that a leap day is a year's last. */
+/**
+ * Writes "2026-07-01T" for a number of days since 1970. Years are counted from March, so that a
+ * leap day is a year's last.
+ */
 function writeDate(target: usize, days: u32): usize {
   const cycle = (days + EPOCH_DAYS) / DAYS_PER_400_YEARS;
   const ofCycle = (days + EPOCH_DAYS) % DAYS_PER_400_YEARS;

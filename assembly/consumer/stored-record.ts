@@ -1,5 +1,6 @@
-// Decodes the records of the two message stores. Their layouts are defined in src/storage/log/record.ts and
-// src/jetstream/store/memory/memory-block.ts. The stores have verified the records, so only their extent is checked here.
+// Decodes the records of the two message stores. Their layouts are defined in
+// src/storage/log/record.ts and src/jetstream/store/memory/memory-block.ts. The stores have
+// verified the records, so only their extent is checked here.
 
 const LAYOUT_FILE: u32 = 0;
 
@@ -44,7 +45,10 @@ const MEMORY_CONTENT: u32 = 24;
 const MEMORY_EXPIRY: u32 = 8;
 const MICROS_BITS: u64 = 53;
 
-/** The first eight bytes are not read, so the CRLF after the previous payload may have overwritten them. */
+/**
+ * The first eight bytes are not read, so the CRLF after the previous payload may have overwritten
+ * them.
+ */
 function readMemoryRecord(record: usize, left: u32, sequence: u64): u32 {
   if (left < MEMORY_CONTENT) {
     return 0;
@@ -65,8 +69,9 @@ function readMemoryRecord(record: usize, left: u32, sequence: u64): u32 {
 }
 
 /**
- * Decodes the first message at or after `record` into `stored`, and returns the address after it. Returns 0 if there is no whole
- * message before `end`, or if it does not have this sequence because a damaged record was omitted from the block.
+ * Decodes the first message at or after `record` into `stored`, and returns the address after it.
+ * Returns 0 if there is no whole message before `end`, or if it does not have this sequence because
+ * a damaged record was omitted from the block.
  */
 export function readMessage(layout: u32, record: usize, end: usize, sequence: u64): usize {
   let pointer = record;

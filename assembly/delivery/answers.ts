@@ -1,5 +1,5 @@
-// Queues the server's responses, such as publish acknowledgements, until their tickets are reached, and then sends them in order.
-// The caller decides what a ticket means.
+// Queues the server's responses, such as publish acknowledgements, until their tickets are reached,
+// and then sends them in order. The caller decides what a ticket means.
 
 import { alloc, free } from "../memory/arena";
 import { copyBytes } from "../memory/copy";
@@ -10,7 +10,9 @@ import { deliverParts } from "./internal";
 import { clearStaging, stage } from "./staging";
 
 // The kinds of response, which decide what `failAnswers` does with each.
-/** A response whose body is built from a number when it is sent. On failure, an error replaces it. */
+/**
+ * A response whose body is built from a number when it is sent. On failure, an error replaces it.
+ */
 export const ANSWER_NUMBER: u32 = 0;
 /** A success response. On failure, an error replaces it. */
 export const ANSWER_PROMISE: u32 = 1;
@@ -147,7 +149,9 @@ function addPiece(answers: Answers, min: usize): bool {
   return true;
 }
 
-/** Reserves space for a response with parts of this total length. Returns null when out of memory. */
+/**
+ * Reserves space for a response with parts of this total length. Returns null when out of memory.
+ */
 function take(answers: Answers, partsLength: usize): Answer | null {
   const size = sizeOf(partsLength);
   if (<usize>answers.writePointer + size > <usize>answers.writeEnd && !addPiece(answers, size)) {
@@ -159,7 +163,10 @@ function take(answers: Answers, partsLength: usize): Answer | null {
   return answer;
 }
 
-/** Queues a response made of the queue's text, this number and a closing brace. Returns false when out of memory. */
+/**
+ * Queues a response made of the queue's text, this number and a closing brace. Returns false when
+ * out of memory.
+ */
 export function answerNumber(
   answers: Answers,
   ticket: f64,
@@ -182,8 +189,8 @@ export function answerNumber(
 }
 
 /**
- * Queues a numbered response for each row that has a reply subject; the number increases by one per row. Returns how many were
- * queued, or -1 when out of memory.
+ * Queues a numbered response for each row that has a reply subject; the number increases by one per
+ * row. Returns how many were queued, or -1 when out of memory.
  */
 export function answerRows(
   answers: Answers,
@@ -205,7 +212,10 @@ export function answerRows(
   return answered;
 }
 
-/** Queues a response. `parts` contains the subject, header block and body consecutively. Returns false when out of memory. */
+/**
+ * Queues a response. `parts` contains the subject, header block and body consecutively. Returns
+ * false when out of memory.
+ */
 export function answerWith(
   answers: Answers,
   ticket: f64,
@@ -251,7 +261,8 @@ function writeNumber(target: usize, value: u64): usize {
   return digits;
 }
 
-// Sends a response. Its parts are staged, because an internal subscriber may read them until the rows are cleared.
+// Sends a response. Its parts are staged, because an internal subscriber may read them until the
+// rows are cleared.
 function leave(account: Account, answers: Answers, answer: Answer): void {
   const toLength: usize = answer.toLength;
   const isNumber = answer.fate == ANSWER_NUMBER;
@@ -318,7 +329,10 @@ export function releaseAnswers(answers: Answers, account: Account, ticket: f64):
   return answers.count;
 }
 
-/** Returns the response after `previous`, or the first one for 0. It must exist. src/wasm/wasm-answers.ts reads it. */
+/**
+ * Returns the response after `previous`, or the first one for 0. It must exist.
+ * src/wasm/wasm-answers.ts reads it.
+ */
 export function nextAnswer(answers: Answers, previous: usize): usize {
   if (previous == 0) {
     answers.listed = answers.first;
@@ -334,7 +348,10 @@ export function nextAnswer(answers: Answers, previous: usize): usize {
   return answers.listed + offsetof<Piece>();
 }
 
-/** Empties the queue after a failure: rejections are sent unchanged, successes get `body` instead, and others are dropped. */
+/**
+ * Empties the queue after a failure: rejections are sent unchanged, successes get `body` instead,
+ * and others are dropped.
+ */
 export function failAnswers(
   answers: Answers,
   account: Account,

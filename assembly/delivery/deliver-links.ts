@@ -1,5 +1,6 @@
-// Delivers a message that came from a link or matches a link's interest, following the rules in hops.ts. One member of each queue
-// group receives it, preferably a nearby one. Each link is sent the message once, with the names of all groups it was chosen for.
+// Delivers a message that came from a link or matches a link's interest, following the rules in
+// hops.ts. One member of each queue group receives it, preferably a nearby one. Each link is sent
+// the message once, with the names of all groups it was chosen for.
 
 import { isOverMaxPending } from "../connection/outbox";
 import {
@@ -56,7 +57,10 @@ import { isForStandby, isStandby } from "./standby";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 import { isForStreams } from "./traffic-log";
 
-/** The source of the current message. The queue groups that a link named are marked in `QueueName.namedBy`. */
+/**
+ * The source of the current message. The queue groups that a link named are marked in
+ * `QueueName.namedBy`.
+ */
 @unmanaged
 export class Source {
   kind: u32;
@@ -86,23 +90,28 @@ export const source: Source = changetype<Source>(memory.data(offsetof<Source>())
 const IMPORT_GROUP: u64 = 0x2e54524f504d4924;
 
 /**
- * The origin `$REROUTED`. It marks a routed message that is passed on because no queue member here took it. The next server
- * has already served its plain subscribers, and does not pass the message on again, so it cannot circle between servers.
+ * The origin `$REROUTED`. It marks a routed message that is passed on because no queue member here
+ * took it. The next server has already served its plain subscribers, and does not pass the message
+ * on again, so it cannot circle between servers.
  */
 export const rerouted: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 9));
 rerouted.length = 9;
 store<u8>(queueBytes(rerouted), 36);
 store<u64>(queueBytes(rerouted), 0x444554554f524552, 1);
 
-/** `$NOLEAF` and a space. As the first queue group of a rerouted message, it says that an isolated leaf node may get the message. */
+/**
+ * `$NOLEAF` and a space. As the first queue group of a rerouted message, it says that an isolated
+ * leaf node may get the message.
+ */
 export const NO_LEAF: u64 = 0x204641454c4f4e24;
 const noLeaf: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 8));
 noLeaf.length = 7;
 store<u64>(queueBytes(noLeaf), NO_LEAF);
 
 /**
- * The origin `$HUB`. It marks a request that this server mapped for its leaf cluster. The request may reach the next server
- * before the interest in its reply does, which travels over that server's own link to the hub.
+ * The origin `$HUB`. It marks a request that this server mapped for its leaf cluster. The request
+ * may reach the next server before the interest in its reply does, which travels over that server's
+ * own link to the hub.
  */
 export const mappedRequest: QueueName = changetype<QueueName>(
   memory.data(offsetof<QueueName>() + 4),
@@ -110,7 +119,10 @@ export const mappedRequest: QueueName = changetype<QueueName>(
 mappedRequest.length = 4;
 store<u32>(queueBytes(mappedRequest), 0x42554824);
 
-/** The origin `$TOP`. It marks a response that returns to the server which mapped the request, for the hub only. */
+/**
+ * The origin `$TOP`. It marks a response that returns to the server which mapped the request, for
+ * the hub only.
+ */
 export const returnedResponse: QueueName = changetype<QueueName>(
   memory.data(offsetof<QueueName>() + 4),
 );
@@ -118,8 +130,9 @@ returnedResponse.length = 4;
 store<u32>(queueBytes(returnedResponse), 0x504f5424);
 
 /**
- * Whether service imports apply to the current message. They apply once per cluster, on the server where the message
- * enters it. A hub sends to every server of a leaf cluster, and names the import group to one of them.
+ * Whether service imports apply to the current message. They apply once per cluster, on the server
+ * where the message enters it. A hub sends to every server of a leaf cluster, and names the import
+ * group to one of them.
  */
 export function appliesImports(): bool {
   if (source.kind == KIND_HUB) {
@@ -131,8 +144,9 @@ export function appliesImports(): bool {
 }
 
 /**
- * Until `endSource`, the message is one from this hub that an import or a mapping has changed. It is delivered like a
- * local publish, except that it does not return to the hub, nor go to servers that have their own copy.
+ * Until `endSource`, the message is one from this hub that an import or a mapping has changed. It
+ * is delivered like a local publish, except that it does not return to the hub, nor go to servers
+ * that have their own copy.
  */
 export function beginChangedFromHub(hub: Slot): void {
   source.kind = KIND_CLIENT;
@@ -203,7 +217,9 @@ function isOfLeaf(): bool {
   return source.isOfFarLeaf != 0 || (origin != null && origin.kind == KIND_LEAF);
 }
 
-/** Gives the message the subject that it has in the importing account. False if that is too long. */
+/**
+ * Gives the message the subject that it has in the importing account. False if that is too long.
+ */
 function renameFor(shadow: Subscription): bool {
   const extension = changetype<Extension>(<usize>shadow.extension);
   if (extension.show == 0) {
@@ -237,7 +253,10 @@ function isDeniedToShadow(shadow: Subscription, slot: Slot): bool {
   return isKeptOut;
 }
 
-/** Whether the subscription is a hub's interest in this account, and not the shadow of its interest in another. */
+/**
+ * Whether the subscription is a hub's interest in this account, and not the shadow of its interest
+ * in another.
+ */
 export function isOfHub(subscription: Subscription): bool {
   const slot = subscription.slot;
   return slot != null && slot.kind == KIND_HUB && !(subscription.flags & SUB_SHADOW);
@@ -289,7 +308,10 @@ const FAR_CHOICE: u32 = 4;
 const LEAVING_CHOICE: u32 = 5;
 /** The rank of avoided links. */
 const SILENT_CHOICE: u32 = 6;
-/** The rank of a reroute to a nats-server, which delivers the message to its plain subscribers again. */
+/**
+ * The rank of a reroute to a nats-server, which delivers the message to its plain subscribers
+ * again.
+ */
 const LAST_CHOICE: u32 = 7;
 
 function hasPlainInterest(match: Match, slot: Slot): bool {
@@ -350,7 +372,10 @@ function isImportGroup(name: QueueName | null): bool {
   return name != null && name.length > 8 && load<u64>(queueBytes(name)) == IMPORT_GROUP;
 }
 
-/** `_midge_m` and `qtt_`: the prefix of the groups that capture messages for persistent MQTT sessions. */
+/**
+ * `_midge_m` and `qtt_`: the prefix of the groups that capture messages for persistent MQTT
+ * sessions.
+ */
 const SESSION_GROUP_START: u64 = 0x6d5f656764696d5f;
 const SESSION_GROUP_END: u32 = 0x5f747471;
 
@@ -363,7 +388,10 @@ function isSessionGroup(name: QueueName | null): bool {
   );
 }
 
-/** Chooses the link with the lowest slot. It is the same for all subjects, so one server stores a publisher's messages, in order. */
+/**
+ * Chooses the link with the lowest slot. It is the same for all subjects, so one server stores a
+ * publisher's messages, in order.
+ */
 function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): bool {
   let first: Subscription | null = null;
   let lowest: u32 = u32.MAX_VALUE;
@@ -383,7 +411,10 @@ function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): 
   return first != null && choose(first);
 }
 
-/** Tries the members of one rank in turn, starting at a random one chosen in proportion to its weight. */
+/**
+ * Tries the members of one rank in turn, starting at a random one chosen in proportion to its
+ * weight.
+ */
 function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): bool {
   let total: u64 = 0;
   for (let index = start; index < start + count; index++) {
@@ -434,7 +465,10 @@ function offer(subscription: Subscription): bool {
   return subscription.flags & SUB_LINK ? choose(subscription) : deliverHere(subscription);
 }
 
-/** Whether all members of a queue group are behind hubs. The server that returned the response has served every other group. */
+/**
+ * Whether all members of a queue group are behind hubs. The server that returned the response has
+ * served every other group.
+ */
 function isOnlyAtHub(items: usize, start: u32, count: u32): bool {
   for (let index = start; index < start + count; index++) {
     if (!isOfHub(memberAt(items, index))) {
@@ -444,7 +478,10 @@ function isOnlyAtHub(items: usize, start: u32, count: u32): bool {
   return true;
 }
 
-/** Whether this queue group receives the message. A link names the groups; a local publish goes to all of them. */
+/**
+ * Whether this queue group receives the message. A link names the groups; a local publish goes to
+ * all of them.
+ */
 export function isNamed(items: usize, start: u32): bool {
   if (source.kind == KIND_CLIENT) {
     return true;
@@ -497,7 +534,10 @@ function isOwnGroup(name: QueueName): bool {
     : name.length >= 8 && (bytes & SEVEN_BYTES) == OWN_GROUP;
 }
 
-/** The server's own groups only pick a server to act on a message. Picking this one saves a hop and keeps messages in order. */
+/**
+ * The server's own groups only pick a server to act on a message. Picking this one saves a hop and
+ * keeps messages in order.
+ */
 function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   const name = memberAt(items, start).queue;
   if (name == null || !isOwnGroup(name)) {
@@ -528,7 +568,10 @@ function deliverToGroup(items: usize, start: u32, count: u32): bool {
   return false;
 }
 
-/** A link gets one frame per message, or one per stream import that brings the message into its account. */
+/**
+ * A link gets one frame per message, or one per stream import that brings the message into its
+ * account.
+ */
 function sharesFrame(one: Subscription, other: Subscription): bool {
   const slot = one.slot;
   const second = other.slot;
@@ -635,7 +678,10 @@ function noteFullLink(slot: Slot): void {
   }
 }
 
-/** Returns the fullest link above max_pending that another link's message was forwarded to since the previous call, or 0. */
+/**
+ * Returns the fullest link above max_pending that another link's message was forwarded to since the
+ * previous call, or 0.
+ */
 export function takeFullLink(): u32 {
   const index = fullLink;
   fullLink = 0;
@@ -724,11 +770,15 @@ function offerToGates(items: usize, plain: u32, areOfMoves: bool): u32 {
   return taken;
 }
 
-/** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
+/**
+ * Like `deliver`, for a message from a link or a match that includes links. Returns how many
+ * receivers and links got it.
+ */
 export function deliverWithLinks(match: Match): u32 {
   const items = matchItems(match);
   if (match.links & SUB_LINK) {
-    // A subscription that was made before the message may be meant for its response, or for its trace events.
+    // A subscription that was made before the message may be meant for its response, or for its
+    // trace events.
     advertisePending();
   }
   message.number++;

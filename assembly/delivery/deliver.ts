@@ -1,5 +1,5 @@
-// Delivers one message to the subscriptions in its match. It checks echo, deny rules and limits for each, and writes the frame to
-// the connection's outbox.
+// Delivers one message to the subscriptions in its match. It checks echo, deny rules and limits for
+// each, and writes the frame to the connection's outbox.
 
 import { append, appendBorrowed, hasRoom, noteAppended } from "../connection/outbox";
 import {
@@ -151,7 +151,8 @@ export function fitsDisplaySubject(extension: Extension): bool {
   );
 }
 
-// Delivers to a subscription with SUB_HANDED. `displaySubject` is a subject in scratch space that replaces the message's, or 0.
+// Delivers to a subscription with SUB_HANDED. `displaySubject` is a subject in scratch space that
+// replaces the message's, or 0.
 function handOver(
   subscription: Subscription,
   slot: Slot,
@@ -185,7 +186,8 @@ function deliverToMqtt(subscription: Subscription, slot: Slot): bool {
   return true;
 }
 
-// Delivers to a shadow with a template, which needs its own frame prefix for the transformed subject.
+// Delivers to a shadow with a template, which needs its own frame prefix for the transformed
+// subject.
 function deliverWithDisplaySubject(
   subscription: Subscription,
   slot: Slot,
@@ -202,7 +204,8 @@ function deliverWithDisplaySubject(
     return false;
   }
   if (message.displayLength > 0) {
-    // The import renames the deliver subject of a consumer, whose messages keep the subject that they were stored under.
+    // The import renames the deliver subject of a consumer, whose messages keep the subject that
+    // they were stored under.
     return deliverAsPresented(subscription, slot);
   }
   if (subscription.flags & SUB_HANDED) {
@@ -303,7 +306,8 @@ const SLOW_FLAGS: u16 =
   SUB_SHADOW |
   SUB_HANDED;
 
-// Whether the message's reply subject must be recorded for the slot's allow_responses permission, or counted.
+// Whether the message's reply subject must be recorded for the slot's allow_responses permission,
+// or counted.
 function remembersReplies(slot: Slot): bool {
   if (message.replyLength == 0) {
     return false;
@@ -312,7 +316,8 @@ function remembersReplies(slot: Slot): bool {
   return slot.isMetered != 0 || (permissions != null && permissions.hasResponses != 0);
 }
 
-// Delivers to one subscription. The common case, where the whole frame fits in the outbox's open block, is handled inline.
+// Delivers to one subscription. The common case, where the whole frame fits in the outbox's open
+// block, is handled inline.
 export function deliverTo(subscription: Subscription): bool {
   const slot = subscription.slot;
   if (slot == null || subscription.flags & SLOW_FLAGS || subscription.max != 0) {

@@ -1,8 +1,9 @@
-// Implements the fast path for the common message from a link: single spaces, no headers, a known account and a complete payload.
-// It is parsed and delivered in place. Anything else takes the general path, which must give the same result.
+// Implements the fast path for the common message from a link: single spaces, no headers, a known
+// account and a complete payload. It is parsed and delivered in place. Anything else takes the
+// general path, which must give the same result.
 //
 //   RMSG [account] subject [reply] size        RMSG [account] subject | queues size
-//   LMSG subject [reply] size                  LMSG subject | queues size              from leaf nodes and hubs
+//   LMSG subject [reply] size                  LMSG subject | queues size    (leaf nodes and hubs)
 
 import { LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { cursor, OUTCOME_NEXT } from "../protocol/op";
@@ -33,7 +34,9 @@ const DOLLAR: u8 = 36;
 const PLUS: u8 = 43;
 const BAR: u8 = 124;
 
-/** Whether a non-empty argument ends at `stop` with a space. The bytes after `end` are stale input. */
+/**
+ * Whether a non-empty argument ends at `stop` with a space. The bytes after `end` are stale input.
+ */
 function isWordStop(stop: usize, start: usize, end: usize): bool {
   return stop < end && stop > start && load<u8>(stop) == SPACE;
 }
@@ -42,7 +45,10 @@ function isWordStop(stop: usize, start: usize, end: usize): bool {
 let queues: usize = 0;
 let queuesStop: usize = 0;
 
-/** Parses the arguments between subject and size. Returns where the size starts, or 0 if they need the general path. */
+/**
+ * Parses the arguments between subject and size. Returns where the size starts, or 0 if they need
+ * the general path.
+ */
 function targetsStop(start: usize, end: usize): usize {
   queues = 0;
   queuesStop = 0;
@@ -68,7 +74,10 @@ function targetsStop(start: usize, end: usize): usize {
   return isWordStop(queuesStop, queues, end) ? queuesStop + 1 : 0;
 }
 
-/** Parses and delivers one message. Returns NOT_TAKEN, having done nothing, if it needs the general path. */
+/**
+ * Parses and delivers one message. Returns NOT_TAKEN, having done nothing, if it needs the general
+ * path.
+ */
 export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   const isRouted = slot.kind == KIND_ROUTE;
   if (

@@ -1,6 +1,6 @@
-// Implements the fast path for the common publish: upper-case PUB, single spaces, no mapping, permitted by the allow and deny
-// lists, and a complete payload. It is parsed and routed in one pass. Anything else takes the general path, which must give the
-// same result.
+// Implements the fast path for the common publish: upper-case PUB, single spaces, no mapping,
+// permitted by the allow and deny lists, and a complete payload. It is parsed and routed in one
+// pass. Anything else takes the general path, which must give the same result.
 
 import { Slot } from "../connection/slot";
 import { maskOfWhitespace } from "../memory/vector";
@@ -33,7 +33,10 @@ const MAX_DIGITS: usize = 7;
 /** The length of "MSG ", which is written directly before the subject. */
 const VERB: usize = 4;
 
-/** Returns the address of the first space or control byte. The result may be at or after `end`, within the window's slack. */
+/**
+ * Returns the address of the first space or control byte. The result may be at or after `end`,
+ * within the window's slack.
+ */
 export function whitespaceAt(start: usize, end: usize): usize {
   let pointer = start;
   while (pointer < end) {
@@ -46,7 +49,10 @@ export function whitespaceAt(start: usize, end: usize): usize {
   return end;
 }
 
-/** Parses a size. Returns it in the low 32 bits, and the address after its digits in the high 32 bits. */
+/**
+ * Parses a size. Returns it in the low 32 bits, and the address after its digits in the high 32
+ * bits.
+ */
 export function sizeAt(start: usize): u64 {
   let stop = start;
   let size: u32 = 0;
@@ -59,8 +65,9 @@ export function sizeAt(start: usize): u64 {
 }
 
 /**
- * Fills `message` in place: the bytes directly before the subject are overwritten with the verb, and nothing is moved. `middle`
- * is the space before the reply, or before the size if there is no reply.
+ * Fills `message` in place: the bytes directly before the subject are overwritten with the verb,
+ * and nothing is moved. `middle` is the space before the reply, or before the size if there is no
+ * reply.
  */
 export function fillMessage(
   slot: Slot,
@@ -89,7 +96,10 @@ export function fillMessage(
   message.isAsWritten = middle == subject + subjectLength ? 1 : 0;
 }
 
-/** Whether the size (the digits from `number` to `stop`) is valid and within the limit, and the whole payload has arrived. */
+/**
+ * Whether the size (the digits from `number` to `stop`) is valid and within the limit, and the
+ * whole payload has arrived.
+ */
 export function isWhole(slot: Slot, number: usize, stop: usize, size: u32, end: usize): bool {
   const payloadEnd = stop + 2 + <usize>size;
   return (
@@ -137,7 +147,8 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
     number = replyStop + 1;
     read = sizeAt(number);
   }
-  // With gateways, a reply subject may need a routing prefix, and the message may be a response that must be routed back.
+  // With gateways, a reply subject may need a routing prefix, and the message may be a response
+  // that must be routed back.
   if (slot.account.gatewayReplies != 0 || (replyLength > 0 && hasGateways())) {
     return NOT_TAKEN;
   }

@@ -1,5 +1,6 @@
-// Detects reply subjects that would make a responder send a JetStream request on the requester's behalf. Clients may not use any
-// reply subject under `$JS.`. Links may carry the reply subjects that JetStream issues itself, but no API subjects.
+// Detects reply subjects that would make a responder send a JetStream request on the requester's
+// behalf. Clients may not use any reply subject under `$JS.`. Links may carry the reply subjects
+// that JetStream issues itself, but no API subjects.
 
 import { wrapLength } from "./gateway-wrap";
 
@@ -46,8 +47,9 @@ function meaningOf(start: usize, length: usize): u32 {
 }
 
 /**
- * Whether the reply subject is forged. JetStream sends its own reply subjects to subscribers, never to its API, so a client
- * cannot direct the response to a pull request at an acknowledgement subject.
+ * Whether the reply subject is forged. JetStream sends its own reply subjects to subscribers, never
+ * to its API, so a client cannot direct the response to a pull request at an acknowledgement
+ * subject.
  */
 export function isForged(
   subject: usize,

@@ -1,10 +1,13 @@
-// Routes responses back across gateways. A requester may have subscribed so recently that the other cluster has not seen its
-// interest yet. The reply subject is then wrapped in a prefix that names the way back:
+// Routes responses back across gateways. A requester may have subscribed so recently that the other
+// cluster has not seen its interest yet. The reply subject is then wrapped in a prefix that names
+// the way back:
 //
-//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster name and server id
+//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster
+//                                         name and server id
 //
-// The responder's server delivers the bare reply subject, and remembers the prefix for a while. A leaf node has no gateways
-// itself: it sends the wrapped response to the link that advertises `_GR_.>`.
+// The responder's server delivers the bare reply subject, and remembers the prefix for a while. A
+// leaf node has no gateways itself: it sends the wrapped response to the link that advertises
+// `_GR_.>`.
 
 import { carrierOf, FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -71,7 +74,10 @@ let markedBefore: u32 = 0;
 
 // --- the requester's side
 
-/** Sets `message.wrapsReply` if the reply subject has a recent subscription. Call it before matching the message. */
+/**
+ * Sets `message.wrapsReply` if the reply subject has a recent subscription. Call it before matching
+ * the message.
+ */
 export function checkReplyInterest(): void {
   message.wrapsReply = 0;
   if (message.replyLength == 0) {
@@ -219,7 +225,10 @@ function remember(account: Account, wrap: usize, reply: usize, length: usize): v
   link(remembered, hash, piece, offsetof<Remembered>("next"));
 }
 
-/** Strips the gateway prefix from the reply subject of a message from a link, so that local receivers see the bare subject. */
+/**
+ * Strips the gateway prefix from the reply subject of a message from a link, so that local
+ * receivers see the bare subject.
+ */
 export function unwrapReply(): void {
   message.wrapped = 0;
   if (wrapLength(message.reply, message.replyLength) == 0) {
@@ -230,7 +239,10 @@ export function unwrapReply(): void {
   message.replyLength -= WRAP_BYTES;
 }
 
-/** Remembers the prefix of a wrapped reply. Call it after any `@subject` suffix has been removed from the reply. */
+/**
+ * Remembers the prefix of a wrapped reply. Call it after any `@subject` suffix has been removed
+ * from the reply.
+ */
 export function rememberReply(): void {
   if (message.wrapped != 0) {
     remember(message.account, message.wrapped, message.reply, message.replyLength);
@@ -238,8 +250,9 @@ export function rememberReply(): void {
 }
 
 /**
- * For a request that another server of this leaf cluster mapped. If the hub has not yet asked this server for the reply,
- * responses return through that other server, which it has asked. This server's leaf nodes are asked for the reply at once.
+ * For a request that another server of this leaf cluster mapped. If the hub has not yet asked this
+ * server for the reply, responses return through that other server, which it has asked. This
+ * server's leaf nodes are asked for the reply at once.
  */
 export function rememberForHub(): void {
   const reply = message.reply;
@@ -251,7 +264,8 @@ export function rememberForHub(): void {
   let isKnown = false;
   if (record != 0) {
     const match = changetype<Match>(record);
-    // Queue interest does not count: if a nearer member takes the response, nothing is sent to the hub.
+    // Queue interest does not count: if a nearer member takes the response, nothing is sent to the
+    // hub.
     for (let index: u32 = 0; index < match.plain; index++) {
       const member: usize = load<u32>(matchItems(match) + ((<usize>index) << 2));
       isKnown = isKnown || isOfHub(changetype<Subscription>(member));
@@ -274,7 +288,10 @@ export function takePassedTo(): u32 {
   return slot;
 }
 
-/** Sends the message to one link under this wrapped subject. Returns false if the link cannot accept it. */
+/**
+ * Sends the message to one link under this wrapped subject. Returns false if the link cannot accept
+ * it.
+ */
 function sendWrapped(
   to: Slot,
   subject: usize,
@@ -346,7 +363,9 @@ function linkToGateways(account: Account, origin: Slot | null): Slot | null {
   return found;
 }
 
-/** The link that a remembered response is sent to, or null if it has to follow ordinary interest. */
+/**
+ * The link that a remembered response is sent to, or null if it has to follow ordinary interest.
+ */
 function linkFor(known: Remembered): Slot | null {
   const origin = known.origin;
   if (known.isForHub != 0) {
@@ -378,15 +397,18 @@ function findCurrent(): Remembered | null {
   return known;
 }
 
-/** Whether a response to this subject would follow a remembered request, whatever interest has arrived. */
+/**
+ * Whether a response to this subject would follow a remembered request, whatever interest has
+ * arrived.
+ */
 export function awaitsResponse(account: Account, subject: usize, length: u32): bool {
   const known = find(account, subject, length, hashBytes(subject, length, account.id));
   return known != null && known.until > cursor.nowMillis;
 }
 
 /**
- * Sends the hub's copy of a response through the server that mapped the request. If this returns true, the caller delivers the
- * response to all other interest as usual, but not to the hub.
+ * Sends the hub's copy of a response through the server that mapped the request. If this returns
+ * true, the caller delivers the response to all other interest as usual, but not to the hub.
  */
 export function returnToHub(): bool {
   const known = findCurrent();
@@ -396,7 +418,10 @@ export function returnToHub(): bool {
   );
 }
 
-/** Whether the current message matches a plain subscription of this link, or one with any of these flags. */
+/**
+ * Whether the current message matches a plain subscription of this link, or one with any of these
+ * flags.
+ */
 export function matchesLinkOr(slot: Slot, flags: u32): bool {
   const record = findListeners(message.account, message.subject, message.subjectLength);
   let isMatched = false;
@@ -412,13 +437,17 @@ export function matchesLinkOr(slot: Slot, flags: u32): bool {
   return isMatched;
 }
 
-/** An acknowledgement follows subscription interest as soon as there is some, so that a change of leader can hold or repeat it. */
+/**
+ * An acknowledgement follows subscription interest as soon as there is some, so that a change of
+ * leader can hold or repeat it.
+ */
 function isRoutableAck(slot: Slot): bool {
   return isAcknowledgement(message.subject, message.subjectLength) && matchesLinkOr(slot, SUB_GATE);
 }
 
 /**
- * Sends a response that is awaited across a gateway there and nowhere else. Call it before matching. Returns whether it was sent.
+ * Sends a response that is awaited across a gateway there and nowhere else. Call it before
+ * matching. Returns whether it was sent.
  */
 export function respondByGateway(): bool {
   const known = findCurrent();
@@ -439,14 +468,18 @@ export function respondByGateway(): bool {
 
 /** Result of `takeWrapped`: the message is for another server, and was forwarded or dropped. */
 export const PASSED_ON: u32 = 0;
-/** Result of `takeWrapped`: the subject is now unwrapped, and the message continues like a local publish. */
+/**
+ * Result of `takeWrapped`: the subject is now unwrapped, and the message continues like a local
+ * publish.
+ */
 export const ARRIVED: u32 = 1;
 
 export function takeWrapped(from: Slot): u32 {
   const subject = message.subject;
   const length = message.subjectLength;
   if (!equalBytes(subject + CLUSTER, own + CLUSTER, HASH_BYTES)) {
-    // Only responses from leaf node links are forwarded. Other servers of the cluster have their own gateways.
+    // Only responses from leaf node links are forwarded. Other servers of the cluster have their
+    // own gateways.
     const next: Slot | null =
       from.kind == KIND_ROUTE || from.kind == KIND_GATEWAY
         ? null
@@ -458,7 +491,8 @@ export function takeWrapped(from: Slot): u32 {
   }
   if (from.kind != KIND_ROUTE && !equalBytes(subject + SERVER, own + SERVER, HASH_BYTES)) {
     const next = peerWith(subject + SERVER, KIND_ROUTE, message.account);
-    // The requester has left that server if its inbox is kept, and the server may exit before the response arrives.
+    // The requester has left that server if its inbox is kept, and the server may exit before the
+    // response arrives.
     if (next != null && !hasStandby(subject + WRAP_BYTES, length - WRAP_BYTES)) {
       sendWrapped(next, subject, length);
       return PASSED_ON;
@@ -471,7 +505,10 @@ export function takeWrapped(from: Slot): u32 {
 
 let firstPeer: u32 = 0;
 
-/** Sets the six-character hash by which responses address this link's remote side. Length 0 removes it. */
+/**
+ * Sets the six-character hash by which responses address this link's remote side. Length 0 removes
+ * it.
+ */
 export function setPeer(slot: Slot, hash: usize, length: u32): void {
   forgetPeer(slot);
   if (length == <u32>HASH_BYTES) {

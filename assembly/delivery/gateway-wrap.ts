@@ -1,6 +1,8 @@
-// Defines the gateway reply prefix, which servers add to a reply subject to route the response back:
+// Defines the gateway reply prefix, which servers add to a reply subject to route the response
+// back:
 //
-//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster name and server id
+//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster
+//                                         name and server id
 
 import { Slot } from "../connection/slot";
 import { KIND_GATEWAY } from "./hops";
@@ -18,7 +20,10 @@ export const WRAP_BYTES: usize = 19;
 export const own: usize = memory.data(24);
 let isNamed: bool = false;
 
-/** Sets this server's prefix from both hashes, joined by a dot. Length 0 means that there are no gateways. */
+/**
+ * Sets this server's prefix from both hashes, joined by a dot. Length 0 means that there are no
+ * gateways.
+ */
 export function nameGateway(hashes: usize, length: u32): void {
   isNamed = length > 0;
   store<u32>(own, GATEWAY_REPLY);
@@ -32,7 +37,10 @@ export function hasGateways(): bool {
   return isNamed;
 }
 
-/** Returns WRAP_BYTES if the subject has a gateway prefix, otherwise 0. It also works on a server without gateways. */
+/**
+ * Returns WRAP_BYTES if the subject has a gateway prefix, otherwise 0. It also works on a server
+ * without gateways.
+ */
 export function wrapLength(start: usize, length: usize): usize {
   const hasPrefix =
     length > WRAP_BYTES &&
@@ -47,7 +55,9 @@ export function isWrapped(start: usize, length: usize): bool {
   return isNamed && wrapLength(start, length) != 0;
 }
 
-/** Returns the address of the prefix to write before the reply subject on this link, or 0 for none. */
+/**
+ * Returns the address of the prefix to write before the reply subject on this link, or 0 for none.
+ */
 export function wrapFor(slot: Slot): usize {
   if (message.wrapped != 0) {
     return message.wrapped;

@@ -1,4 +1,5 @@
-// Builds the rows that hand messages to internal subscribers. A row names the receiver and locates the parts of the message.
+// Builds the rows that hand messages to internal subscribers. A row names the receiver and locates
+// the parts of the message.
 
 import { equalBytes } from "../memory/copy";
 import { ROW_BYTES, ROW_CAPACITY, rowsBase } from "../memory/layout";
@@ -11,7 +12,10 @@ import { message } from "./message";
 export class Row {
   receiver: u32;
   subscription: u32;
-  /** The publishing slot. The highest bit is set if the message comes from a leaf node of another server. */
+  /**
+   * The publishing slot. The highest bit is set if the message comes from a leaf node of another
+   * server.
+   */
   origin: u32;
   account: u32;
   subject: u32;
@@ -41,7 +45,10 @@ let rows: u32 = 0;
 let round: u64 = 1;
 let farLeafBit: u32 = 0;
 
-/** Sets whether the following rows are for a message from a leaf node of another server, with 0 or 1. */
+/**
+ * Sets whether the following rows are for a message from a leaf node of another server, with 0 or
+ * 1.
+ */
 export function setRowsOfFarLeaf(isOfFarLeaf: u32): void {
   farLeafBit = isOfFarLeaf << 31;
 }
@@ -64,7 +71,10 @@ export function forgetRows(): void {
   round++;
 }
 
-/** Adds a row for the current message. Returns false if the table is full; its capacity is far above what one turn produces. */
+/**
+ * Adds a row for the current message. Returns false if the table is full; its capacity is far above
+ * what one turn produces.
+ */
 export function addRow(subscription: Subscription): bool {
   if (rows == ROW_CAPACITY) {
     return false;
@@ -88,15 +98,18 @@ export function addRow(subscription: Subscription): bool {
   return true;
 }
 
-/** ".$FI" as a little-endian word. It ends the reply subjects of fast batch publishes, which also carry batch information. */
+/**
+ * ".$FI" as a little-endian word. It ends the reply subjects of fast batch publishes, which also
+ * carry batch information.
+ */
 const FAST_BATCH_END: u32 = 0x4946242e;
 
 function isFastBatchReply(start: usize, length: usize): bool {
   return length > 4 && load<u32>(start + length - 4) == FAST_BATCH_END;
 }
 
-// Text as little-endian words: "NATS/1.0", "Nats-Msg-Id: " in two overlapping parts, and the beginnings of the names that
-// streams interpret, "Nats", "KV-O", "Nmqt" and "Midg".
+// Text as little-endian words: "NATS/1.0", "Nats-Msg-Id: " in two overlapping parts, and the
+// beginnings of the names that streams interpret, "Nats", "KV-O", "Nmqt" and "Midg".
 const VERSION: u64 = 0x302e312f5354414e;
 const ID_WORD_0: u64 = 0x67734d2d7374614e;
 const ID_WORD_5: u64 = 0x203a64492d67734d;
@@ -110,8 +123,8 @@ const ID_NAME_BYTES: u32 = 13;
 const SPACE: u8 = 32;
 
 /**
- * Whether a stream interprets none of the row's headers except one Nats-Msg-Id, in the form that clients write. Records the
- * position of that id in the row.
+ * Whether a stream interprets none of the row's headers except one Nats-Msg-Id, in the form that
+ * clients write. Records the position of that id in the row.
  */
 function readPlainHeaders(row: Row): bool {
   row.idOffset = 0;

@@ -1,6 +1,7 @@
-// Keeps a message from a stream while a gate holds a copy of it, and later delivers the copy to that stream alone. A stream is known
-// by its key. Frames to routes and gateways carry the keys in the list of queue groups, as `$HELD.<key>`, and a released copy also
-// carries `$HELD.0`. Frames to a leaf node carry only the keys of streams in leaf clusters. The key of a moving stream crosses
+// Keeps a message from a stream while a gate holds a copy of it, and later delivers the copy to
+// that stream alone. A stream is known by its key. Frames to routes and gateways carry the keys in
+// the list of queue groups, as `$HELD.<key>`, and a released copy also carries `$HELD.0`. Frames to
+// a leaf node carry only the keys of streams in leaf clusters. The key of a moving stream crosses
 // the leaf node links that share a JetStream, in both directions.
 
 import { LINK_TAKES_HOLDS, LINK_TAKES_MOVES, Slot } from "../connection/slot";
@@ -98,7 +99,10 @@ export function isHoldName(start: usize, length: usize): bool {
   return length > PREFIX_BYTES && (load<u64>(start) & SIX_BYTES) == PREFIX;
 }
 
-/** No message is sent to a remote queue group with such a name, because the other server would take it for a key. */
+/**
+ * No message is sent to a remote queue group with such a name, because the other server would take
+ * it for a key.
+ */
 export function isHoldGroup(name: QueueName | null): bool {
   return name != null && isHoldName(queueBytes(name), name.length);
 }
@@ -151,7 +155,10 @@ function keyAtLeaf(key: u32, cluster: QueueName | null): u32 {
   return (key ^ hash) & (MIN_LEAF_KEY - 1);
 }
 
-/** Writes the name of one of the message's keys to `holdName`, and returns its length, or 0 if the link does not get it. */
+/**
+ * Writes the name of one of the message's keys to `holdName`, and returns its length, or 0 if the
+ * link does not get it.
+ */
 export function writeHoldName(index: u32, slot: Slot): usize {
   let key = keyAt(index);
   if ((slot.kind == KIND_LEAF || slot.kind == KIND_HUB) && key != 0) {

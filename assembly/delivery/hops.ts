@@ -1,5 +1,6 @@
-// Defines which kinds of connection may receive a message from which. A message makes at most one hop between the servers of a
-// cluster and never goes back. The numbers match `linkKind` in src/wasm/fabric-links.ts.
+// Defines which kinds of connection may receive a message from which. A message makes at most one
+// hop between the servers of a cluster and never goes back. The numbers match `linkKind` in
+// src/wasm/fabric-links.ts.
 
 export const KIND_CLIENT: u32 = 0;
 export const KIND_ROUTE: u32 = 1;

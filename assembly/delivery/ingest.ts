@@ -1,5 +1,5 @@
-// Feeds a connection's input to the parser. It manages the input window, buffers incomplete ops between reads, and resumes
-// parsing after an interruption.
+// Feeds a connection's input to the parser. It manages the input window, buffers incomplete ops
+// between reads, and resumes parsing after an interruption.
 
 import { endLoan, offer, withdraw } from "../connection/loan";
 import {
@@ -30,7 +30,10 @@ import { CR } from "../protocol/scan";
 import { rowCount } from "./handoff";
 import { KIND_CLIENT, KIND_ROUTE } from "./hops";
 
-/** Initial size of the buffer for an incomplete op. It then grows to four times what the client has actually sent. */
+/**
+ * Initial size of the buffer for an incomplete op. It then grows to four times what the client has
+ * actually sent.
+ */
 const FIRST_BODY: usize = 65536;
 
 export function dropKept(slot: Slot): void {
@@ -51,7 +54,8 @@ function outOfMemory(slot: Slot): i32 {
 
 // Buffers bytes in a new allocation until more arrive. It does not free the slot's previous buffer.
 function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
-  // An authenticated route is trusted to send what it declares, which saves the copies of a growing buffer.
+  // An authenticated route is trusted to send what it declares, which saves the copies of a growing
+  // buffer.
   const isTrusted = slot.kind == KIND_ROUTE && (slot.flags & FLAG_CONNECTED) != 0;
   const allowed = isTrusted ? need : max(FIRST_BODY, length << 2);
   const wanted = need == 0 ? length : min(need, allowed);
@@ -68,7 +72,10 @@ function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
   return true;
 }
 
-/** Returns how many of the next input bytes belong to the op being assembled and fit at `bodyTarget`. */
+/**
+ * Returns how many of the next input bytes belong to the op being assembled and fit at
+ * `bodyTarget`.
+ */
 export function bodyRoom(slot: Slot): u32 {
   if (slot.bodyNeed == 0 || slot.flags & FLAG_INPUT_SAVED) {
     return 0;
@@ -80,7 +87,10 @@ export function bodyTarget(slot: Slot): usize {
   return slot.kept + slot.keptLength;
 }
 
-/** Records that `count` bytes were written at `bodyTarget`, and grows the buffer if needed. Returns false when out of memory. */
+/**
+ * Records that `count` bytes were written at `bodyTarget`, and grows the buffer if needed. Returns
+ * false when out of memory.
+ */
 export function bodyTook(slot: Slot, count: u32): bool {
   slot.keptLength += count;
   if (slot.keptLength < slot.keptCapacity || slot.keptLength >= slot.bodyNeed) {
@@ -95,7 +105,10 @@ export function bodyTook(slot: Slot, count: u32): bool {
   return true;
 }
 
-/** Copies any incomplete line to the window, and returns the address after it, where the next chunk must be written. */
+/**
+ * Copies any incomplete line to the window, and returns the address after it, where the next chunk
+ * must be written.
+ */
 export function windowTarget(slot: Slot): usize {
   if (slot.bodyNeed != 0 || slot.keptLength == 0) {
     return windowBase;
@@ -104,7 +117,10 @@ export function windowTarget(slot: Slot): usize {
   return windowBase + slot.keptLength;
 }
 
-/** Parses the op that has been assembled, if any, and then the `length` new bytes at the window target. */
+/**
+ * Parses the op that has been assembled, if any, and then the `length` new bytes at the window
+ * target.
+ */
 export function ingest(slot: Slot, length: u32, nowMillis: f64): i32 {
   if (slot.flags & FLAG_BROKEN) {
     return OUTCOME_DONE;
@@ -253,7 +269,9 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
   return parseFromCursor(slot);
 }
 
-/** Gives up the unparsed input after OUTCOME_BEFORE_PUBLISH, and returns its address in the window. */
+/**
+ * Gives up the unparsed input after OUTCOME_BEFORE_PUBLISH, and returns its address in the window.
+ */
 export function takeInput(slot: Slot): usize {
   slot.flags &= ~FLAG_STOPS;
   leave();

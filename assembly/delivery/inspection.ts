@@ -1,5 +1,5 @@
-// Selects the publishes of a restricted user that TypeScript must inspect before they are delivered, because they could make the
-// server write to another subject.
+// Selects the publishes of a restricted user that TypeScript must inspect before they are
+// delivered, because they could make the server write to another subject.
 
 import { Account } from "../subject/account";
 import { contains, PatternSet, PermissionSet } from "../subject/permission";
@@ -15,7 +15,8 @@ const QUOTE: u8 = 34;
 const OPENING_BRACE: u8 = 123;
 const LOWER_CASE: u32 = 0x20202020;
 const ESCAPE: u32 = 0x3030755c; // \u00
-// Parts of field names. They contain no "s", which a JSON decoder also accepts as a character outside ASCII.
+// Parts of field names. They contain no "s", which a JSON decoder also accepts as a character
+// outside ASCII.
 const SUBJECT: u32 = 0x656a6275; // ubje
 const REPUBLISH: u32 = 0x62757065; // epub
 const MIRROR: u32 = 0x6f727269; // irro
@@ -27,7 +28,10 @@ const CONFIG: u32 = 0x666e6f63; // conf
 const ACTION: u32 = 0x69746361; // acti
 const PEDANTIC: u32 = 0x61646570; // peda
 
-/** Is inlined before the other functions, so that a user who is not confined usually pays for a lookup only under `$JS.`. */
+/**
+ * Is inlined before the other functions, so that a user who is not confined usually pays for a
+ * lookup only under `$JS.`.
+ */
 export function mayNeedInspection(
   set: PermissionSet,
   account: Account,
@@ -84,7 +88,10 @@ function hasNatsHeader(): bool {
   return false;
 }
 
-/** Whether a body may be an API request that names subjects or streams. A linked server can import the API under any subject. */
+/**
+ * Whether a body may be an API request that names subjects or streams. A linked server can import
+ * the API under any subject.
+ */
 function mayBeApiRequest(body: usize, length: usize): bool {
   const first = load<u8>(body);
   if (first != OPENING_BRACE && first > SPACE) {
@@ -106,7 +113,10 @@ function mayBeApiRequest(body: usize, length: usize): bool {
   return false;
 }
 
-/** Scans only a body that begins like a consumer request. `isRecognizable` in redirected-requests.ts relies on this selection. */
+/**
+ * Scans only a body that begins like a consumer request. `isRecognizable` in redirected-requests.ts
+ * relies on this selection.
+ */
 function maySetDeadLetters(body: usize, end: usize): bool {
   if (load<u8>(body) != OPENING_BRACE) {
     return false;

@@ -1,4 +1,5 @@
-// Publishes messages that the server generates or forwards to another account, and exports the subscription statistics.
+// Publishes messages that the server generates or forwards to another account, and exports the
+// subscription statistics.
 
 import { Slot, slotAt } from "../connection/slot";
 import { hasSeparator, REFUSED_FIELD, replaceSeparators } from "../protocol/fields";
@@ -43,7 +44,10 @@ function routeImported(via: u32): u32 {
   return receivers;
 }
 
-/** Publishes a message from the server. All parts are staged, with CRLF after the payload. Returns the number of receivers. */
+/**
+ * Publishes a message from the server. All parts are staged, with CRLF after the payload. Returns
+ * the number of receivers.
+ */
 export function publishInternal(
   account: Account,
   origin: u32,
@@ -57,7 +61,8 @@ export function publishInternal(
   skipsShadows: u32,
   via: u32,
 ): u32 {
-  // A route does not count as the publisher: a message republished here may have subscribers on the server it came from.
+  // A route does not count as the publisher: a message republished here may have subscribers on the
+  // server it came from.
   const isOwn = origin == 0 || slotAt(origin).kind == KIND_ROUTE;
   beginInternal(account, isOwn ? null : slotAt(origin), cursor.nowMillis);
   message.skipsShadows = skipsShadows;
@@ -73,8 +78,9 @@ export function publishInternal(
 }
 
 /**
- * Like `publishInternal`, with the parts staged consecutively: the subject to match, the reply, the subject to present (length 0:
- * the same), the header block and the body. Two more bytes must be free after them for CRLF.
+ * Like `publishInternal`, with the parts staged consecutively: the subject to match, the reply, the
+ * subject to present (length 0: the same), the header block and the body. Two more bytes must be
+ * free after them for CRLF.
  */
 export function deliverParts(
   account: Account,
@@ -127,7 +133,10 @@ export function deliverInternal(
   );
 }
 
-/** Routes a message whose payload directly follows the subject to present. It writes CRLF after the payload. */
+/**
+ * Routes a message whose payload directly follows the subject to present. It writes CRLF after the
+ * payload.
+ */
 export function routeWithDisplaySubject(
   account: Account,
   subject: usize,
@@ -162,8 +171,8 @@ export function routeWithDisplaySubject(
 }
 
 /**
- * Publishes a row's message again under another subject and reply, without copying the payload. The row's presented subject is
- * kept.
+ * Publishes a row's message again under another subject and reply, without copying the payload. The
+ * row's presented subject is kept.
  */
 export function forward(
   row: u32,
@@ -212,8 +221,8 @@ export function publishMapped(index: u32, subject: usize, subjectLength: u32): i
 }
 
 /**
- * Publishes the pending `opKind.traced` message under the staged subject. Unless `payload` is 0, it replaces the header block
- * and the body.
+ * Publishes the pending `opKind.traced` message under the staged subject. Unless `payload` is 0, it
+ * replaces the header block and the body.
  */
 export function publishTraced(
   index: u32,

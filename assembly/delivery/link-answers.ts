@@ -1,5 +1,6 @@
-// Enforces permissions on leaf node links: the allow and deny lists, and allow_responses. With allow_responses, a hub accepts
-// responses to the requests that it sent to its leaf node, and the leaf node lets those responses out.
+// Enforces permissions on leaf node links: the allow and deny lists, and allow_responses. With
+// allow_responses, a hub accepts responses to the requests that it sent to its leaf node, and the
+// leaf node lets those responses out.
 
 import { Slot } from "../connection/slot";
 import { cursor } from "../protocol/op";
@@ -17,7 +18,10 @@ import { WRAP_BYTES, wrapLength } from "./gateway-wrap";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";
 
-/** A quick check that an incoming message is permitted and needs no reply tracking. False means that `mayAccept` must decide. */
+/**
+ * A quick check that an incoming message is permitted and needs no reply tracking. False means that
+ * `mayAccept` must decide.
+ */
 export function mayAcceptFast(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
@@ -28,7 +32,9 @@ export function mayAcceptFast(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Whether an incoming message is permitted. Gateway prefixes on a leaf node's subject are ignored. */
+/**
+ * Whether an incoming message is permitted. Gateway prefixes on a leaf node's subject are ignored.
+ */
 export function mayAccept(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null) {
@@ -76,7 +82,8 @@ export function noteAsked(slot: Slot): void {
 }
 
 /**
- * Whether the message responds to a request from the hub, and so may be sent despite the allow list. The deny list still applies.
+ * Whether the message responds to a request from the hub, and so may be sent despite the allow
+ * list. The deny list still applies.
  */
 export function wasAskedFor(slot: Slot): bool {
   const permissions = slot.permissions;

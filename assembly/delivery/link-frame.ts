@@ -1,7 +1,8 @@
-// Writes a message to a link: the control line with account, reply and queue groups, and then the payload.
+// Writes a message to a link: the control line with account, reply and queue groups, and then the
+// payload.
 //
 //   route, gateway   RMSG [account] subject [reply | + reply queues | '|' queues] size
-//   from a leaf      LMSG cluster [account] subject [...] header size           (to routes that support it)
+//   from a leaf      LMSG cluster [account] subject [...] header size   (to routes that support it)
 //   leaf, hub        LMSG subject [...] size
 //   with headers     HMSG [account] subject [...] header size
 
@@ -38,8 +39,8 @@ let written: usize = 0;
 let isWhole: bool = true;
 
 /**
- * Writes the whole frame in one step, for at most one queue group. Returns false, having done nothing, unless the message is
- * already in link format and fits in the outbox's open block.
+ * Writes the whole frame in one step, for at most one queue group. Returns false, having done
+ * nothing, unless the message is already in link format and fits in the outbox's open block.
  */
 export function writtenWhole(slot: Slot, origin: QueueName | null, queue: QueueName | null): bool {
   if (message.isAsWritten == 0 || slot.kind == KIND_GATEWAY || wantsOrigin(slot, origin)) {
@@ -71,7 +72,10 @@ export function writtenWhole(slot: Slot, origin: QueueName | null, queue: QueueN
   return true;
 }
 
-/** Writes `subject [+ reply | '|'] queue size ...`. In the source, the size and payload directly follow the subject and reply. */
+/**
+ * Writes `subject [+ reply | '|'] queue size ...`. In the source, the size and payload directly
+ * follow the subject and reply.
+ */
 function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   const hasReply = message.replyLength > 0;
   const toReply = message.subjectLength + 1;

@@ -1,5 +1,5 @@
-// Implements the fabric's link operations: turning a slot into a link, naming accounts and peers, and delivering the messages
-// that arrive on links.
+// Implements the fabric's link operations: turning a slot into a link, naming accounts and peers,
+// and delivering the messages that arrive on links.
 
 import { Slot, slotAt } from "../connection/slot";
 import { equalBytes } from "../memory/copy";
@@ -69,7 +69,10 @@ function nameOf(start: usize, length: u32): QueueName | null {
   return length == 0 ? null : takeQueueName(start, length);
 }
 
-/** Turns a slot without subscriptions into a link. No interest is advertised to it until `startAdvertising`. */
+/**
+ * Turns a slot without subscriptions into a link. No interest is advertised to it until
+ * `startAdvertising`.
+ */
 export function makeLink(
   index: u32,
   kind: u32,
@@ -85,8 +88,8 @@ export function makeLink(
 }
 
 /**
- * Starts advertising interest to the link; a link for all accounts gets one in `shares` of them. `advertiseMore` sends the existing
- * interest.
+ * Starts advertising interest to the link; a link for all accounts gets one in `shares` of them.
+ * `advertiseMore` sends the existing interest.
  */
 export function startAdvertising(index: u32, share: u32, shares: u32): void {
   const slot = slotAt(index);
@@ -94,12 +97,18 @@ export function startAdvertising(index: u32, share: u32, shares: u32): void {
   beginWalk(slot);
 }
 
-/** Sets the hash by which gateway replies address the remote side: that of its server id or its cluster name. */
+/**
+ * Sets the hash by which gateway replies address the remote side: that of its server id or its
+ * cluster name.
+ */
 export function namePeer(index: u32, hash: usize, length: u32): void {
   setPeer(slotAt(index), hash, length);
 }
 
-/** Sets the queue group in which service imports and mappings are advertised to the hub. Length 0: they are plain interest. */
+/**
+ * Sets the queue group in which service imports and mappings are advertised to the hub. Length 0:
+ * they are plain interest.
+ */
 export function nameImportGroup(index: u32, name: usize, length: u32): void {
   const slot = slotAt(index);
   const before = slot.importGroup;
@@ -109,12 +118,18 @@ export function nameImportGroup(index: u32, name: usize, length: u32): void {
   slot.importGroup = nameOf(name, length);
 }
 
-/** Sets the link's round-trip time. When several clusters have members of a queue group, the nearest gets the message. */
+/**
+ * Sets the link's round-trip time. When several clusters have members of a queue group, the nearest
+ * gets the message.
+ */
 export function setDistance(index: u32, microseconds: u32): void {
   slotAt(index).distance = microseconds;
 }
 
-/** Writes the link's messages of one account, or of all, on the link `to` instead, or again on the link itself if `to` is 0. */
+/**
+ * Writes the link's messages of one account, or of all, on the link `to` instead, or again on the
+ * link itself if `to` is 0.
+ */
 export function divertAccount(index: u32, account: Account | null, to: u32): void {
   const slot = slotAt(index);
   slot.divertedAccount = account;
@@ -135,14 +150,18 @@ export function leaveLinks(slot: Slot): void {
 }
 
 /**
- * Traces the next message. Links receive it with this staged header block, completed by a hop number that counts on from `hops`.
+ * Traces the next message. Links receive it with this staged header block, completed by a hop
+ * number that counts on from `hops`.
  */
 export function followMessage(block: usize, length: u32, hops: u32, isOnly: u32): void {
   source.chosenCount = 0;
   follow(block, length, hops, isOnly);
 }
 
-/** Ends tracing after the publish. Collects the link subscriptions that were chosen, and returns their count. */
+/**
+ * Ends tracing after the publish. Collects the link subscriptions that were chosen, and returns
+ * their count.
+ */
 export function leaveMessage(): u32 {
   unfollow();
   clearCollector();
@@ -168,12 +187,18 @@ export function nameAccount(account: Account, name: usize, length: u32): void {
   account.nameHash = fnvOfBytes(name, length);
 }
 
-/** Sets whether the account has dedicated routes. If so, its interest is not advertised on pooled routes. */
+/**
+ * Sets whether the account has dedicated routes. If so, its interest is not advertised on pooled
+ * routes.
+ */
 export function setDedicatedRoute(account: Account, hasDedicatedRoute: u32): void {
   account.hasDedicatedRoute = hasDedicatedRoute;
 }
 
-/** Marks the queue groups that the message names in a whitespace-separated list, and reads the keys of a held message. */
+/**
+ * Marks the queue groups that the message names in a whitespace-separated list, and reads the keys
+ * of a held message.
+ */
 function markQueues(slot: Slot, start: usize, length: usize): void {
   const end = start + length;
   let pointer = start;
@@ -193,8 +218,8 @@ function markQueues(slot: Slot, start: usize, length: usize): void {
 }
 
 /**
- * Splits a reply like `$JS.ACK.S.C.1.2.3.4.5@subject`. Clients see the part after the `@` as the subject, and the rest as the
- * reply.
+ * Splits a reply like `$JS.ACK.S.C.1.2.3.4.5@subject`. Clients see the part after the `@` as the
+ * subject, and the rest as the reply.
  */
 function splitReply(): void {
   const start = message.reply;
@@ -217,7 +242,8 @@ function splitReply(): void {
 }
 
 /**
- * Delivers `message`, received on this link, to a match. `cluster` is the origin that a route named for a leaf node's message.
+ * Delivers `message`, received on this link, to a match. `cluster` is the origin that a route named
+ * for a leaf node's message.
  */
 export function deliverMatch(
   slot: Slot,
@@ -257,7 +283,8 @@ function deliverMappedFromHub(hub: Slot, match: usize): u32 {
 }
 
 /**
- * Delivers `message`, received on this link, with its parts and account already set. Returns how many receivers and links got it.
+ * Delivers `message`, received on this link, with its parts and account already set. Returns how
+ * many receivers and links got it.
  */
 export function deliverFromLink(
   slot: Slot,
@@ -318,7 +345,10 @@ export function deliverFromLink(
   return receivers + returned;
 }
 
-/** Checks for recent interest in the reply subject, since a requester behind a leaf node may also have just subscribed. */
+/**
+ * Checks for recent interest in the reply subject, since a requester behind a leaf node may also
+ * have just subscribed.
+ */
 function checkReplyInterestFrom(slot: Slot): void {
   message.wrapsReply = 0;
   const isNear = slot.kind == KIND_LEAF || slot.kind == KIND_HUB;
@@ -327,7 +357,10 @@ function checkReplyInterestFrom(slot: Slot): void {
   }
 }
 
-/** Handles a response with a gateway prefix. On the requester's server it continues like a local publish. */
+/**
+ * Handles a response with a gateway prefix. On the requester's server it continues like a local
+ * publish.
+ */
 function takeWrappedResponse(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON || (mutingCount != 0 && isMuted())) {
     return 0;

@@ -1,4 +1,5 @@
-// Describes the message being delivered: the addresses of its parts, and the pieces of the control line that all receivers share.
+// Describes the message being delivered: the addresses of its parts, and the pieces of the control
+// line that all receivers share.
 //
 //   frame:   | MSG subject␣ | sid | ␣[reply␣][header␣]size CRLF | payload CRLF |
 //              prefix               middle
@@ -31,8 +32,8 @@ export class Message {
   /** The payload directly follows the middle in memory. */
   isContiguous: u32;
   /**
-   * The bytes from the subject to the end of the payload are already in link format: single spaces, no headers, no queue groups
-   * and no separate presented subject.
+   * The bytes from the subject to the end of the payload are already in link format: single spaces,
+   * no headers, no queue groups and no separate presented subject.
    */
   isAsWritten: u32;
   hasStripped: u32;
@@ -53,7 +54,10 @@ export class Message {
   displayLength: usize;
   /** The subject is used only once, so its match is not worth caching. */
   isOnce: u32;
-  /** `wrapped` is the address of the reply's gateway prefix, or 0. `wrapsReply` adds this server's prefix on gateways. */
+  /**
+   * `wrapped` is the address of the reply's gateway prefix, or 0. `wrapsReply` adds this server's
+   * prefix on gateways.
+   */
   wrapped: usize;
   wrapsReply: u32;
 }

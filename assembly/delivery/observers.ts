@@ -1,5 +1,5 @@
-// Reports a message that went on to other servers to the traffic log, and to the observers among its subscriptions. An observer's key
-// says which messages it wants.
+// Reports a message that went on to other servers to the traffic log, and to the observers among
+// its subscriptions. An observer's key says which messages it wants.
 
 import { matchItems } from "../subject/match";
 import { queueBytes } from "../subject/queue-name";
@@ -24,7 +24,10 @@ function subscriptionAt(items: usize, index: u32): Subscription {
   return changetype<Subscription>(<usize>load<u32>(items + ((<usize>index) << 2)));
 }
 
-/** The current message, from this kind of source, was sent to the links of `count` subscriptions. A gate has its own copy. */
+/**
+ * The current message, from this kind of source, was sent to the links of `count` subscriptions. A
+ * gate has its own copy.
+ */
 export function reportForwarded(match: Match, kind: u32, chosen: usize, count: u32): void {
   if (held.count > 2 * held.isReleased) {
     return;

@@ -1,4 +1,5 @@
-// Implements the general publish path: the checks in order, matching, delivery, and the 503 status if there was no receiver.
+// Implements the general publish path: the checks in order, matching, delivery, and the 503 status
+// if there was no receiver.
 
 import { append, hasRoom, noteAppended } from "../connection/outbox";
 import {
@@ -45,7 +46,10 @@ const DOT: u8 = 46;
 
 const okText: usize = memory.data<u8>([43, 79, 75, 13, 10]);
 
-/** Appends a short control line even above the pending limit, in which case the slot is marked as overflowed. */
+/**
+ * Appends a short control line even above the pending limit, in which case the slot is marked as
+ * overflowed.
+ */
 export function writeControl(slot: Slot, text: usize, length: usize): void {
   const isWritten = append(slot, text, length);
   noteAppended(slot, isWritten ? length : 0);
@@ -64,7 +68,10 @@ function isGatewaySubject(start: usize, length: usize): bool {
   return length > 4 && load<u32>(start) == OLD_GATEWAY_REPLY;
 }
 
-/** Whether the subject is one of those on which the servers of a JetStream cluster exchange Raft frames and requests. */
+/**
+ * Whether the subject is one of those on which the servers of a JetStream cluster exchange Raft
+ * frames and requests.
+ */
 function isClusterSubject(start: usize, length: usize): bool {
   return length >= 7 && load<u32>(start) == CLUSTER_START && load<u32>(start, 3) == CLUSTER_END;
 }
@@ -84,7 +91,10 @@ export function isReservedReply(start: usize, length: usize): bool {
   return beginning == STREAMS || beginning == OLD_GATEWAY_REPLY || isClusterSubject(start, length);
 }
 
-/** Runs the checks that follow subject mapping. Returns 0 if they pass, otherwise the kind of op that reports the rejection. */
+/**
+ * Runs the checks that follow subject mapping. Returns 0 if they pass, otherwise the kind of op
+ * that reports the rejection.
+ */
 function refusal(slot: Slot): u32 {
   const subject = message.subject;
   const length = message.subjectLength;
@@ -164,7 +174,10 @@ function countIn(slot: Slot): void {
   account.inBytes += size;
 }
 
-/** Processes a connection's publish, whose parts are in `message`. Delivers it, or leaves an op for TypeScript. */
+/**
+ * Processes a connection's publish, whose parts are in `message`. Delivers it, or leaves an op for
+ * TypeScript.
+ */
 export function publish(slot: Slot): i32 {
   const account = slot.account;
   countIn(slot);
@@ -201,8 +214,8 @@ function passOn(slot: Slot): u32 {
 }
 
 /**
- * Delivers the pending mapped publish under its new subject. Returns the receiver count, or -1 (subject denied) or -2 (reply
- * denied).
+ * Delivers the pending mapped publish under its new subject. Returns the receiver count, or -1
+ * (subject denied) or -2 (reply denied).
  */
 export function publishMapped(slot: Slot): i32 {
   compose();
@@ -213,7 +226,10 @@ export function publishMapped(slot: Slot): i32 {
   return <i32>passOn(slot);
 }
 
-/** Like `publishMapped`, for the pending traced publish. Unless `delivers` is set, it is only checked and confirmed with +OK. */
+/**
+ * Like `publishMapped`, for the pending traced publish. Unless `delivers` is set, it is only
+ * checked and confirmed with +OK.
+ */
 export function publishTraced(slot: Slot, delivers: bool): i32 {
   countIn(slot);
   if (delivers) {
@@ -249,8 +265,8 @@ const END_TEXT_LENGTH: usize = 6;
 const endText: usize = memory.data<u8>([13, 10, 13, 10, 13, 10]);
 
 /**
- * Sends the no-responders status (ADR-4) if the client enabled it and subscribes to the reply subject:
- * HMSG <reply> <sid> <n> <n> CRLF NATS/1.0 503 CRLF Nats-Subject: <subject> CRLF CRLF CRLF
+ * Sends the no-responders status (ADR-4) if the client enabled it and subscribes to the reply
+ * subject: HMSG <reply> <sid> <n> <n> CRLF NATS/1.0 503 CRLF Nats-Subject: <subject> CRLF CRLF CRLF
  */
 export function sendNoResponders(
   slot: Slot,
@@ -310,7 +326,10 @@ function writeNoResponders(
   }
 }
 
-/** Resets `message` for one that is not delivered in place. The caller sets the parts and composes the prefix and middle. */
+/**
+ * Resets `message` for one that is not delivered in place. The caller sets the parts and composes
+ * the prefix and middle.
+ */
 export function beginInternal(account: Account, origin: Slot | null, nowMillis: f64): void {
   message.account = account;
   message.origin = origin;

@@ -1,6 +1,6 @@
-// Handles the header that identifies a requester to services. If the requester's account has another name on the hub, the copy
-// sent to the hub uses that name. Requests from a leaf node or hub that carry the header are detected, so the session can check
-// it.
+// Handles the header that identifies a requester to services. If the requester's account has
+// another name on the hub, the copy sent to the hub uses that name. Requests from a leaf node or
+// hub that carry the header are detected, so the session can check it.
 //
 //   Nats-Request-Info: {...,"acc":"A",...}
 
@@ -75,8 +75,8 @@ const RARE: u8 = 113;
 const BEFORE_RARE: usize = 8;
 
 /**
- * Whether a request from a leaf node or hub carries Nats-Request-Info. The system account is exempt, because it may act for
- * others. Reads up to 16 bytes past the block.
+ * Whether a request from a leaf node or hub carries Nats-Request-Info. The system account is
+ * exempt, because it may act for others. Reads up to 16 bytes past the block.
  */
 export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
   if ((slot.kind != KIND_LEAF && slot.kind != KIND_HUB) || slot.flags & FLAG_SYSTEM) {

@@ -1,6 +1,7 @@
-// Provides the staging area, which keeps the server's own messages until the rows that point to them have been processed. When
-// the region is full, space is allocated from the arena and freed together with the rest. A large replication frame or stored
-// message is always staged in the arena, so that outboxes can keep it instead of copying it.
+// Provides the staging area, which keeps the server's own messages until the rows that point to
+// them have been processed. When the region is full, space is allocated from the arena and freed
+// together with the rest. A large replication frame or stored message is always staged in the
+// arena, so that outboxes can keep it instead of copying it.
 
 import { addReference, beginLoan, endLoan } from "../connection/loan";
 import { appendLoan, MIN_BORROWED_BYTES } from "../connection/outbox";
@@ -15,12 +16,18 @@ class Spill {
   bytes: u32;
   /** The loan of this allocation, or 0 if outboxes may not borrow it. */
   loan: u32;
-  /** If it has a loan, the address of the tail that follows the data, or 0 once an outbox has taken the tail. */
+  /**
+   * If it has a loan, the address of the tail that follows the data, or 0 once an outbox has taken
+   * the tail.
+   */
   tail: u32;
 }
 
 const SPILL_HEADER_BYTES: usize = 16;
-/** Space after a lent payload for the borrower's next control line, which would otherwise need a separate socket write. */
+/**
+ * Space after a lent payload for the borrower's next control line, which would otherwise need a
+ * separate socket write.
+ */
 const TAIL_BYTES: usize = 1024;
 
 let used: usize = 0;
@@ -51,7 +58,10 @@ function spill(length: usize): usize {
   return piece + SPILL_HEADER_BYTES;
 }
 
-/** Like `stage`, for data that ends in a payload and is not modified once it is delivered. `appendStaged` lends a large one. */
+/**
+ * Like `stage`, for data that ends in a payload and is not modified once it is delivered.
+ * `appendStaged` lends a large one.
+ */
 export function stageLendable(length: usize): usize {
   const pointer: usize = length < MIN_BORROWED_BYTES ? 0 : spill(length + TAIL_BYTES);
   if (pointer == 0) {
@@ -63,7 +73,10 @@ export function stageLendable(length: usize): usize {
   return pointer;
 }
 
-/** Appends a large range of the latest `stageLendable` without copying it. For any other range it does nothing and returns false. */
+/**
+ * Appends a large range of the latest `stageLendable` without copying it. For any other range it
+ * does nothing and returns false.
+ */
 export function appendStaged(slot: Slot, start: usize, length: usize): bool {
   const piece: usize = firstSpill;
   if (length < MIN_BORROWED_BYTES || piece == 0 || start < piece) {
@@ -83,7 +96,10 @@ export function appendStaged(slot: Slot, start: usize, length: usize): bool {
   return true;
 }
 
-/** Frees `pointer`, which `stage` returned, and everything that was staged after it, except for overflow allocations. */
+/**
+ * Frees `pointer`, which `stage` returned, and everything that was staged after it, except for
+ * overflow allocations.
+ */
 export function unstageFrom(pointer: usize): void {
   if (pointer - stagingBase < STAGING_BYTES) {
     used = pointer - stagingBase;

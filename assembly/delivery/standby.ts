@@ -1,5 +1,5 @@
-// Decides which messages go to a stopping server that keeps the inbox of a reconnecting client: see `standbyGroup` in
-// src/broker/leaving/kept-inboxes.ts.
+// Decides which messages go to a stopping server that keeps the inbox of a reconnecting client: see
+// `standbyGroup` in src/broker/leaving/kept-inboxes.ts.
 
 import { equalBytes } from "../memory/copy";
 import { findListeners, matchGroups, matchItems, releaseMatch } from "../subject/match";
@@ -25,7 +25,10 @@ export function isStandby(member: Subscription): bool {
   return isStandbyName(member.queue);
 }
 
-/** Whether the inbox may be in the leaf cluster that has sent the current message. Earlier releases name no cluster. */
+/**
+ * Whether the inbox may be in the leaf cluster that has sent the current message. Earlier releases
+ * name no cluster.
+ */
 function isOfSender(name: QueueName): bool {
   const origin = message.origin;
   const cluster: QueueName | null = origin == null ? null : origin.cluster;
@@ -39,9 +42,9 @@ function isOfSender(name: QueueName): bool {
 }
 
 /**
- * Whether a standby group gets a message from this kind of source. The sender need not have chosen the group, because it may still have
- * known the plain subscription. If a route or the stopping server's hub has chosen it, only the subscriptions of this server and its leaf
- * nodes count.
+ * Whether a standby group gets a message from this kind of source. The sender need not have chosen
+ * the group, because it may still have known the plain subscription. If a route or the stopping
+ * server's hub has chosen it, only the subscriptions of this server and its leaf nodes count.
  */
 export function isForStandby(match: Match, member: Subscription, kind: u32, isChosen: bool): bool {
   const name = member.queue;

@@ -1,6 +1,7 @@
-// Counts what a consumer on another server still owes to the reply subject of forwarded pull requests, in the same way as the
-// client does. After a failure of the leader, the entry server therefore knows which requests were open.
-// A tally can also mute the failed leader's rejection of a publish that is repeated to its successor.
+// Counts what a consumer on another server still owes to the reply subject of forwarded pull
+// requests, in the same way as the client does. After a failure of the leader, the entry server
+// therefore knows which requests were open. A tally can also mute the failed leader's rejection of
+// a publish that is repeated to its successor.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -19,7 +20,10 @@ const FOUR: u8 = 52;
 /** `{"error"` as a little-endian word. */
 export const REFUSED: u64 = 0x22726f727265227b;
 
-/** `ACK_BYTES` and the reply subject follow. src/wasm/wasm-holds.ts reads and writes the first four fields. */
+/**
+ * `ACK_BYTES` and the reply subject follow. src/wasm/wasm-holds.ts reads and writes the first four
+ * fields.
+ */
 @unmanaged
 export class Tally {
   messages: f64;
@@ -70,7 +74,10 @@ export function closeTally(tally: Tally): void {
   free(changetype<usize>(tally), offsetof<Tally>() + ACK_BYTES + <usize>tally.length);
 }
 
-/** Counts the current message, which came from a link, if it is a delivery or a status that ends a request. */
+/**
+ * Counts the current message, which came from a link, if it is a delivery or a status that ends a
+ * request.
+ */
 export function tallyArrived(): void {
   if (count == 0) {
     return;
@@ -147,8 +154,8 @@ function subtract(tally: Tally, messages: f64, bytes: f64): void {
 }
 
 /**
- * A consumer's final status has either `Nats-Pending-Messages` and `Nats-Pending-Bytes`, in this order, or no header. In the second
- * case nothing is owed any more, and the result is Infinity.
+ * A consumer's final status has either `Nats-Pending-Messages` and `Nats-Pending-Bytes`, in this
+ * order, or no header. In the second case nothing is owed any more, and the result is Infinity.
  */
 function headerNumber(index: u32): f64 {
   const end = message.payload + message.headerLength;

@@ -1,5 +1,6 @@
-// Sends a traced message to links. Each link gets its own hop number at the end of the headers, which distinguishes the traces of
-// the other servers. TypeScript supplies the header block, and it is not parsed here.
+// Sends a traced message to links. Each link gets its own hop number at the end of the headers,
+// which distinguishes the traces of the other servers. TypeScript supplies the header block, and it
+// is not parsed here.
 
 import { LINK_TAKES_TRACES, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -17,7 +18,10 @@ class Following {
   length: u32;
   /** Counts the links that the message was sent to, or would have been. */
   hops: u32;
-  /** Trace only: the message is not delivered to local subscribers, nor to links without trace support. */
+  /**
+   * Trace only: the message is not delivered to local subscribers, nor to links without trace
+   * support.
+   */
   isOnly: u32;
   // The copy sent to a link, and the original values to restore in `message`.
   copy: usize;
@@ -56,7 +60,10 @@ export function isForLinksOnly(): bool {
   return following.isOnly != 0;
 }
 
-/** Replaces `message` with the version for this link, until `endHop`. Returns false if nothing is to be sent to the link. */
+/**
+ * Replaces `message` with the version for this link, until `endHop`. Returns false if nothing is to
+ * be sent to the link.
+ */
 export function beginHop(slot: Slot): bool {
   following.hops++;
   following.copy = 0;

@@ -1,6 +1,8 @@
-// Logs the requests and acknowledgements that this server forwards to other servers, and the responses that may be a stream's.
-// TypeScript reads the log only after a stream has lost its leader. It has two halves, and a full or old half replaces the older one.
-// The payloads of requests that may be publishes are in a separate ring, so that large ones do not displace other entries.
+// Logs the requests and acknowledgements that this server forwards to other servers, and the
+// responses that may be a stream's. TypeScript reads the log only after a stream has lost its
+// leader. It has two halves, and a full or old half replaces the older one. The payloads of
+// requests that may be publishes are in a separate ring, so that large ones do not displace other
+// entries.
 
 import { alloc } from "../memory/arena";
 import { copyBytes } from "../memory/copy";
@@ -14,10 +16,16 @@ import { REFUSED, tallyArrived } from "./tallies";
 
 /** The size of one half. It must match `maxTrafficLogBytes` in src/base/holds.ts. */
 const HALF_BYTES: u32 = 4 * 1024 * 1024;
-/** It must match `maxLoggedPayloadBytes` in src/base/holds.ts. A payload above half of it is not logged. */
+/**
+ * It must match `maxLoggedPayloadBytes` in src/base/holds.ts. A payload above half of it is not
+ * logged.
+ */
 const PAYLOAD_RING_BYTES: u32 = 16 * 1024 * 1024;
 const PAYLOAD_HALF_BYTES: u32 = PAYLOAD_RING_BYTES / 2;
-/** The longest time for which one half of the log or the ring is filled. It must match `maxTrafficLogMillis` in src/base/holds.ts. */
+/**
+ * The longest time for which one half of the log or the ring is filled. It must match
+ * `maxTrafficLogMillis` in src/base/holds.ts.
+ */
 const HALF_MILLIS: f64 = 120_000;
 /** `copyBytes` may write this far beyond its range. */
 const SLACK_BYTES: u32 = 64;
@@ -25,9 +33,13 @@ const SLACK_BYTES: u32 = 64;
 const MAX_SUBJECT_BYTES: usize = 1024;
 /** The longest body of an acknowledgement that is logged: `+TERM`. */
 const MAX_BODY_BYTES: u32 = 5;
-/** The body of a direct get is cut off here. It matches `maxLoggedGetBytes` in src/base/holds.ts. */
+/**
+ * The body of a direct get is cut off here. It matches `maxLoggedGetBytes` in src/base/holds.ts.
+ */
 const MAX_GET_BYTES: u32 = 256;
-/** The end of a PubAck, which has its sequence. It matches `loggedPubAckBytes` in src/base/holds.ts. */
+/**
+ * The end of a PubAck, which has its sequence. It matches `loggedPubAckBytes` in src/base/holds.ts.
+ */
 const PUB_ACK_BYTES: u32 = 16;
 
 // The flags in `Account.logsTraffic`.
@@ -50,7 +62,10 @@ const SPACE: u8 = 32;
 /** The length of `NATS/1.0`, after which a space begins a status. */
 const VERSION_BYTES: u32 = 8;
 
-/** The subject, the reply subject and the body follow, padded to a multiple of eight bytes. Read by src/wasm/wasm-holds.ts. */
+/**
+ * The subject, the reply subject and the body follow, padded to a multiple of eight bytes. Read by
+ * src/wasm/wasm-holds.ts.
+ */
 @unmanaged
 class Entry {
   millis: f64;
@@ -58,7 +73,10 @@ class Entry {
   subjectLength: u16;
   replyLength: u16;
   bodyLength: u32;
-  /** 0 or 3 for a request, 2 for a status, and 1 for any other response. Above `KIND_BITS`, the slot of a leaf node link. */
+  /**
+   * 0 or 3 for a request, 2 for a status, and 1 for any other response. Above `KIND_BITS`, the slot
+   * of a leaf node link.
+   */
   kind: u32;
 }
 
@@ -80,7 +98,10 @@ let older: usize = 0;
 let olderBytes: u32 = 0;
 let total: u64 = 0;
 
-/** One bit for each byte with which the reply subject of a logged JetStream request has begun. Clients choose their inbox prefixes. */
+/**
+ * One bit for each byte with which the reply subject of a logged JetStream request has begun.
+ * Clients choose their inbox prefixes.
+ */
 const inboxInitials: usize = memory.data(32);
 
 /** The memory is allocated on first use. Without it, nothing is logged. */
@@ -195,8 +216,9 @@ function add(replyLength: usize, bodyLength: u32, kind: u32, bodyOffset: u32 = 0
 }
 
 /**
- * The current message, from this kind of source, was sent to the links of `count` subscriptions. Returns whether it has entered the mesh here.
- * A direct get is also logged where it crosses a leaf node link, because its entry server notices no failure beyond that link.
+ * The current message, from this kind of source, was sent to the links of `count` subscriptions.
+ * Returns whether it has entered the mesh here. A direct get is also logged where it crosses a leaf
+ * node link, because its entry server notices no failure beyond that link.
  */
 export function logSent(kind: u32, chosen: usize, count: u32): bool {
   const isGet = isDirectGet();
@@ -286,7 +308,10 @@ function mayBeInbox(): bool {
   );
 }
 
-/** The current message came from a link. A stream responds with JSON, or to an inbox with headers or an empty body. */
+/**
+ * The current message came from a link. A stream responds with JSON, or to an inbox with headers or
+ * an empty body.
+ */
 export function logArrived(isFromMesh: bool): void {
   if (
     !isFromMesh &&

@@ -1,6 +1,7 @@
-// Implements the allocator, with one free list per size class. Callers pass the size to `free`, so allocations have no header.
-// Addresses assigned to a class stay in it, but the pages of large idle pieces can be released; the classes keep the waste below a
-// quarter. Blocks that are only written to sockets come from a separate range:
+// Implements the allocator, with one free list per size class. Callers pass the size to `free`, so
+// allocations have no header. Addresses assigned to a class stay in it, but the pages of large idle
+// pieces can be released; the classes keep the waste below a quarter. Blocks that are only written
+// to sockets come from a separate range:
 //
 //   | pieces ...... >        < ...... blocks | blocks ...... >           |
 //   arenaBase                      readableEnd                           memoryEnd
@@ -25,7 +26,10 @@ class FreePiece {
 const RELEASED: u32 = 2;
 /** Smaller pieces have too few whole pages to be worth a system call. */
 const MIN_RELEASED_BYTES: usize = 32768;
-/** Limits the pages that one call of `idlePieces` offers, because releasing them blocks the event loop. */
+/**
+ * Limits the pages that one call of `idlePieces` offers, because releasing them blocks the event
+ * loop.
+ */
 const MAX_RELEASED_BYTES: usize = 0x4000000;
 
 let arenaNext: usize = arenaBase;
@@ -59,7 +63,10 @@ export function roomFor(size: usize): usize {
   return sizeOfClass(classOf(size));
 }
 
-/** Allocates at least `size` bytes (size > 0), uninitialized and 16-byte aligned. Returns 0 when out of memory. */
+/**
+ * Allocates at least `size` bytes (size > 0), uninitialized and 16-byte aligned. Returns 0 when out
+ * of memory.
+ */
 export function alloc(size: usize): usize {
   const index = classOf(size);
   assert(index > 0 && index < CLASS_COUNT);
@@ -80,7 +87,10 @@ export function alloc(size: usize): usize {
   return piece;
 }
 
-/** Allocates memory that is only written to sockets and is never freed. Returns 0 when out of memory. */
+/**
+ * Allocates memory that is only written to sockets and is never freed. Returns 0 when out of
+ * memory.
+ */
 export function allocUnread(size: usize): usize {
   const isFull = size > memoryEnd - highBlocks;
   if (lowBlocks - size < blocksFloor && !isFull) {
@@ -109,8 +119,9 @@ export function free(piece: usize, size: usize): void {
 }
 
 /**
- * Returns the first of the large pieces that have been free since the previous call, or 0. Each is returned once, and the list is
- * valid until the next allocation. The caller may release their pages, except for the `FreePiece` at their start.
+ * Returns the first of the large pieces that have been free since the previous call, or 0. Each is
+ * returned once, and the list is valid until the next allocation. The caller may release their
+ * pages, except for the `FreePiece` at their start.
  */
 export function idlePieces(): usize {
   let first: u32 = 0;

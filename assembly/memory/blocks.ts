@@ -1,6 +1,7 @@
-// Pools the large blocks of outboxes. A free block is warm while its pages are resident. Blocks that stay idle become cold: their
-// pages can be returned to the operating system, and come back zeroed on reuse. Page faults are slow, so under load warm blocks
-// are kept ready for clients that stop reading.
+// Pools the large blocks of outboxes. A free block is warm while its pages are resident. Blocks
+// that stay idle become cold: their pages can be returned to the operating system, and come back
+// zeroed on reuse. Page faults are slow, so under load warm blocks are kept ready for clients that
+// stop reading.
 
 import { allocUnread, noteSetAside, noteTakenUp } from "./arena";
 import { COLD_CAPACITY, coldBase } from "./layout";
@@ -33,7 +34,10 @@ export function takeBlock(): usize {
   return takeColdBlock();
 }
 
-/** Returns a block whose pages are not resident yet, even if warm blocks exist, or 0 when out of memory. */
+/**
+ * Returns a block whose pages are not resident yet, even if warm blocks exist, or 0 when out of
+ * memory.
+ */
 export function takeColdBlock(): usize {
   if (coldCount > 0) {
     coldCount--;
@@ -43,7 +47,10 @@ export function takeColdBlock(): usize {
   return allocUnread(LARGE_BLOCK);
 }
 
-/** Sets how many blocks stay warm (at least WARM_KEPT). Returns how many more are needed to reach `count`. */
+/**
+ * Sets how many blocks stay warm (at least WARM_KEPT). Returns how many more are needed to reach
+ * `count`.
+ */
 export function keepWarm(count: u32): u32 {
   warmKept = max(count, WARM_KEPT);
   return count > warmCount ? count - warmCount : 0;
@@ -63,7 +70,10 @@ export function idleBlocks(): u32 {
   return idle;
 }
 
-/** Makes one warm block cold and returns its address, so that the caller can release its pages. Returns 0 if there is none. */
+/**
+ * Makes one warm block cold and returns its address, so that the caller can release its pages.
+ * Returns 0 if there is none.
+ */
 export function coolBlock(): usize {
   if (warmBlocks == 0 || coldCount == COLD_CAPACITY) {
     return 0;

@@ -1,5 +1,6 @@
-// Implements the bucket array of a chained hash table, which doubles when records outnumber buckets. Chains are split
-// incrementally as records are added, so no insertion rehashes the whole table. Each record stores its own link and hash.
+// Implements the bucket array of a chained hash table, which doubles when records outnumber
+// buckets. Chains are split incrementally as records are added, so no insertion rehashes the whole
+// table. Each record stores its own link and hash.
 
 import { alloc, free } from "./arena";
 
@@ -10,7 +11,10 @@ export class Buckets {
   /** The mask for the size that the table has once all chains are split. */
   mask: u32;
   count: u32;
-  /** The number of chains so far. Records of a later chain are still in the chain that it will be split from. */
+  /**
+   * The number of chains so far. Records of a later chain are still in the chain that it will be
+   * split from.
+   */
   chains: u32;
 }
 
@@ -43,7 +47,10 @@ export function wantsGrowth(buckets: Buckets): bool {
   return buckets.chains <= mask || (buckets.count > mask && mask < 0x3ffffff);
 }
 
-/** Doubles the array if no chains are left to split. Returns false when out of memory; the table still works, but more slowly. */
+/**
+ * Doubles the array if no chains are left to split. Returns false when out of memory; the table
+ * still works, but more slowly.
+ */
 export function hasChainToSplit(buckets: Buckets): bool {
   const former = buckets.chains;
   if (former <= buckets.mask) {
@@ -60,7 +67,9 @@ export function hasChainToSplit(buckets: Buckets): bool {
   return true;
 }
 
-/** Splits a few chains. `linkOffset` and `hashOffset` locate the link and the hash within a record. */
+/**
+ * Splits a few chains. `linkOffset` and `hashOffset` locate the link and the hash within a record.
+ */
 export function grow(buckets: Buckets, linkOffset: usize, hashOffset: usize): void {
   for (let left = SPLIT_BATCH_SIZE; left > 0 && hasChainToSplit(buckets); left--) {
     const chain = buckets.chains;

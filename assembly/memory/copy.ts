@@ -1,6 +1,6 @@
-// Copies, compares and hashes short byte ranges. A copy runs in 16-byte strides and may touch up to 15 bytes past the end of
-// either range. This is safe because regions end in slack (layout.ts), and the bytes after a destination are written later or
-// never read.
+// Copies, compares and hashes short byte ranges. A copy runs in 16-byte strides and may touch up to
+// 15 bytes past the end of either range. This is safe because regions end in slack (layout.ts), and
+// the bytes after a destination are written later or never read.
 
 import { copy16 } from "./vector";
 

@@ -1,9 +1,13 @@
-// Writes 64-bit numbers in decimal, eight digits at a time. A write may touch up to seven bytes past the last digit.
+// Writes 64-bit numbers in decimal, eight digits at a time. A write may touch up to seven bytes
+// past the last digit.
 
 const HUNDRED_MILLION: u64 = 100_000_000;
 const ZEROS: u64 = 0x3030303030303030;
 
-/** Returns the eight digits of a value below 10^8, one per byte, with the most significant in the lowest byte. */
+/**
+ * Returns the eight digits of a value below 10^8, one per byte, with the most significant in the
+ * lowest byte.
+ */
 function digitsOf(value: u64): u64 {
   // Each step divides all lanes at once, by multiplying with the reciprocal of 10,000, 100 and 10.
   const high = (value * 109_951_163) >> 40;

@@ -1,5 +1,6 @@
-// Compares and copies 16 bytes at once. The runtime offers SIMD on x86-64 only with AVX, so each function also has a scalar form,
-// which the compiler selects for the *.scalar.wasm modules. In a mask, bit n stands for the byte at offset n.
+// Compares and copies 16 bytes at once. The runtime offers SIMD on x86-64 only with AVX, so each
+// function also has a scalar form, which the compiler selects for the *.scalar.wasm modules. In a
+// mask, bit n stands for the byte at offset n.
 
 const ONES: u64 = 0x0101010101010101;
 const LOW_BITS: u64 = 0x7f7f7f7f7f7f7f7f;
@@ -36,7 +37,10 @@ export function maskOfWhitespace(at: usize): i32 {
   return wordMask(load<u64>(at), 32) | (wordMask(load<u64>(at, 8), 32) << 8);
 }
 
-/** The mask of the offsets that contain the letter `first`, with `second` `distance` bytes later. Both match in either case. */
+/**
+ * The mask of the offsets that contain the letter `first`, with `second` `distance` bytes later.
+ * Both match in either case.
+ */
 export function maskOfLetters(at: usize, first: u8, second: u8, distance: usize): i32 {
   if (ASC_FEATURE_SIMD) {
     const lower = i8x16.splat(CASE_BIT);

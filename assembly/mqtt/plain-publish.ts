@@ -1,5 +1,5 @@
-// Defines the parts of the common MQTT message that both directions use: a PUBLISH packet with QoS 0, without flags or
-// properties, whose topic is printable ASCII.
+// Defines the parts of the common MQTT message that both directions use: a PUBLISH packet with QoS
+// 0, without flags or properties, whose topic is printable ASCII.
 
 /** The first byte of the packet. */
 export const PUBLISH: u8 = 0x30;

@@ -1,5 +1,6 @@
-// Translates a run of common MQTT PUBLISH packets into the HPUB frames that src/mqtt would build for them one by one. The frames
-// are then parsed like a NATS client's, so permissions, mappings, limits and back-pressure need no second implementation.
+// Translates a run of common MQTT PUBLISH packets into the HPUB frames that src/mqtt would build
+// for them one by one. The frames are then parsed like a NATS client's, so permissions, mappings,
+// limits and back-pressure need no second implementation.
 
 import { Slot } from "../connection/slot";
 import { copyBytes, writeDecimal } from "../memory/copy";
@@ -17,14 +18,20 @@ import {
   SPACE,
 } from "./plain-publish";
 
-/** The packets are copied to the end of the input window, and the frames are written to its beginning. */
+/**
+ * The packets are copied to the end of the input window, and the frames are written to its
+ * beginning.
+ */
 const packetsBase: usize = windowBase + WINDOW_BYTES - CHUNK_BYTES;
 
 if (WINDOW_BYTES < 2 * CHUNK_BYTES + SLACK_BYTES) {
   ERROR("the window must fit the packets and their frames");
 }
 
-/** The most bytes of a frame besides its payload. A byte of the topic becomes up to three bytes of the subject. */
+/**
+ * The most bytes of a frame besides its payload. A byte of the topic becomes up to three bytes of
+ * the subject.
+ */
 const MAX_FRAME_OVERHEAD: usize = 3 * MAX_TOPIC_BYTES + 64;
 
 // "HPUB", " 25 " and "spBv1.0/" as little-endian words.
@@ -46,7 +53,10 @@ export function mqttFrameBytes(): u32 {
   return frameBytes;
 }
 
-/** Writes the subject of a topic. Returns the address after it, or 0 if the topic has a byte that TypeScript must look at. */
+/**
+ * Writes the subject of a topic. Returns the address after it, or 0 if the topic has a byte that
+ * TypeScript must look at.
+ */
 function writeSubject(target: usize, topic: usize, end: usize): usize {
   let pointer = target;
   let level = target;
@@ -79,7 +89,10 @@ function writeSubject(target: usize, topic: usize, end: usize): usize {
   return pointer;
 }
 
-/** Writes the frame for a packet's bytes after its fixed header. Returns the address after it, or 0 if the packet is not common. */
+/**
+ * Writes the frame for a packet's bytes after its fixed header. Returns the address after it, or 0
+ * if the packet is not common.
+ */
 function writeFrame(slot: Slot, target: usize, start: usize, end: usize, version: u32): usize {
   const topic = start + 2;
   const topicLength = <usize>bswap<u16>(load<u16>(start));
@@ -117,8 +130,8 @@ function writeFrame(slot: Slot, target: usize, start: usize, end: usize, version
 }
 
 /**
- * Translates the `length` bytes at `mqttTarget` up to the first packet that is incomplete or not common, and leaves the frames in
- * the input window. Returns the number of bytes that it has read.
+ * Translates the `length` bytes at `mqttTarget` up to the first packet that is incomplete or not
+ * common, and leaves the frames in the input window. Returns the number of bytes that it has read.
  */
 export function translate(slot: Slot, length: u32, version: u32): u32 {
   const end = packetsBase + <usize>length;

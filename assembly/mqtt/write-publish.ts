@@ -1,5 +1,5 @@
-// Writes the current message to an MQTT client's outbox as a PUBLISH packet, if it is a common one with QoS 0. The bytes are
-// those that src/mqtt would write after receiving a row.
+// Writes the current message to an MQTT client's outbox as a PUBLISH packet, if it is a common one
+// with QoS 0. The bytes are those that src/mqtt would write after receiving a row.
 
 import { append, noteAppended } from "../connection/outbox";
 import { Slot } from "../connection/slot";
@@ -20,13 +20,18 @@ import {
   SPACE,
 } from "./plain-publish";
 
-/** The remaining length of a larger message might not fit in the four bytes that MQTT has for it. */
+/**
+ * The remaining length of a larger message might not fit in the four bytes that MQTT has for it.
+ */
 const MAX_BODY_BYTES: u32 = 0x0fff0000;
 // "/2A" and "/3E" as little-endian words.
 const ESCAPED_STAR: u32 = 0x41322f;
 const ESCAPED_GREATER: u32 = 0x45332f;
 
-/** The packet up to its payload. The fixed header and the topic's length are written directly before the topic. */
+/**
+ * The packet up to its payload. The fixed header and the topic's length are written directly before
+ * the topic.
+ */
 @unmanaged
 class Head {
   /** The number of the message that the other fields describe. */
@@ -43,7 +48,9 @@ const head: Head = changetype<Head>(memory.data(offsetof<Head>()));
 /** Room for a topic of MAX_TOPIC_BYTES, with 8 bytes before it and slack after it. */
 const topic: usize = memory.data(576) + 8;
 
-/** Returns the byte that the escape at `at` stands for, or 0 if there is no escape of three bytes. */
+/**
+ * Returns the byte that the escape at `at` stands for, or 0 if there is no escape of three bytes.
+ */
 function unescaped(at: usize): u8 {
   const word = load<u32>(at) & 0xffffff;
   if (word == ESCAPED_SPACE) {
@@ -94,7 +101,10 @@ function isCommon(): bool {
   );
 }
 
-/** Whether `writePacket` may deliver the current message to this slot. It may not overtake a row that waits for the slot. */
+/**
+ * Whether `writePacket` may deliver the current message to this slot. It may not overtake a row
+ * that waits for the slot.
+ */
 export function takesPacket(slot: Slot): bool {
   // TypeScript applies No Local to the client's own messages.
   if (slot.mqttVersion == 0 || slot.handedRound == rowRound() || slot == message.origin) {
@@ -128,7 +138,10 @@ function encodeHead(version: u32, bodyLength: usize): void {
   head.length = end - start;
 }
 
-/** Whether the client already has the message through another filter. Each shared subscription delivers a copy of its own. */
+/**
+ * Whether the client already has the message through another filter. Each shared subscription
+ * delivers a copy of its own.
+ */
 export function isDuplicate(subscription: Subscription, slot: Slot): bool {
   if (subscription.queue != null) {
     return false;

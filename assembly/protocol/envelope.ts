@@ -1,6 +1,7 @@
-// Decides whether a message from a leaf node or hub exceeds the payload limit only by what a server added to it. Direct gets, service
-// imports and sources add headers, and STREAM.MSG.GET encodes the message in base64. MQTT storage combines several messages in one.
-// The limit applies exactly to all other messages.
+// Decides whether a message from a leaf node or hub exceeds the payload limit only by what a server
+// added to it. Direct gets, service imports and sources add headers, and STREAM.MSG.GET encodes the
+// message in base64. MQTT storage combines several messages in one. The limit applies exactly to
+// all other messages.
 
 import { Slot } from "../connection/slot";
 import { KIND_HUB, KIND_LEAF } from "../delivery/hops";
@@ -15,7 +16,10 @@ const MQTT_PREFIX = "$MQTT.";
 /** Room for a batch of small MQTT messages, or for the topics of a large one. */
 const MAX_MQTT_BATCH_BYTES: i64 = 1024 * 1024;
 
-/** Whether this is a write to the MQTT streams or a read from them. Encoding can enlarge the properties of a message. */
+/**
+ * Whether this is a write to the MQTT streams or a read from them. Encoding can enlarge the
+ * properties of a message.
+ */
 export function isMqttRecord(slot: Slot, subject: usize, subjectStop: usize, size: i64): bool {
   return (
     size <= 2 * <i64>slot.maxPayload + MAX_MQTT_BATCH_BYTES &&

@@ -1,4 +1,5 @@
-// Defines the pending op, which TypeScript must decide on, and the parser's cursor. The numbers match fabric.ts and fabric-ops.ts in src/wasm/.
+// Defines the pending op, which TypeScript must decide on, and the parser's cursor. The numbers
+// match fabric.ts and fabric-ops.ts in src/wasm/.
 
 import { Slot } from "../connection/slot";
 
@@ -8,7 +9,10 @@ export const OUTCOME_OP: i32 = 2;
 export const OUTCOME_FLUSH: i32 = 3;
 export const OUTCOME_STALLED: i32 = 4;
 export const OUTCOME_BEFORE_PUBLISH: i32 = 5;
-/** Internal outcomes. NEXT: the op was handled and parsing continues. UNFINISHED: the remaining bytes are an incomplete op. */
+/**
+ * Internal outcomes. NEXT: the op was handled and parsing continues. UNFINISHED: the remaining
+ * bytes are an incomplete op.
+ */
 export const OUTCOME_NEXT: i32 = -1;
 export const OUTCOME_UNFINISHED: i32 = -2;
 
@@ -60,8 +64,8 @@ export class Op {
 export const op: Op = changetype<Op>(memory.data(offsetof<Op>()));
 
 /**
- * The parser's position. [position, end) is the rest of the current range. While that range is an op assembled in `body`,
- * [nextPosition, nextEnd) is the input in the window that follows it.
+ * The parser's position. [position, end) is the rest of the current range. While that range is an
+ * op assembled in `body`, [nextPosition, nextEnd) is the input in the window that follows it.
  */
 @unmanaged
 export class Cursor {

@@ -1,5 +1,5 @@
-// Parses the client protocol. Each op is either executed in place or left for TypeScript. Verbs are validated byte by byte as
-// they arrive, as in nats-server's parser.
+// Parses the client protocol. Each op is either executed in place or left for TypeScript. Verbs are
+// validated byte by byte as they arrive, as in nats-server's parser.
 
 import { wantsFlush } from "../connection/outbox";
 import {
@@ -50,7 +50,8 @@ const MATCHES: i32 = 0;
 const DIFFERS: i32 = 1;
 const CUT_SHORT: i32 = 2;
 
-// Compares the bytes with a verb, ignoring case. `verb` is a little-endian word of lower-case letters, '+' or '-'.
+// Compares the bytes with a verb, ignoring case. `verb` is a little-endian word of lower-case
+// letters, '+' or '-'.
 function spells(start: usize, end: usize, verb: u64, length: usize): i32 {
   for (let index: usize = 0; index < length; index++) {
     if (start + index >= end) {
@@ -108,7 +109,8 @@ class Line {
 
 const line: Line = changetype<Line>(memory.data(offsetof<Line>()));
 
-// Finds the line at `start` and moves the cursor past it. Returns OUTCOME_NEXT if it is complete and within the length limit.
+// Finds the line at `start` and moves the cursor past it. Returns OUTCOME_NEXT if it is complete
+// and within the length limit.
 function takeLine(slot: Slot, start: usize, end: usize): i32 {
   const lineEnd = lineStop(start, end);
   if (lineEnd >= end) {
@@ -163,7 +165,8 @@ function onlyWhitespace(start: usize, end: usize): i32 {
   return OUTCOME_UNFINISHED;
 }
 
-// Requires whitespace after a verb. Returns OUTCOME_NEXT if it is there, with `line.start` at the first argument.
+// Requires whitespace after a verb. Returns OUTCOME_NEXT if it is there, with `line.start` at the
+// first argument.
 function afterVerb(start: usize, end: usize): i32 {
   if (start >= end) {
     return OUTCOME_UNFINISHED;
@@ -360,7 +363,8 @@ function parseUnsub(slot: Slot, start: usize, end: usize): i32 {
   return OUTCOME_NEXT;
 }
 
-// Parses an op such as CONNECT or INFO, whose argument is the rest of the line after optional whitespace.
+// Parses an op such as CONNECT or INFO, whose argument is the rest of the line after optional
+// whitespace.
 function parseText(slot: Slot, start: usize, end: usize, verb: u64, length: usize, kind: u32): i32 {
   const spelt = spells(start, end, verb, length);
   if (spelt != MATCHES) {
@@ -439,7 +443,10 @@ export function parseOp(slot: Slot, start: usize, end: usize): i32 {
   return parseOther(slot, start, end);
 }
 
-/** Whether this slot's publishes may use the fast path. Only TypeScript changes that, so it is constant during a call. */
+/**
+ * Whether this slot's publishes may use the fast path. Only TypeScript changes that, so it is
+ * constant during a call.
+ */
 function isPlain(slot: Slot): bool {
   const asked = FLAG_CONNECTED | FLAG_VERBOSE | FLAG_PEDANTIC | FLAG_STOPS;
   return (slot.flags & asked) == FLAG_CONNECTED && slot.account.mapped == 0;

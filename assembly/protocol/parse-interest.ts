@@ -1,11 +1,14 @@
 // Parses and applies the lines by which another server adds or removes subscription interest:
 //
-//   RS+ [account] subject [queue [weight]]            RS- [account] subject [queue]            routes, gateways
-//   LS+ cluster [account] subject [queue [weight]]    LS- cluster [account] subject [queue]    routes, for leaf nodes
-//   LS+ subject [queue [weight]]                      LS- subject [queue]                      leaf nodes, hubs
+//   routes, gateways         RS+ [account] subject [queue [weight]]
+//                            RS- [account] subject [queue]
+//   routes, for leaf nodes   LS+ cluster [account] subject [queue [weight]]
+//                            LS- cluster [account] subject [queue]
+//   leaf nodes, hubs         LS+ subject [queue [weight]]
+//                            LS- subject [queue]
 //
-// A line is passed to TypeScript if permissions deny the subject, the link is at its subscription limit, or the account is
-// unknown.
+// A line is passed to TypeScript if permissions deny the subject, the link is at its subscription
+// limit, or the account is unknown.
 
 import { FLAG_DECIDES_SUBSCRIPTIONS, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { isDeniedToSlot } from "../delivery/deliver";
@@ -32,7 +35,9 @@ const MINUS: u8 = 45;
 /** Matches `maxWeight` in src/wasm/fabric-links.ts. */
 const MAX_WEIGHT: i64 = 0x100000;
 
-/** The start and end of each argument present in the line: cluster, account, subject, queue, weight. */
+/**
+ * The start and end of each argument present in the line: cluster, account, subject, queue, weight.
+ */
 const words: usize = memory.data(40);
 const MAX_ARGUMENTS: u32 = 5;
 
@@ -44,7 +49,9 @@ function lengthOf(word: u32): u32 {
   return load<u32>(words + ((<usize>word) << 3), 4) - <u32>startOf(word);
 }
 
-/** Splits the line into arguments. Returns their count, or MAX_ARGUMENTS + 1 if there are too many. */
+/**
+ * Splits the line into arguments. Returns their count, or MAX_ARGUMENTS + 1 if there are too many.
+ */
 function splitWords(start: usize, stop: usize): u32 {
   let count: u32 = 0;
   let pointer = skipWhitespace(start, stop);
@@ -60,7 +67,10 @@ function splitWords(start: usize, stop: usize): u32 {
   return pointer < stop ? MAX_ARGUMENTS + 1 : count;
 }
 
-/** Adds the interest in the split line. `subject` is the index of the subject, which follows the cluster and account. */
+/**
+ * Adds the interest in the split line. `subject` is the index of the subject, which follows the
+ * cluster and account.
+ */
 function takeWords(slot: Slot, account: Account, subject: u32, count: u32, hasCluster: bool): bool {
   const queue = subject + 1;
   const queueLength = count > queue ? lengthOf(queue) : 0;

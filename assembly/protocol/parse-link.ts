@@ -1,10 +1,10 @@
-// Parses the protocol between servers. Messages are delivered in place, interest is applied by parse-interest.ts, and any other
-// line is left to TypeScript.
+// Parses the protocol between servers. Messages are delivered in place, interest is applied by
+// parse-interest.ts, and any other line is left to TypeScript.
 //
-//   RMSG [account] subject [reply | + reply queues | '|' queues] size            route, gateway
-//   LMSG cluster [account] subject [...] header size                             route, for a leaf node's message
-//   LMSG subject [...] size                                                      leaf node, hub
-//   HMSG [account] subject [...] header size                                     all links
+//   route, gateway            RMSG [account] subject [reply | + reply queues | '|' queues] size
+//   route, from a leaf node   LMSG cluster [account] subject [...] header size
+//   leaf node, hub            LMSG subject [...] size
+//   all links                 HMSG [account] subject [...] header size
 
 import { wantsFlush } from "../connection/outbox";
 import { FLAG_CONNECTED, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
@@ -95,7 +95,10 @@ function wordStop(start: usize, end: usize): usize {
   return pointer;
 }
 
-/** Returns the start of the last argument before `stop`. Trailing whitespace must already be trimmed. */
+/**
+ * Returns the start of the last argument before `stop`. Trailing whitespace must already be
+ * trimmed.
+ */
 function lastWord(start: usize, stop: usize): usize {
   let pointer = stop;
   while (pointer > start && !isWhitespace(load<u8>(pointer - 1))) {
@@ -112,7 +115,10 @@ function withoutWhitespace(start: usize, stop: usize): usize {
   return pointer;
 }
 
-/** Parses the reply and queue groups between the subject and the sizes. Returns false if they are malformed. */
+/**
+ * Parses the reply and queue groups between the subject and the sizes. Returns false if they are
+ * malformed.
+ */
 function readTargets(start: usize, stop: usize): bool {
   found.reply = start;
   found.replyStop = start;
@@ -137,7 +143,10 @@ function readTargets(start: usize, stop: usize): bool {
   return first == stop;
 }
 
-/** Parses a message's arguments into `found`. Returns false if one is missing or a size is not a number. */
+/**
+ * Parses a message's arguments into `found`. Returns false if one is missing or a size is not a
+ * number.
+ */
 function readArguments(slot: Slot, verb: u8, start: usize, end: usize): bool {
   let stop = withoutWhitespace(start, end);
   const size = lastWord(start, stop);
@@ -196,7 +205,10 @@ function isSpokenBy(slot: Slot, verb: u8): bool {
   return verb == WITH_HEADERS || (verb == ROUTED ? isRouted : slot.kind != KIND_GATEWAY);
 }
 
-/** Whether a subject mapping applies. Mappings apply to messages from leaf nodes and hubs as they do to those from clients. */
+/**
+ * Whether a subject mapping applies. Mappings apply to messages from leaf nodes and hubs as they do
+ * to those from clients.
+ */
 function isMapped(slot: Slot): bool {
   const account = slot.account;
   if (account.mapped == 0 || (slot.kind != KIND_LEAF && slot.kind != KIND_HUB)) {

@@ -1,5 +1,6 @@
-// Parses PUB and HPUB. The common form is read in one pass; any other form is split into arguments. A message in the common form
-// reuses the control line that the client wrote, with only the verb overwritten.
+// Parses PUB and HPUB. The common form is read in one pass; any other form is split into arguments.
+// A message in the common form reuses the control line that the client wrote, with only the verb
+// overwritten.
 
 import {
   FLAG_ALLOWED,
@@ -74,7 +75,10 @@ const NOT_COMMON: i32 = 1;
 const UNFINISHED: i32 = 2;
 const WRONG: i32 = 3;
 
-/** Returns the end of the one to nine digits at `start`, or 0 if there are none, too many, or no byte follows them yet. */
+/**
+ * Returns the end of the one to nine digits at `start`, or 0 if there are none, too many, or no
+ * byte follows them yet.
+ */
 function shortDigits(start: usize, end: usize): usize {
   const stop = digitsStop(start, end);
   return stop > start && stop - start <= 9 && stop < end ? stop : 0;
@@ -276,7 +280,8 @@ export function parsePublish(
     if (payloadEnd < end && load<u8>(payloadEnd) != CR) {
       return setError(ERROR_UNKNOWN_OPERATION, payloadEnd, end);
     }
-    // This is also set without metering, which may begin later: an assembled op is too large to be saved.
+    // This is also set without metering, which may begin later: an assembled op is too large to be
+    // saved.
     slot.flags |= FLAG_ALLOWED;
     return payloadUnfinished(start, end);
   }
@@ -294,7 +299,8 @@ export function parsePublish(
   return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? reportStall() : outcome;
 }
 
-// Reports an oversized payload. The op includes the headers received so far, so that a requested trace can report the error.
+// Reports an oversized payload. The op includes the headers received so far, so that a requested
+// trace can report the error.
 function tooLarge(isHeader: bool, end: usize): i32 {
   const outcome = setError(ERROR_PAYLOAD, line.start, line.stop);
   if (isHeader) {
@@ -306,7 +312,8 @@ function tooLarge(isHeader: bool, end: usize): i32 {
   return outcome;
 }
 
-// Sends the pedantic-mode error once, as soon as the control line arrives, although the line is parsed again with its payload.
+// Sends the pedantic-mode error once, as soon as the control line arrives, although the line is
+// parsed again with its payload.
 function reportViolation(slot: Slot): void {
   if (
     slot.flags & FLAG_PEDANTIC &&

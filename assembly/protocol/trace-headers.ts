@@ -1,5 +1,6 @@
-// Detects whether a header block may request a message trace. It only searches for the names Nats-Trace-Dest and traceparent;
-// TypeScript parses the block. On a server with MQTT, a block that names Nmqtt-Retain takes the same path.
+// Detects whether a header block may request a message trace. It only searches for the names
+// Nats-Trace-Dest and traceparent; TypeScript parses the block. On a server with MQTT, a block that
+// names Nmqtt-Retain takes the same path.
 
 import { containsByte64, maskOfByte, maskOfLetters } from "../memory/vector";
 import { Account } from "../subject/account";
@@ -51,7 +52,8 @@ function isParent(at: usize): bool {
   return (load<u64>(at) | LOWER_8) == TRACEPAR && (load<u32>(at, 7) | LOWER_4) == RENT;
 }
 
-// Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only where one is found.
+// Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only
+// where one is found.
 function containsDest16(pointer: usize, last: usize): bool {
   let mask = inline.always(maskOfByte(pointer, 68));
   while (mask != 0) {

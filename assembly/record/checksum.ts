@@ -1,5 +1,5 @@
-// Computes the record checksum, XXH64 with seed 0 (the published xxHash algorithm). The input is one range or a sequence of
-// ranges, where all but the last are a multiple of 32 bytes long.
+// Computes the record checksum, XXH64 with seed 0 (the published xxHash algorithm). The input is
+// one range or a sequence of ranges, where all but the last are a multiple of 32 bytes long.
 
 const PRIME_1: u64 = 0x9e3779b185ebca87;
 const PRIME_2: u64 = 0xc2b2ae3d27d4eb4f;

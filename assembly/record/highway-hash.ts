@@ -1,11 +1,15 @@
-// Computes the 64-bit HighwayHash, the checksum in the files of nats-server, and verifies the records of its message blocks.
+// Computes the 64-bit HighwayHash, the checksum in the files of nats-server, and verifies the
+// records of its message blocks.
 
 const PACKET_BYTES: u32 = 32;
 const RECORD_HEAD_BYTES: u32 = 22;
 const RECORD_HASH_BYTES: u32 = 8;
 const HEADERS_FLAG: u32 = 0x80000000;
 
-/** The offsets in a hash's state of its four vectors, its key, and the input that does not fill a packet yet. Each has four 64-bit lanes. */
+/**
+ * The offsets in a hash's state of its four vectors, its key, and the input that does not fill a
+ * packet yet. Each has four 64-bit lanes.
+ */
 const V0: usize = 0;
 const V1: usize = 32;
 const MUL0: usize = 64;
@@ -64,7 +68,10 @@ function addPackets(hash: Highway, start: usize, count: u32): void {
   }
 }
 
-/** The byte order of `zipper`, for the low and the high lane. The lowest hexadecimal digit names the source of the lowest byte. */
+/**
+ * The byte order of `zipper`, for the low and the high lane. The lowest hexadecimal digit names the
+ * source of the lowest byte.
+ */
 const ZIPPER_LOW: u32 = 0x0f1e52c3;
 const ZIPPER_HIGH: u32 = 0x7869da4b;
 
@@ -171,7 +178,10 @@ export function finishHighway(hash: Highway): u64 {
   return load<u64>(hash, V0) + load<u64>(hash, V1) + load<u64>(hash, MUL0) + load<u64>(hash, MUL1);
 }
 
-/** Returns the number of leading bytes that are complete records with valid checksums. message-block.ts has the layout. */
+/**
+ * Returns the number of leading bytes that are complete records with valid checksums.
+ * message-block.ts has the layout.
+ */
 export function checkBlockRecords(hash: Highway, start: usize, length: u32): u32 {
   let done: u32 = 0;
   while (length - done >= RECORD_HEAD_BYTES + RECORD_HASH_BYTES) {

@@ -1,5 +1,6 @@
-// Writes and verifies the checksums of a run of consecutive records. A record starts with its total length (u32) and ends with
-// its checksum (u64), which is the hash of all its preceding bytes XOR the salt of its log.
+// Writes and verifies the checksums of a run of consecutive records. A record starts with its total
+// length (u32) and ends with its checksum (u64), which is the hash of all its preceding bytes XOR
+// the salt of its log.
 
 import { beginSum, finishSum, Sum } from "./checksum";
 
@@ -24,7 +25,10 @@ export function sealRun(sum: Sum, start: usize, length: u32, salt: u64): void {
   }
 }
 
-/** Returns the number of leading bytes that are complete records with valid checksums. The input may be corrupt. */
+/**
+ * Returns the number of leading bytes that are complete records with valid checksums. The input may
+ * be corrupt.
+ */
 export function checkRun(sum: Sum, start: usize, length: u32, salt: u64): u32 {
   const end = start + length;
   let record = start;

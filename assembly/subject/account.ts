@@ -1,9 +1,13 @@
-// Defines the account record: its subscription trie, the generations that invalidate cached matches, and its counters.
+// Defines the account record: its subscription trie, the generations that invalidate cached
+// matches, and its counters.
 
 import { alloc, free } from "../memory/arena";
 import { QueueName } from "./queue-name";
 
-/** Wildcard patterns change the generation of the bucket of their first token, so that unrelated caches survive. */
+/**
+ * Wildcard patterns change the generation of the bucket of their first token, so that unrelated
+ * caches survive.
+ */
 export const GENERATION_BUCKETS: u32 = 16;
 
 @unmanaged
@@ -32,7 +36,9 @@ export class Account {
   name: QueueName | null;
   /** The hub's name for the account, if it differs. */
   beyond: QueueName | null;
-  /** The hash of the name, which the servers of a cluster use to assign accounts to pooled routes. */
+  /**
+   * The hash of the name, which the servers of a cluster use to assign accounts to pooled routes.
+   */
   nameHash: u32;
   /** The account has dedicated routes, so pooled routes do not carry it. */
   hasDedicatedRoute: u32;
@@ -44,7 +50,10 @@ export class Account {
   logsTraffic: u32;
   /** The account has been introduced to all gateways up to this sequence number. */
   knownToGateway: u32;
-  /** Pattern sets, or 0, of the subjects that are inspected for users with permissions (delivery/inspection.ts). */
+  /**
+   * Pattern sets, or 0, of the subjects that are inspected for users with permissions
+   * (delivery/inspection.ts).
+   */
   inspectedForRestricted: u32;
   inspectedForConfined: u32;
   /** All open accounts, in the order of their ids. */
@@ -54,7 +63,10 @@ export class Account {
 }
 
 const LINK_COUNTERS: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
-/** Includes the kind of clients, whose counters are unused, so that the kind of every slot is a valid index. */
+/**
+ * Includes the kind of clients, whose counters are unused, so that the kind of every slot is a
+ * valid index.
+ */
 const LINK_KINDS: usize = 5;
 /** Messages and bytes received, then messages and bytes sent. */
 const LINK_COUNTER_BYTES: usize = 32;
@@ -132,7 +144,10 @@ export function generationBucket(start: usize, length: usize): usize {
   return <usize>((hash ^ (hash >> 4) ^ (hash >> 8)) & (GENERATION_BUCKETS - 1));
 }
 
-/** Returns a number that changes whenever a wildcard pattern that could match this subject is added or removed. */
+/**
+ * Returns a number that changes whenever a wildcard pattern that could match this subject is added
+ * or removed.
+ */
 export function generationOf(account: Account, start: usize, length: usize): u32 {
   const bucket = generationBucket(start, length);
   return (

@@ -1,5 +1,6 @@
-// Advertises the existing interest to a new link, in slices. It walks the tables of literal subjects and of patterns chain by
-// chain, and then the accounts' trie roots. If a table grows meanwhile, some interest is merely advertised twice.
+// Advertises the existing interest to a new link, in slices. It walks the tables of literal
+// subjects and of patterns chain by chain, and then the accounts' trie roots. If a table grows
+// meanwhile, some interest is merely advertised twice.
 
 import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
@@ -29,7 +30,10 @@ const ROOTS: u32 = 3;
 /** The number of chains or accounts visited per call. */
 const SCAN_BATCH_SIZE: u32 = 4096;
 
-/** Numbers the subscription lists as they are advertised, so that each queue group is advertised once per list. */
+/**
+ * Numbers the subscription lists as they are advertised, so that each queue group is advertised
+ * once per list.
+ */
 let lists: u32 = 0;
 
 export function beginWalk(slot: Slot): void {
@@ -41,7 +45,10 @@ function concerns(slot: Slot, account: Account): bool {
   return isOfAll(slot) ? carries(slot, account) : slot.account == account;
 }
 
-/** Advertises a service import among the subscriptions from `first` on, whose subject is in `subjectScratch`. */
+/**
+ * Advertises a service import among the subscriptions from `first` on, whose subject is in
+ * `subjectScratch`.
+ */
 function advertiseImportGroup(slot: Slot, account: Account, first: usize, length: usize): void {
   if (slot.importGroup != null && countOf(first, null, SOURCE_SERVICE_IMPORT, null, 1) > 0) {
     writeLine(slot, account, subjectScratch, length, slot.importGroup, 1, null);
@@ -167,8 +174,8 @@ function advertiseChains(slot: Slot): void {
 }
 
 /**
- * Advertises the next slice to a link. Queued interest changes must be sent first, so that the last line the link receives is
- * correct. Returns false when everything has been advertised.
+ * Advertises the next slice to a link. Queued interest changes must be sent first, so that the last
+ * line the link receives is correct. Returns false when everything has been advertised.
  */
 export function advertiseMore(index: u32): bool {
   const slot = slotAt(index);

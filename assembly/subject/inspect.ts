@@ -1,5 +1,5 @@
-// Exports the subscription operations that TypeScript uses: subscribing, querying and listing. A list is written to the collector
-// as addresses, and the caller must read it immediately.
+// Exports the subscription operations that TypeScript uses: subscribing, querying and listing. A
+// list is written to the collector as addresses, and the caller must read it immediately.
 
 import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
@@ -59,8 +59,9 @@ import {
 import { allNodes, isValidPattern, TrieNode } from "./trie";
 
 /**
- * Adds a subscription, or returns the existing one with this sid. Returns 0 when out of memory or the subject is invalid.
- * `alsoDenied` is a pattern set or 0; a newly created subscription takes ownership of it.
+ * Adds a subscription, or returns the existing one with this sid. Returns 0 when out of memory or
+ * the subject is invalid. `alsoDenied` is a pattern set or 0; a newly created subscription takes
+ * ownership of it.
  */
 export function subscribe(
   index: u32,
@@ -100,13 +101,19 @@ export function subscribe(
   return made == null ? 0 : changetype<usize>(made);
 }
 
-/** Makes the messages of a connection's subscription rows for this receiver. Shadows that are added later inherit that. */
+/**
+ * Makes the messages of a connection's subscription rows for this receiver. Shadows that are added
+ * later inherit that.
+ */
 export function setReceiver(index: u32, subscription: Subscription, receiver: u32): void {
   slotAt(index).receiver = receiver;
   subscription.flags |= SUB_HANDED;
 }
 
-/** Sets the number of messages that a connection's subscription has received, and its auto-unsubscribe limit. */
+/**
+ * Sets the number of messages that a connection's subscription has received, and its
+ * auto-unsubscribe limit.
+ */
 export function setDeliveryCount(subscription: Subscription, delivered: f64, max: u32): void {
   subscription.delivered = <u64>delivered;
   subscription.max = max;
@@ -146,9 +153,10 @@ export function subscribeInternal(
 }
 
 /**
- * Adds a shadow of `primary` to the exporting account. With `showLength` 0, the published subject is delivered unchanged. The
- * shadow of a link's interest has the primary's weight, and `importNumber` in place of a sid; a link has one shadow per import
- * and interest, which a second call returns.
+ * Adds a shadow of `primary` to the exporting account. With `showLength` 0, the published subject
+ * is delivered unchanged. The shadow of a link's interest has the primary's weight, and
+ * `importNumber` in place of a sid; a link has one shadow per import and interest, which a second
+ * call returns.
  */
 export function addShadow(
   primary: Subscription,
@@ -233,9 +241,9 @@ function slotIndexOf(slot: Slot | null): u32 {
 }
 
 /**
- * Returns one field of a subscription: 0 slot, 1 account, 2 sid length, 3 delivered, 4 max, 5 whether it is a shadow, 6 sid
- * address, 7 whether it is internal, 8 queue name length, 9 origin cluster name length, any other: whether it filters denied
- * subjects.
+ * Returns one field of a subscription: 0 slot, 1 account, 2 sid length, 3 delivered, 4 max, 5
+ * whether it is a shadow, 6 sid address, 7 whether it is internal, 8 queue name length, 9 origin
+ * cluster name length, any other: whether it filters denied subjects.
  */
 export function subscriptionField(subscription: Subscription, field: u32): f64 {
   const name = subscription.queue;
@@ -292,7 +300,10 @@ export function hasInterest(account: Account, subject: usize, subjectLength: u32
   return anyInterest(account, subject, subjectLength);
 }
 
-/** Whether there is a subscription to exactly this subject in this queue group, or in no group if the name is empty. Observers do not count. */
+/**
+ * Whether there is a subscription to exactly this subject in this queue group, or in no group if
+ * the name is empty. Observers do not count.
+ */
 export function hasListener(
   account: Account,
   subject: usize,

@@ -1,7 +1,8 @@
-// Queues interest changes for links and TypeScript: a subject that gains its first subscription or loses its last, or a queue
-// group that changes size. Each is queued once with its old weight and recounted when it is reported, so changes that cancel out
-// are not reported. Links are updated when TypeScript polls, or earlier when a request is sent to a link, so that the response
-// can return.
+// Queues interest changes for links and TypeScript: a subject that gains its first subscription or
+// loses its last, or a queue group that changes size. Each is queued once with its old weight and
+// recounted when it is reported, so changes that cancel out are not reported. Links are updated
+// when TypeScript polls, or earlier when a request is sent to a link, so that the response can
+// return.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -19,7 +20,10 @@ export class InterestChange {
   /** The number by which TypeScript identifies the account. */
   accountIndex: u32;
   source: u32;
-  /** The size of the queue group, or for plain interest 1 or 0. It is counted when the change is reported. */
+  /**
+   * The size of the queue group, or for plain interest 1 or 0. It is counted when the change is
+   * reported.
+   */
   weight: u32;
   subject: u32;
   // 16
@@ -104,7 +108,8 @@ function findChange(
 }
 
 /**
- * Queues a change before a subscription is added or removed. Plain interest is unaffected if `max` subscriptions already exist.
+ * Queues a change before a subscription is added or removed. Plain interest is unaffected if `max`
+ * subscriptions already exist.
  */
 function note(
   account: Account,
@@ -257,7 +262,10 @@ export function advertisePending(): void {
   }
 }
 
-/** Empties both queues when one is full. Links are updated now, and TypeScript is later notified that changes were lost. */
+/**
+ * Empties both queues when one is full. Links are updated now, and TypeScript is later notified
+ * that changes were lost.
+ */
 function makeRoom(): void {
   advertisePending();
   while (forTypeScript.first != 0) {
@@ -268,8 +276,8 @@ function makeRoom(): void {
 }
 
 /**
- * Sends all queued changes to links, and then returns the next change for TypeScript, or 0 if there is none. The record is valid
- * until the next call.
+ * Sends all queued changes to links, and then returns the next change for TypeScript, or 0 if there
+ * is none. The record is valid until the next call.
  */
 export function takeChange(): usize {
   if (reported != 0) {

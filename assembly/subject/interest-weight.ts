@@ -1,4 +1,5 @@
-// Counts the interest in one subject by source: the members of a queue group, or whether any plain subscription exists.
+// Counts the interest in one subject by source: the members of a queue group, or whether any plain
+// subscription exists.
 
 import { LINK_IS_ISOLATED, Slot } from "../connection/slot";
 import { Account } from "./account";
@@ -27,8 +28,9 @@ export const SOURCE_UNSHARED: u32 = 6;
 export const SOURCE_LEAF_ONLY: u32 = 7;
 
 /**
- * The origin `_`, which routes use for a leaf node outside any cluster. Interest that reaches an account through a
- * stream import is advertised with it: it ranks as a leaf node's in queue groups, but is withheld from no cluster.
+ * The origin `_`, which routes use for a leaf node outside any cluster. Interest that reaches an
+ * account through a stream import is advertised with it: it ranks as a leaf node's in queue groups,
+ * but is withheld from no cluster.
  */
 const noCluster: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 1));
 noCluster.users = 1;
@@ -60,8 +62,9 @@ export function originCluster(subscription: Subscription): QueueName | null {
 }
 
 /**
- * Returns the cluster of the leaf node that has this interest, directly or behind a route; otherwise null. Changes are tracked
- * per origin, because a leaf node is not sent its own cluster's interest, and routes are sent each cluster's separately.
+ * Returns the cluster of the leaf node that has this interest, directly or behind a route;
+ * otherwise null. Changes are tracked per origin, because a leaf node is not sent its own cluster's
+ * interest, and routes are sent each cluster's separately.
  */
 export function originOf(subscription: Subscription): QueueName | null {
   const slot = subscription.slot;
@@ -72,8 +75,9 @@ export function originOf(subscription: Subscription): QueueName | null {
 }
 
 /**
- * Whether the link of this subscription is excluded from traffic of its own cluster. A hub's stream import does
- * connect two accounts of one leaf cluster; a leaf node's import never connects two accounts of its hub.
+ * Whether the link of this subscription is excluded from traffic of its own cluster. A hub's stream
+ * import does connect two accounts of one leaf cluster; a leaf node's import never connects two
+ * accounts of its hub.
  */
 export function isOfCluster(subscription: Subscription, slot: Slot, cluster: QueueName): bool {
   return slot.cluster == cluster && !(subscription.flags & SUB_SHADOW && slot.kind == SOURCE_LEAF);
@@ -89,12 +93,17 @@ export function firstOf(account: Account, subject: usize, length: usize): usize 
   return entry == null ? 0 : entry.first;
 }
 
-/** A link's queue subscription counts as its advertised weight. Any other subscription counts as 1. */
+/**
+ * A link's queue subscription counts as its advertised weight. Any other subscription counts as 1.
+ */
 export function weightOf(subscription: Subscription): u32 {
   return subscription.flags & SUB_LINK && subscription.queue != null ? subscription.max : 1;
 }
 
-/** Sums the weights of the subscriptions from `first` on with this group, source and origin. Stops at `max`. */
+/**
+ * Sums the weights of the subscriptions from `first` on with this group, source and origin. Stops
+ * at `max`.
+ */
 export function countOf(
   first: usize,
   queue: QueueName | null,
@@ -119,7 +128,8 @@ export function countOf(
 }
 
 /**
- * Whether the subscription may be advertised to this link. `sources` has a bit per source. Interest never returns to its origin.
+ * Whether the subscription may be advertised to this link. `sources` has a bit per source. Interest
+ * never returns to its origin.
  */
 export function isFor(subscription: Subscription, slot: Slot, sources: u32): bool {
   const other = subscription.slot;
@@ -138,7 +148,10 @@ export function isFor(subscription: Subscription, slot: Slot, sources: u32): boo
   );
 }
 
-/** Sums the weights of the subscriptions from `first` on in this group that may be advertised to the link. Stops at `max`. */
+/**
+ * Sums the weights of the subscriptions from `first` on in this group that may be advertised to the
+ * link. Stops at `max`.
+ */
 export function countFor(
   first: usize,
   queue: QueueName | null,

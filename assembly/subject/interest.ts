@@ -1,5 +1,5 @@
-// Adds and removes subscriptions, and invalidates the affected cached matches. Literal subjects are stored in the subject table,
-// and wildcard patterns in the account's trie.
+// Adds and removes subscriptions, and invalidates the affected cached matches. Literal subjects are
+// stored in the subject table, and wildcard patterns in the account's trie.
 
 import { Slot } from "../connection/slot";
 import { subjectScratch } from "../memory/layout";
@@ -58,7 +58,10 @@ export function nodeOf(subscription: Subscription): TrieNode {
   return changetype<TrieNode>(subscription.list - offset);
 }
 
-/** Returns the subscription that a shadow represents, or the subscription itself if it is not a shadow. */
+/**
+ * Returns the subscription that a shadow represents, or the subscription itself if it is not a
+ * shadow.
+ */
 export function primaryOf(subscription: Subscription): Subscription {
   if (subscription.flags & SUB_SHADOW) {
     const extension = changetype<Extension>(<usize>subscription.extension);
@@ -148,7 +151,10 @@ function insertPattern(
   return true;
 }
 
-/** Links a subscription to a valid subject. When out of memory, frees the subscription and returns false. */
+/**
+ * Links a subscription to a valid subject. When out of memory, frees the subscription and returns
+ * false.
+ */
 export function insert(
   account: Account,
   subscription: Subscription,
@@ -217,7 +223,9 @@ export function subscribe(
   return subscription;
 }
 
-/** Attaches a shadow, with the given extension, to its primary. Returns false when out of memory. */
+/**
+ * Attaches a shadow, with the given extension, to its primary. Returns false when out of memory.
+ */
 export function tieShadow(primary: Subscription, shadow: Subscription, extension: Extension): bool {
   if (primary.extension == 0) {
     const own = newExtension();
@@ -265,7 +273,10 @@ function removeExtension(subscription: Subscription): void {
   subscription.extension = 0;
 }
 
-/** Sets a deny list for this subscription only, which takes ownership of the set. Returns false when out of memory. */
+/**
+ * Sets a deny list for this subscription only, which takes ownership of the set. Returns false when
+ * out of memory.
+ */
 export function denyAlso(subscription: Subscription, set: PatternSet): bool {
   const extension = newExtension();
   if (extension == null) {
@@ -314,7 +325,8 @@ function bumpOfNode(account: Account, record: usize, _isTail: bool): void {
 
 /** Removes and frees a subscription and its shadows. */
 export function removeSubscription(subscription: Subscription): void {
-  // Shadows go first, so that they are not counted as remaining interest. The extension stays until the departure is noted.
+  // Shadows go first, so that they are not counted as remaining interest. The extension stays until
+  // the departure is noted.
   let shadow = firstShadowOf(subscription);
   while (shadow != null) {
     removeSubscription(shadow);
@@ -350,12 +362,18 @@ export function removeSubscription(subscription: Subscription): void {
   freeSubscription(subscription);
 }
 
-/** Records a subscription that reached its message limit. `removeSpent` removes it after the delivery has finished. */
+/**
+ * Records a subscription that reached its message limit. `removeSpent` removes it after the
+ * delivery has finished.
+ */
 export function noteSpent(subscription: Subscription): void {
   collect(<u32>changetype<usize>(subscription));
 }
 
-/** Removes the subscriptions that reached their limit. The match stays readable until it is released. */
+/**
+ * Removes the subscriptions that reached their limit. The match stays readable until it is
+ * released.
+ */
 export function removeSpent(match: Match): void {
   if (match.entry != 0 && !isKeptByPrefix(match)) {
     detachMatch(changetype<SubjectEntry>(<usize>match.entry));

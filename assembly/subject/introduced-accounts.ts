@@ -1,8 +1,10 @@
-// Introduces accounts to gateways. A remote server accepts gateway interest only in accounts that were announced to it, so each
-// account is announced once per gateway, before its first interest:
+// Introduces accounts to gateways. A remote server accepts gateway interest only in accounts that
+// were announced to it, so each account is announced once per gateway, before its first interest:
 //
-//   INFO {"gateway_cmd":2,"gateway":"<this cluster>","gateway_cmd_payload":"<account in base64>"}       interest list starts
-//   INFO {"gateway_cmd":3,...}                                                                          interest-only from now on
+//   The interest list starts:
+//   INFO {"gateway_cmd":2,"gateway":"<this cluster>","gateway_cmd_payload":"<account in base64>"}
+//   The account is interest-only from now on:
+//   INFO {"gateway_cmd":3,...}
 
 import { append, noteAppended } from "../connection/outbox";
 import { Slot, slotAt } from "../connection/slot";
@@ -22,7 +24,10 @@ const lineEnd: usize = memory.data<u8>([34, 125, 13, 10]);
 
 /** The line up to the account name, or null if there are no gateways. */
 let beginning: QueueName | null = null;
-/** The last sequence number assigned. Gateways are numbered in the order in which advertising to them began. */
+/**
+ * The last sequence number assigned. Gateways are numbered in the order in which advertising to
+ * them began.
+ */
 let newest: u32 = 0;
 
 /** `INFO {"gateway_cmd":2,"gateway":"...","gateway_cmd_payload":"` */
@@ -86,7 +91,8 @@ function putCommand(slot: Slot, text: QueueName, command: u8, name: QueueName): 
 }
 
 /**
- * Introduces the account to all gateways that do not know it yet. Call it before advertising its interest to the gateway `to`.
+ * Introduces the account to all gateways that do not know it yet. Call it before advertising its
+ * interest to the gateway `to`.
  */
 export function introduce(account: Account, to: Slot, first: u32): void {
   const text = beginning;

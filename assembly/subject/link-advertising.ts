@@ -1,9 +1,12 @@
-// Advertises subscription interest to links. A link either belongs to one account and is listed on it, or carries its share of
-// all accounts.
+// Advertises subscription interest to links. A link either belongs to one account and is listed on
+// it, or carries its share of all accounts.
 //
-//   RS+ [account] subject [queue weight]              RS- [account] subject [queue]              routes, gateways
-//   LS+ cluster [account] subject [queue weight]      LS- cluster [account] subject [queue]      routes, for leaf nodes
-//   LS+ subject [queue weight]                        LS- subject [queue]                        leaf nodes, hubs
+//   routes, gateways         RS+ [account] subject [queue weight]
+//                            RS- [account] subject [queue]
+//   routes, for leaf nodes   LS+ cluster [account] subject [queue weight]
+//                            LS- cluster [account] subject [queue]
+//   leaf nodes, hubs         LS+ subject [queue weight]
+//                            LS- subject [queue]
 
 import { append, noteAppended } from "../connection/outbox";
 import {
@@ -46,7 +49,8 @@ const marks: usize = memory.data<u8>([SPACE, 13, 10]);
 const space: usize = marks;
 const lineEnd: usize = marks + 1;
 
-// Prefixes that are exempt from permissions on leaf node links, because loop detection and response routing need them.
+// Prefixes that are exempt from permissions on leaf node links, because loop detection and response
+// routing need them.
 const LOOP: u64 = 0x2e53444c24; // $LDS.
 const GATEWAY_REPLY: u64 = 0x2e5f52475f; // _GR_.
 const SERVICE_REPLY: u32 = 0x2e5f525f; // _R_.
@@ -143,7 +147,10 @@ function isExempt(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Whether the remote side may publish to the subject, which also permits advertising interest in it. */
+/**
+ * Whether the remote side may publish to the subject, which also permits advertising interest in
+ * it.
+ */
 export function mayPeerPublish(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
@@ -153,7 +160,10 @@ export function mayPeerPublish(slot: Slot, subject: usize, length: usize): bool 
   );
 }
 
-/** Also allows a wildcard on a leaf node link if only part of it is permitted. The remote side sends only the permitted part. */
+/**
+ * Also allows a wildcard on a leaf node link if only part of it is permitted. The remote side sends
+ * only the permitted part.
+ */
 function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null || mayPeerPublish(slot, subject, length)) {
@@ -174,7 +184,10 @@ function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Whether the subject is the source of a mapping. It is advertised on leaf node links even without a subscriber. */
+/**
+ * Whether the subject is the source of a mapping. It is advertised on leaf node links even without
+ * a subscriber.
+ */
 function isAlwaysAdvertised(slot: Slot, account: Account, subject: usize, length: usize): bool {
   const mapped = changetype<PatternSet | null>(<usize>account.mapped);
   const isOfLeaf = slot.kind == SOURCE_LEAF || slot.kind == SOURCE_HUB;
@@ -189,7 +202,10 @@ function putWord(slot: Slot, start: usize, length: usize): usize {
   return put(slot, space, 1) + put(slot, start, length);
 }
 
-/** Writes one interest line. `weight` 0 removes the interest. `origin` is the cluster of a leaf node. */
+/**
+ * Writes one interest line. `weight` 0 removes the interest. `origin` is the cluster of a leaf
+ * node.
+ */
 export function writeLine(
   slot: Slot,
   account: Account,
@@ -240,7 +256,10 @@ export function writeLine(
   noteAppended(slot, written + put(slot, lineEnd, 2));
 }
 
-/** Advertises a subject that has become the source of a mapping, or withdraws one that nothing else needs any more. */
+/**
+ * Advertises a subject that has become the source of a mapping, or withdraws one that nothing else
+ * needs any more.
+ */
 export function advertiseMapping(index: u32, subject: usize, length: u32): void {
   const slot = slotAt(index);
   const account = slot.account;
@@ -257,8 +276,8 @@ export function advertiseMapping(index: u32, subject: usize, length: u32): void 
 }
 
 /**
- * Asks the account's leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws it, except from
- * leaf nodes that have been asked for it on behalf of a subscription.
+ * Asks the account's leaf nodes for a reply subject before the hub's interest in it arrives. Weight
+ * 0 withdraws it, except from leaf nodes that have been asked for it on behalf of a subscription.
  */
 export function advertiseReply(account: Account, reply: usize, length: usize, weight: u32): void {
   if (!isValidPattern(reply, length) || hasWildcard(reply, length)) {
@@ -277,7 +296,10 @@ export function advertiseReply(account: Account, reply: usize, length: usize, we
   }
 }
 
-/** Advertises one change from one source to a link. The subscription lists already reflect the change. */
+/**
+ * Advertises one change from one source to a link. The subscription lists already reflect the
+ * change.
+ */
 function advertiseToLink(
   slot: Slot,
   account: Account,

@@ -1,5 +1,5 @@
-// Stores the subscription interest that other servers advertise. It has no sid, so it is indexed in the sid table by a hash of
-// its account, subject, queue group and origin cluster.
+// Stores the subscription interest that other servers advertise. It has no sid, so it is indexed in
+// the sid table by a hash of its account, subject, queue group and origin cluster.
 
 import { Slot, slotAt } from "../connection/slot";
 import { hashBytes } from "../memory/copy";
@@ -73,7 +73,10 @@ function setWeight(subscription: Subscription, weight: u32): void {
   subscription.max = weight;
 }
 
-/** Changes the number of queue members behind a link, also in the accounts that the interest imports from. */
+/**
+ * Changes the number of queue members behind a link, also in the accounts that the interest imports
+ * from.
+ */
 function weigh(subscription: Subscription, weight: u32): void {
   if (subscription.max == weight) {
     return;
@@ -86,7 +89,10 @@ function weigh(subscription: Subscription, weight: u32): void {
   }
 }
 
-/** Adds a link's interest, or updates its weight if it exists. Returns 0 when out of memory or the subject is invalid. */
+/**
+ * Adds a link's interest, or updates its weight if it exists. Returns 0 when out of memory or the
+ * subject is invalid.
+ */
 export function subscribeLink(
   index: u32,
   account: Account,

@@ -1,5 +1,6 @@
-// Finds the subscriptions that match a subject, in the literal table and the wildcard trie, and compiles them into a match. A
-// match lists plain subscriptions oldest first, then the members of each queue group, with groups ordered by their oldest member.
+// Finds the subscriptions that match a subject, in the literal table and the wildcard trie, and
+// compiles them into a match. A match lists plain subscriptions oldest first, then the members of
+// each queue group, with groups ordered by their oldest member.
 
 import { alloc, free } from "../memory/arena";
 import { DOORKEEPER_BITS, DOORKEEPER_LIMIT, doorkeeperBase } from "../memory/layout";
@@ -94,8 +95,9 @@ function collectList(first: u32): void {
 }
 
 /**
- * Visits the nodes that match a subject, depth first and literal before `*`. With `collects`, it collects their subscriptions;
- * otherwise it returns true at the first match. It backtracks along parent links, so a subject may have any number of tokens.
+ * Visits the nodes that match a subject, depth first and literal before `*`. With `collects`, it
+ * collects their subscriptions; otherwise it returns true at the first match. It backtracks along
+ * parent links, so a subject may have any number of tokens.
  */
 function search(root: usize, start: usize, end: usize, collects: bool): bool {
   let node = changetype<TrieNode>(root);
@@ -128,7 +130,10 @@ function search(root: usize, start: usize, end: usize, collects: bool): bool {
   return false;
 }
 
-/** `stop` is the end of the token that selects the node's children, and `literal` is the child for that token. */
+/**
+ * `stop` is the end of the token that selects the node's children, and `literal` is the child for
+ * that token.
+ */
 function visit(node: TrieNode, literal: usize, stop: usize, end: usize, collects: bool): bool {
   if (!collects) {
     return node.firstTail != 0 || (stop == end && (firstAt(literal) | firstAt(node.star)) != 0);
@@ -208,7 +213,8 @@ export function matchGroups(match: Match): usize {
   return matchItems(match) + 4 * <usize>match.total;
 }
 
-// Compiles the collected subscriptions into a match. Returns 0 if there are none, or when out of memory.
+// Compiles the collected subscriptions into a match. Returns 0 if there are none, or when out of
+// memory.
 function compile(): usize {
   const count = collector.count;
   if (count == 0) {
@@ -349,13 +355,15 @@ function use(entry: SubjectEntry): usize {
 }
 
 /**
- * Returns the match of a subject, or 0 if there is no interest. The caller must call `releaseMatch`, which frees an uncached
- * match. `isOnce` marks a single-use subject, such as a request's inbox, which is not cached because it would only evict others.
+ * Returns the match of a subject, or 0 if there is no interest. The caller must call
+ * `releaseMatch`, which frees an uncached match. `isOnce` marks a single-use subject, such as a
+ * request's inbox, which is not cached because it would only evict others.
  */
 export function findMatch(account: Account, start: usize, length: usize, isOnce: bool): usize {
   matches++;
   const hash = subjectHash(account, start, length);
-  // The compiler inlines only functions with a single caller, and the call costs a small publish several per cent.
+  // The compiler inlines only functions with a single caller, and the call costs a small publish
+  // several per cent.
   const entry = inline.always(findEntry(account, start, length, hash));
   if (entry != null && isFresh(account, entry)) {
     rememberEntry(entry);
@@ -366,7 +374,10 @@ export function findMatch(account: Account, start: usize, length: usize, isOnce:
     : matchUncached(account, start, length, hash, entry, isOnce);
 }
 
-/** Like `findMatch`, for a client's publish. A publisher often repeats its subject, which then needs no hash and no call. */
+/**
+ * Like `findMatch`, for a client's publish. A publisher often repeats its subject, which then needs
+ * no hash and no call.
+ */
 export function findPublished(account: Account, start: usize, length: usize): usize {
   const entry = repeatedEntry(account, start, length);
   if (entry != null && isFresh(account, entry)) {
@@ -377,8 +388,9 @@ export function findPublished(account: Account, start: usize, length: usize): us
 }
 
 /**
- * Like `findMatch`, for a reply subject, which is usually single-use. Having a second caller also keeps the compiler from
- * inlining `matchUncached` into `findMatch`, which would slow a publish to a cached subject by five per cent.
+ * Like `findMatch`, for a reply subject, which is usually single-use. Having a second caller also
+ * keeps the compiler from inlining `matchUncached` into `findMatch`, which would slow a publish to
+ * a cached subject by five per cent.
  */
 export function findListeners(account: Account, start: usize, length: usize): usize {
   matches++;

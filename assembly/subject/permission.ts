@@ -1,5 +1,6 @@
-// Decides whether a connection may publish to or receive a subject. It implements pattern sets, whose recent results share one
-// direct-mapped cache, and tracks the reply subjects that allow_responses permits.
+// Decides whether a connection may publish to or receive a subject. It implements pattern sets,
+// whose recent results share one direct-mapped cache, and tracks the reply subjects that
+// allow_responses permits.
 
 import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -26,7 +27,10 @@ import {
   tokenEnd,
 } from "./trie";
 
-/** A set of patterns, stored as a trie. A list head marks the end of a pattern, and links to the next marked list. */
+/**
+ * A set of patterns, stored as a trie. A list head marks the end of a pattern, and links to the
+ * next marked list.
+ */
 @unmanaged
 export class PatternSet {
   /** A unique id that is never reused, because cached results refer to it. */
@@ -165,7 +169,10 @@ function isToken(node: TrieNode, start: usize, length: usize): bool {
   );
 }
 
-/** Whether the given pattern overlaps the one that ends at this node, followed by `>` if `hasTail` is set. */
+/**
+ * Whether the given pattern overlaps the one that ends at this node, followed by `>` if `hasTail`
+ * is set.
+ */
 function sharesSubjects(record: usize, hasTail: bool, start: usize, end: usize): bool {
   const lastDot = end - 2;
   const isOpen = load<u8>(end - 1) == TAIL && (lastDot < start || load<u8>(lastDot) == DOT);
@@ -196,7 +203,9 @@ function sharesSubjects(record: usize, hasTail: bool, start: usize, end: usize):
   return true;
 }
 
-/** Whether some subject matches both this pattern and a pattern of the set. It scans the whole set. */
+/**
+ * Whether some subject matches both this pattern and a pattern of the set. It scans the whole set.
+ */
 export function overlaps(set: PatternSet, start: usize, length: usize): bool {
   let list: usize = set.firstList;
   while (list > LAST_LIST) {
@@ -210,7 +219,10 @@ export function overlaps(set: PatternSet, start: usize, length: usize): bool {
   return false;
 }
 
-/** Permissions, shared between slots. A `responseMillis` or `responseMax` of 0 or less means no limit. */
+/**
+ * Permissions, shared between slots. A `responseMillis` or `responseMax` of 0 or less means no
+ * limit.
+ */
 @unmanaged
 export class PermissionSet {
   /** Null allows everything. */
@@ -372,7 +384,10 @@ export function isAwaited(
   return reply != null && !isExpired(reply, set, nowMillis);
 }
 
-/** Counts one response and returns whether it is permitted. The reply is removed after its last use or if it has expired. */
+/**
+ * Counts one response and returns whether it is permitted. The reply is removed after its last use
+ * or if it has expired.
+ */
 export function useReply(
   slot: Slot,
   set: PermissionSet,

@@ -1,6 +1,7 @@
-// Caches matches by a prefix that many subjects share. A client's inboxes differ only in their last token, and a consumer's
-// acknowledgement subjects in their last five, and usually one pattern matches them all. A match is cached only if it does not
-// depend on the remaining tokens. It is evicted on a collision, and becomes stale when a pattern is added or removed.
+// Caches matches by a prefix that many subjects share. A client's inboxes differ only in their last
+// token, and a consumer's acknowledgement subjects in their last five, and usually one pattern
+// matches them all. A match is cached only if it does not depend on the remaining tokens. It is
+// evicted on a collision, and becomes stale when a pattern is added or removed.
 
 import { free } from "../memory/arena";
 import { equalBytes, hashBytes } from "../memory/copy";
@@ -10,7 +11,10 @@ import { DOT } from "./trie";
 
 /** Direct mapped, a power of two. */
 const CAPACITY: u32 = 64;
-/** Larger matches are not cached here. They belong in the subject table, which accounts for their size. */
+/**
+ * Larger matches are not cached here. They belong in the subject table, which accounts for their
+ * size.
+ */
 const MAX_MATCH_BYTES: u32 = 4096;
 /** Longer prefixes are not cached. */
 const MAX_PREFIX_BYTES: usize = 88;
@@ -40,14 +44,20 @@ if (
 
 /** "$JS.ACK." as a little-endian word. */
 const ACK_WORD: u64 = 0x2e4b43412e534a24;
-/** The varying tokens of an acknowledgement subject: delivery count, both sequences, timestamp and pending count. */
+/**
+ * The varying tokens of an acknowledgement subject: delivery count, both sequences, timestamp and
+ * pending count.
+ */
 const ACK_TOKENS: u32 = 5;
 
 export function isAcknowledgement(start: usize, length: usize): bool {
   return length > 8 && load<u64>(start) == ACK_WORD;
 }
 
-/** Returns the length of the shared prefix, including its last dot, or 0 if there is none or a later token is empty. */
+/**
+ * Returns the length of the shared prefix, including its last dot, or 0 if there is none or a later
+ * token is empty.
+ */
 function sharedLength(start: usize, length: usize): usize {
   let left: u32 = isAcknowledgement(start, length) ? ACK_TOKENS : 1;
   let behind = DOT;
@@ -94,8 +104,9 @@ export function matchOfPrefix(account: Account, start: usize, length: usize): us
 }
 
 /**
- * Caches a match for all subjects with the same prefix, which all have the same number of tokens. The caller ensures that the
- * match does not depend on the last token. `reach` is the end of the last token whose text affected it.
+ * Caches a match for all subjects with the same prefix, which all have the same number of tokens.
+ * The caller ensures that the match does not depend on the last token. `reach` is the end of the
+ * last token whose text affected it.
  */
 export function rememberPrefix(
   account: Account,

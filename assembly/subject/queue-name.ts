@@ -1,5 +1,5 @@
-// Interns queue group names, so that two subscriptions are in the same group if they point to the same record. Cluster and
-// account names use these records too.
+// Interns queue group names, so that two subscriptions are in the same group if they point to the
+// same record. Cluster and account names use these records too.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -11,12 +11,18 @@ export class QueueName {
   next: u32;
   hash: u32;
   users: u32;
-  /** The group's index in the match being compiled, and the compilation for which that index is valid. */
+  /**
+   * The group's index in the match being compiled, and the compilation for which that index is
+   * valid.
+   */
   group: u32;
   compilation: u32;
   /** The sequence number of the last message from a link that named this group. */
   namedBy: u32;
-  /** The number of the last subscription list for which this group was advertised (initial-interest.ts). */
+  /**
+   * The number of the last subscription list for which this group was advertised
+   * (initial-interest.ts).
+   */
   advertisedIn: u32;
   /** The account that has this name on links, or null. */
   account: Account | null;

@@ -1,5 +1,6 @@
-// Defines the extension record for state that few subscriptions need: the links between a subscription and its shadows in other
-// accounts (stream imports), the template that transforms the delivered subject, and a per-subscription deny list.
+// Defines the extension record for state that few subscriptions need: the links between a
+// subscription and its shadows in other accounts (stream imports), the template that transforms the
+// delivered subject, and a per-subscription deny list.
 
 import { alloc, free } from "../memory/arena";
 import { QueueName, releaseQueueName } from "./queue-name";
@@ -20,8 +21,9 @@ export class Extension {
   cluster: QueueName | null;
 }
 
-// A compiled template is a sequence of pieces: length u32, kind u8, and for LITERAL that many bytes. For TOKEN, the length field
-// is the index of a token of the published subject. For REST, it is the index of the first of the remaining tokens.
+// A compiled template is a sequence of pieces: length u32, kind u8, and for LITERAL that many
+// bytes. For TOKEN, the length field is the index of a token of the published subject. For REST, it
+// is the index of the first of the remaining tokens.
 const LITERAL: u8 = 0;
 const TOKEN: u8 = 1;
 const REST: u8 = 2;
@@ -52,7 +54,8 @@ function isDigit(byte: u8): bool {
   return byte >= 48 && byte <= 57;
 }
 
-// Returns the token index of a pattern's n-th wildcard (from 1), shifted left by one. The low bit is set for `>`.
+// Returns the token index of a pattern's n-th wildcard (from 1), shifted left by one. The low bit
+// is set for `>`.
 function wildcardAt(pattern: usize, end: usize, wanted: u32): u32 {
   let token = pattern;
   let index: u32 = 0;
@@ -101,8 +104,8 @@ function writeLiteral(target: usize, from: usize, stop: usize): usize {
 }
 
 /**
- * Compiles a template whose tokens $1, $2... refer to the wildcards of a pattern. A number without a corresponding wildcard stays
- * literal. Returns false when out of memory.
+ * Compiles a template whose tokens $1, $2... refer to the wildcards of a pattern. A number without
+ * a corresponding wildcard stays literal. Returns false when out of memory.
  */
 export function compileShow(
   extension: Extension,
@@ -167,7 +170,8 @@ function applyTemplate(extension: Extension, subject: usize, length: usize, targ
   const end = subject + length;
   let piece: usize = extension.show;
   let written: u64 = 0;
-  // Placeholders are usually in ascending order, so the search for a token continues from the previous one.
+  // Placeholders are usually in ascending order, so the search for a token continues from the
+  // previous one.
   let token = subject;
   let tokenIndex: u32 = 0;
   while (true) {

@@ -1,5 +1,6 @@
-// Implements the table of literal subjects. An entry contains the subscriptions to exactly that subject, and its cached match. An
-// entry without subscriptions is only a cache entry, which the ring (a clock algorithm) may evict.
+// Implements the table of literal subjects. An entry contains the subscriptions to exactly that
+// subject, and its cached match. An entry without subscriptions is only a cache entry, which the
+// ring (a clock algorithm) may evict.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -39,7 +40,10 @@ export class Match {
   groups: u32;
   /** The number of subscriptions, counting plain ones and queue group members. */
   total: u32;
-  /** Which of SUB_LINK, SUB_GATE and SUB_OBSERVER the subscriptions have; a standby counts as a link. Any of them requires `deliverWithLinks`. */
+  /**
+   * Which of SUB_LINK, SUB_GATE and SUB_OBSERVER the subscriptions have; a standby counts as a
+   * link. Any of them requires `deliverWithLinks`.
+   */
   links: u32;
   // then `total` subscriptions, plain ones first; then start and count of each group
 }
@@ -165,7 +169,8 @@ export function dropEntry(entry: SubjectEntry): void {
   free(changetype<usize>(entry), offsetof<SubjectEntry>() + <usize>entry.length);
 }
 
-// Advances the clock hand to a position that is empty or was not used since the last pass, and frees it. Never evicts `kept`.
+// Advances the clock hand to a position that is empty or was not used since the last pass, and
+// frees it. Never evicts `kept`.
 function freeRingPosition(kept: SubjectEntry): u32 {
   while (true) {
     const position = ringHand;
@@ -210,7 +215,9 @@ export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): v
   }
 }
 
-/** Drops all cached entries of an account that has no subscriptions left, so that it can be closed. */
+/**
+ * Drops all cached entries of an account that has no subscriptions left, so that it can be closed.
+ */
 export function dropCachedOf(account: Account): void {
   for (let position: u32 = 0; position < CACHE_CAPACITY && cachedEntries > 0; position++) {
     const record: usize = load<u32>(cacheRingBase + ((<usize>position) << 2));

@@ -1,4 +1,5 @@
-// Defines the subscription record and the lists it is linked into, and the table that finds a subscription by slot and sid.
+// Defines the subscription record and the lists it is linked into, and the table that finds a
+// subscription by slot and sid.
 
 import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -15,7 +16,9 @@ export const SUB_PATTERN: u16 = 4;
 export const SUB_FILTERS_DENIED: u16 = 8;
 /** The sid does not fit in the record and is allocated separately. */
 export const SUB_LONG_SID: u16 = 16;
-/** The subscription reached its message limit, and is removed when the current delivery finishes. */
+/**
+ * The subscription reached its message limit, and is removed when the current delivery finishes.
+ */
 export const SUB_SPENT: u16 = 32;
 /** A shadow subscription of another subscription. */
 export const SUB_SHADOW: u16 = 64;
@@ -24,8 +27,8 @@ export const SUB_OWN_DENIALS: u16 = 128;
 /** A service import's subscription in the importing account. */
 export const SUB_SERVICE_IMPORT: u16 = 256;
 /**
- * Another server's interest; its slot is a link. `max` is the number of queue group members that it represents. In place of a sid
- * it has the lookup key of link-interest.ts.
+ * Another server's interest; its slot is a link. `max` is the number of queue group members that it
+ * represents. In place of a sid it has the lookup key of link-interest.ts.
  */
 export const SUB_LINK: u16 = 512;
 
@@ -33,13 +36,19 @@ export const SUB_LINK: u16 = 512;
 export const SUB_UNSHARED: u16 = 1024;
 /** An internal subscription that is advertised on leaf node links only. */
 export const SUB_LEAF_ONLY: u16 = 2048;
-/** An internal subscription that is advertised like a route's interest: to the gateways and leaf nodes whose messages enter here. */
+/**
+ * An internal subscription that is advertised like a route's interest: to the gateways and leaf
+ * nodes whose messages enter here.
+ */
 export const SUB_AT_ENTRY: u16 = 4096;
 // The roles of internal subscriptions in delivery/holds.ts.
 export const SUB_GATE: u16 = 8192;
 export const SUB_OBSERVER: u16 = 16384;
 
-/** A connection's subscription whose messages become rows for the slot's `receiver` instead of MSG frames. */
+/**
+ * A connection's subscription whose messages become rows for the slot's `receiver` instead of MSG
+ * frames.
+ */
 export const SUB_HANDED: u16 = 0x8000;
 
 const SHORT_SID: u32 = 8;
@@ -47,7 +56,9 @@ const SHORT_SID: u32 = 8;
 /**
  * A subscription. The size of 64 bytes follows from the memory budget for a million of them.
  *
- *   in its list:  previous, next        in its slot:  previousOfSlot, nextOfSlot        in the sid table:  nextOfSid
+ *   in its list:       previous, next
+ *   in its slot:       previousOfSlot, nextOfSlot
+ *   in the sid table:  nextOfSid
  */
 @unmanaged
 export class Subscription {
@@ -74,7 +85,10 @@ export class Subscription {
   sid: u32;
   /** For an internal subscription, the key of its stream (delivery/holds.ts), or 0. */
   sidEnd: u32;
-  /** A sequence number assigned at creation. Messages are delivered to the oldest subscription first. */
+  /**
+   * A sequence number assigned at creation. Messages are delivered to the oldest subscription
+   * first.
+   */
   order: u32;
 }
 
@@ -138,7 +152,10 @@ export function findSid(slot: Slot, sid: usize, sidLength: u32): Subscription | 
   return nextWithSid(slot, sid, sidLength, null);
 }
 
-/** Returns the next subscription with this sid after `after`, or the first if that is null. A link's keys may collide. */
+/**
+ * Returns the next subscription with this sid after `after`, or the first if that is null. A link's
+ * keys may collide.
+ */
 export function nextWithSid(
   slot: Slot,
   sid: usize,

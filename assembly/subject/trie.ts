@@ -1,6 +1,7 @@
-// Implements the trie of subject patterns, which is used for subscriptions, permissions and mappings. One hash table finds a node
-// by its parent and token, so lookup time does not depend on the number of children. Each node has two lists (head, tail): the
-// patterns that end at it, and those that end with `>` directly below it.
+// Implements the trie of subject patterns, which is used for subscriptions, permissions and
+// mappings. One hash table finds a node by its parent and token, so lookup time does not depend on
+// the number of children. Each node has two lists (head, tail): the patterns that end at it, and
+// those that end with `>` directly below it.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -177,7 +178,10 @@ export function findPattern(root: usize, start: usize, length: usize): usize {
   return 0;
 }
 
-/** Removes a node that has no patterns or children, and each ancestor that becomes empty. The root is never removed. */
+/**
+ * Removes a node that has no patterns or children, and each ancestor that becomes empty. The root
+ * is never removed.
+ */
 export function pruneNode(bare: usize): void {
   let record = bare;
   while (true) {
@@ -240,7 +244,10 @@ export function hasNoEmptyToken(start: usize, length: usize): bool {
   return true;
 }
 
-/** Whether the subject is valid for a subscription: no token is empty, and `>` appears only as the last token. */
+/**
+ * Whether the subject is valid for a subscription: no token is empty, and `>` appears only as the
+ * last token.
+ */
 export function isValidPattern(start: usize, length: usize): bool {
   if (!hasNoEmptyToken(start, length)) {
     return false;

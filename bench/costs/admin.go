@@ -55,7 +55,8 @@ func adminRows() {
 		s, _ := consumers(r, 50)
 		return func(int) { expect(count(s.ListConsumers(ctx).Info()), 50) }
 	})
-	// Each step removes the messages of one subject or prefix, and the last one checks that none is left.
+	// Each step removes the messages of one subject or prefix, and the last one checks that none is
+	// left.
 	removing := func(each int, do func(s jetstream.Stream, i int) error) func(*rig) step {
 		return func(r *rig) step {
 			s := r.stream(config{}, 0)

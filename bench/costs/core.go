@@ -103,7 +103,8 @@ var topologies = map[string]topology{
 	},
 }
 
-// pair returns a sender whose messages on s.> reach the receivers. More than one receiver form a queue group.
+// pair returns a sender whose messages on s.> reach the receivers. More than one receiver form a
+// queue group.
 func (r *rig) pair(topology string, receivers int, handle nats.MsgHandler) *nats.Conn {
 	from, to, with := topologies[topology](r)
 	sender, probes := r.dial(from, with), make(chan bool, 9999)
@@ -124,7 +125,8 @@ func (r *rig) pair(topology string, receivers int, handle nats.MsgHandler) *nats
 	return sender
 }
 
-// A step of pubsub is a burst in which each message has a subject of its own, such as an order number.
+// A step of pubsub is a burst in which each message has a subject of its own, such as an order
+// number.
 func pubsub(topology string, burst, size, receivers int, header nats.Header) func(*rig) step {
 	return func(r *rig) step {
 		got := make(chan *nats.Msg, burst)

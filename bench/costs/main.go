@@ -1,4 +1,5 @@
-// This program compares the CPU time of ordinary operations on two server executables. See README.md.
+// This program compares the CPU time of ordinary operations on two server executables. See
+// README.md.
 package main
 
 import (
@@ -16,7 +17,8 @@ import (
 	"midge/bench/launcher"
 )
 
-// A row starts its servers in prepare, and returns the step that is measured. A step panics if its result is wrong.
+// A row starts its servers in prepare, and returns the step that is measured. A step panics if its
+// result is wrong.
 type row struct {
 	name        string
 	steps       int // in one round

@@ -38,7 +38,8 @@ type rig struct {
 	js       jetstream.JetStream
 }
 
-// In a cluster, each role has its own server. Otherwise elections would decide how many servers an operation passes through.
+// In a cluster, each role has its own server. Otherwise elections would decide how many servers an
+// operation passes through.
 type role int
 
 const (

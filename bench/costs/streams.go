@@ -15,7 +15,8 @@ import (
 type config = jetstream.StreamConfig
 type consumer = jetstream.ConsumerConfig
 
-// addJetStream adds a row for one server and one for three replicas, with so many steps each; 0 leaves one out.
+// addJetStream adds a row for one server and one for three replicas, with so many steps each; 0
+// leaves one out.
 func addJetStream(name string, r1, r3, size, concurrency int, prepare func(*rig) step) {
 	more := map[string]string{"encrypted-chacha": "key: secret, cipher: chacha", "encrypted-aes": "key: secret, cipher: aes"}[name]
 	for i, steps := range []int{r1, r3} {
@@ -129,7 +130,8 @@ func publish(c config, header func(int) nats.Header) func(*rig) step {
 	}
 }
 
-// flow publishes bursts of 100 messages to "s", and waits until they have been read from it, or from its copy.
+// flow publishes bursts of 100 messages to "s", and waits until they have been read from it, or
+// from its copy.
 func flow(c config, size, readers int, copy *config) func(*rig) step {
 	return func(r *rig) step {
 		s, done := r.stream(c, 0), make(chan bool, 100*readers)

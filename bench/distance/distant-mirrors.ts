@@ -1,6 +1,7 @@
-// Measures mirrors and sources on a leaf node whose line is thin: how much of the line carries payload, how long a request takes
-// meanwhile, and whether drops of the line lose or repeat anything. Run `bun run bench distant-mirrors HUB [EDGE] [--only TEXT]`
-// with the servers' executables. All rows take about six minutes.
+// Measures mirrors and sources on a leaf node whose line is thin: how much of the line carries
+// payload, how long a request takes meanwhile, and whether drops of the line lose or repeat
+// anything. Run `bun run bench distant-mirrors HUB [EDGE] [--only TEXT]` with the servers'
+// executables. All rows take about six minutes.
 
 import { randomBytes } from "node:crypto";
 import { resolve } from "node:path";
@@ -14,7 +15,10 @@ import { ThinLine } from "./thin-line.ts";
 
 const roundTripMillis = 300;
 const messageBytes = 1000;
-/** The rate is measured after the mirrors have had this long to start. Requests are timed from the beginning. */
+/**
+ * The rate is measured after the mirrors have had this long to start. Requests are timed from the
+ * beginning.
+ */
 const startSeconds = 4;
 const measuredSeconds = 15;
 const requestTimeoutMillis = 10_000;

@@ -1,5 +1,6 @@
-// Measures pipelined publishes to an R3 stream, and the catch-up of a restarted replica, with 0, 80 and 150 ms between all servers. Run
-// `bun run bench distant-replicas PATH` with a server's command. Relays delay the routes; the publisher is next to the leader.
+// Measures pipelined publishes to an R3 stream, and the catch-up of a restarted replica, with 0, 80
+// and 150 ms between all servers. Run `bun run bench distant-replicas PATH` with a server's
+// command. Relays delay the routes; the publisher is next to the leader.
 
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, createInbox, type NatsConnection } from "@nats-io/transport-node";

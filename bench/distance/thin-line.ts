@@ -1,5 +1,6 @@
-// Relays TCP connections on loopback through one queue per direction, with a fixed rate and delay. The queues are unlimited, like
-// those of an oversized modem buffer, so a sender that does not pace itself delays everything else.
+// Relays TCP connections on loopback through one queue per direction, with a fixed rate and delay.
+// The queues are unlimited, like those of an oversized modem buffer, so a sender that does not pace
+// itself delays everything else.
 
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 

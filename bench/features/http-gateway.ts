@@ -1,5 +1,6 @@
-// Measures the HTTP gateway on Linux: `bun run bench http-gateway [rates] [readers] [object]`. Rates are compared with a bare
-// Bun.serve handler, also per second of the server's CPU time, because the load generator can be the limit.
+// Measures the HTTP gateway on Linux: `bun run bench http-gateway [rates] [readers] [object]`.
+// Rates are compared with a bare Bun.serve handler, also per second of the server's CPU time,
+// because the load generator can be the limit.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

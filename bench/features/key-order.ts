@@ -1,11 +1,12 @@
-// Measures ordering per key with 16 workers: against an unordered consumer, against 16 partitions with `max_ack_pending: 1` on
-// nats-server, and beside a stuck key with a backlog of a million messages.
+// Measures ordering per key with 16 workers: against an unordered consumer, against 16 partitions
+// with `max_ack_pending: 1` on nats-server, and beside a stuck key with a backlog of a million
+// messages.
 //
 //   bun run bench key-order [--reference NATS_SERVER] [--server MIDGE] [--runs N] \
 //     [--only PATTERN] [--quick]
 //
-// KEYS, BATCH and MESSAGES in the environment replace the 10,000 keys, the pull batch of 100 and the two million messages. The
-// backlog has half as many messages as the other keys.
+// KEYS, BATCH and MESSAGES in the environment replace the 10,000 keys, the pull batch of 100 and
+// the two million messages. The backlog has half as many messages as the other keys.
 
 import { SimulatedRandom } from "../../test/simulation/host/simulated-random.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";

@@ -1,4 +1,5 @@
-// Compares linearizable direct gets with ordinary ones on three servers, with 256 gets in flight, through the leader and a follower.
+// Compares linearizable direct gets with ordinary ones on three servers, with 256 gets in flight,
+// through the leader and a follower.
 //
 //   bun run bench linearizable-reads [--server MIDGE] [--runs N] [--quick]
 

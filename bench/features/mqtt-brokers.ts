@@ -18,7 +18,10 @@ export interface BenchBroker {
   readonly natsPort: number;
 }
 
-/** Starts one server, or a cluster of several. Every acknowledgement waits for a sync, as it does by default. */
+/**
+ * Starts one server, or a cluster of several. Every acknowledgement waits for a sync, as it does by
+ * default.
+ */
 export async function startMidge(
   stack: AsyncDisposableStack,
   command: readonly string[],
@@ -41,8 +44,9 @@ export async function startMidge(
 }
 
 /**
- * Mosquitto's persistence saves a snapshot now and then, and syncs no acknowledgement. Its window is that of Midge. Nagle's
- * algorithm is left on for QoS 0, where it saves packets, and is off for QoS 1, where it would delay acknowledgements.
+ * Mosquitto's persistence saves a snapshot now and then, and syncs no acknowledgement. Its window
+ * is that of Midge. Nagle's algorithm is left on for QoS 0, where it saves packets, and is off for
+ * QoS 1, where it would delay acknowledgements.
  */
 export async function startMosquitto(
   stack: AsyncDisposableStack,

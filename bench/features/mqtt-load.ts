@@ -1,5 +1,5 @@
-// Generates MQTT 3.1.1 load. Packets are built once and have a fixed size, so the generator counts bytes instead of parsing, and
-// costs little more than its system calls.
+// Generates MQTT 3.1.1 load. Packets are built once and have a fixed size, so the generator counts
+// bytes instead of parsing, and costs little more than its system calls.
 
 import type { Socket } from "bun";
 import { connectPacket, publishPacket, subscribePacket } from "../../test/support/raw-mqtt.ts";
@@ -7,7 +7,10 @@ import { within } from "../../test/support/wait-until.ts";
 
 const payload: string = "x".repeat(128);
 const timeoutMillis = 120_000;
-/** QoS 0 publishers stay at most this many messages ahead of the slowest subscriber, so that no broker has to drop any. */
+/**
+ * QoS 0 publishers stay at most this many messages ahead of the slowest subscriber, so that no
+ * broker has to drop any.
+ */
 const maxAhead = 16_384;
 const batchSize = 2048;
 
@@ -114,7 +117,10 @@ export async function openMany(
   return devices;
 }
 
-/** Publishes for the given time and waits until everything has been delivered. Returns the number of messages published. */
+/**
+ * Publishes for the given time and waits until everything has been delivered. Returns the number of
+ * messages published.
+ */
 export type Load = (millis: number) => Promise<number>;
 
 export async function qos0Load(port: number, subscriberCount: number): Promise<Load> {
@@ -178,7 +184,10 @@ function acknowledge(device: Device, onReceived: (count: number) => void): void 
   };
 }
 
-/** 100 publishers, each with up to `window` unacknowledged messages, send to 10 connected persistent sessions. */
+/**
+ * 100 publishers, each with up to `window` unacknowledged messages, send to 10 connected persistent
+ * sessions.
+ */
 export async function qos1Load(port: number, window: number): Promise<Load> {
   const sessions = await openMany(sessionCount, 1, (at) =>
     Device.open(port, `session${at}`, { isPersistent: true, filter: `plant/${at}/+`, qos: 1 }),

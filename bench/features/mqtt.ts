@@ -1,5 +1,6 @@
-// Measures MQTT beside Mosquitto: message rates with QoS 0 and 1, the memory of idle devices, and the time in which persistent
-// sessions reconnect to a cluster. Usage: bun run bench mqtt [--server PATH] [--only TEXT] [--runs N] [--millis N] [--quick]
+// Measures MQTT beside Mosquitto: message rates with QoS 0 and 1, the memory of idle devices, and
+// the time in which persistent sessions reconnect to a cluster. Usage: bun run bench mqtt [--server
+// PATH] [--only TEXT] [--runs N] [--millis N] [--quick]
 
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
@@ -58,7 +59,10 @@ async function captured(broker: BenchBroker): Promise<Figures> {
   return rates(broker, await qos1Load(broker.port, 20));
 }
 
-/** The second half shows the cost of a further device, without what the first ones cost once, such as compiled code. */
+/**
+ * The second half shows the cost of a further device, without what the first ones cost once, such
+ * as compiled code.
+ */
 async function idleMemory(broker: BenchBroker): Promise<Figures> {
   const devices: Device[] = [];
   const addAndRest = async (count: number): Promise<number> => {
@@ -85,7 +89,10 @@ async function idleMemory(broker: BenchBroker): Promise<Figures> {
   };
 }
 
-/** Every session moves to the next server, and all connect at the same moment. A rejected device does not try again. */
+/**
+ * Every session moves to the next server, and all connect at the same moment. A rejected device
+ * does not try again.
+ */
 async function reconnect(): Promise<Figures> {
   await using stack = new AsyncDisposableStack();
   const brokers = await startMidge(stack, midge, 3);

@@ -1,5 +1,6 @@
-// Serves the few S3 requests of tiered storage on loopback, for benchmarks. It keeps the objects in files, and verifies neither
-// signatures nor checksums. `GET /control?delay=MILLIS` sets the delay of every later request, and returns the counters.
+// Serves the few S3 requests of tiered storage on loopback, for benchmarks. It keeps the objects in
+// files, and verifies neither signatures nor checksums. `GET /control?delay=MILLIS` sets the delay
+// of every later request, and returns the counters.
 //
 //   bun bench/features/object-server.ts PORT DIRECTORY
 

@@ -1,5 +1,6 @@
-// Measures how long another client waits while many clients log in with OpenID Connect tokens at once. Each round opens the
-// connections, and then sends all CONNECTs together. Logins with a plaintext password are measured for comparison.
+// Measures how long another client waits while many clients log in with OpenID Connect tokens at
+// once. Each round opens the connections, and then sends all CONNECTs together. Logins with a
+// plaintext password are measured for comparison.
 //
 //   MIDGE_SERVER=dist/midge bun run bench oidc-logins [--logins 1000] [--rounds 3]
 
@@ -13,7 +14,10 @@ const { values } = parseArgs({
   options: {
     logins: { type: "string", default: "1000" },
     rounds: { type: "string", default: "3" },
-    /** The clients run in a child process with this flag, so that their work does not delay the measuring client. */
+    /**
+     * The clients run in a child process with this flag, so that their work does not delay the
+     * measuring client.
+     */
     port: { type: "string" },
   },
 });

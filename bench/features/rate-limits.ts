@@ -1,6 +1,6 @@
-// Measures a rate limit: the rate that a subscriber sees from a flooding client over ten seconds, and the round-trip time of another
-// client beside that flood and without it. The flood and its subscriber run in a second process. `bun run bench core` measures a server
-// without limits.
+// Measures a rate limit: the rate that a subscriber sees from a flooding client over ten seconds,
+// and the round-trip time of another client beside that flood and without it. The flood and its
+// subscriber run in a second process. `bun run bench core` measures a server without limits.
 //
 //   bun run bench rate-limits [--rates 100,10000] [--server PATH]
 
@@ -47,7 +47,10 @@ async function flood(port: number): Promise<void> {
   process.exit(0);
 }
 
-/** Returns the 99th percentile of the time that it takes to publish a message and flush it, in microseconds. */
+/**
+ * Returns the 99th percentile of the time that it takes to publish a message and flush it, in
+ * microseconds.
+ */
 async function p99Of(wire: Wire, millis: number): Promise<number> {
   const times: number[] = [];
   for (const end = performance.now() + millis; performance.now() < end; ) {

@@ -1,5 +1,6 @@
-// Measures what the scrubber costs on an idle store: CPU time as a share of one core, and the round-trip time of a client meanwhile.
-// The store is filled once, and the server is then measured with the scrubber off and at its default rate. Linux only.
+// Measures what the scrubber costs on an idle store: CPU time as a share of one core, and the
+// round-trip time of a client meanwhile. The store is filled once, and the server is then measured
+// with the scrubber off and at its default rate. Linux only.
 //
 //   bun run bench scrub [--gigabytes 10] [--seconds 60] [--server PATH] [--directory PATH]
 

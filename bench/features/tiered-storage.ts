@@ -1,5 +1,6 @@
-// Measures tiered storage against a stand-in for S3 on loopback: publishing, replay, the waits of another client, memory and restart
-// time at two sizes, and downloads for expiry and stream info. It needs disk space for the larger size. Linux only.
+// Measures tiered storage against a stand-in for S3 on loopback: publishing, replay, the waits of
+// another client, memory and restart time at two sizes, and downloads for expiry and stream info.
+// It needs disk space for the larger size. Linux only.
 //
 //   bun run bench tiered-storage [--small 2] [--large 20] [--message-bytes 1024] [--rounds 3] \
 //     [--server PATH] [--directory PATH]
@@ -48,7 +49,10 @@ const tiered = {
 
 type Row = readonly [name: string, measured: string, target: string];
 
-/** Pings until its input ends, and prints the longest round trip. It has its own process, so that the load does not delay it. */
+/**
+ * Pings until its input ends, and prints the longest round trip. It has its own process, so that
+ * the load does not delay it.
+ */
 async function probe(port: number): Promise<never> {
   const wire = await Wire.open(port);
   let longest = 0;
@@ -209,7 +213,10 @@ class TieredBench {
     );
   }
 
-  /** The server has just started, so its cache is empty. Only messages without a local copy are timed. */
+  /**
+   * The server has just started, so its cache is empty. Only messages without a local copy are
+   * timed.
+   */
   async #replay(program: Program, client: JetStreamClient): Promise<void> {
     await this.#control(`?delay=${requestDelayMillis}`);
     const messages = smallMessages - Math.ceil(localBytes / size);
@@ -238,7 +245,10 @@ class TieredBench {
     );
   }
 
-  /** Times starts until the stream reports all messages. Before a kill, the server stores one more message. */
+  /**
+   * Times starts until the stream reports all messages. Before a kill, the server stores one more
+   * message.
+   */
   async #restarts(messages: number): Promise<ReadonlyMap<string, number>> {
     const figures = new Map<string, number>();
     for (const ending of ["a clean stop", "kill -9"]) {

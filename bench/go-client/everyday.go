@@ -19,7 +19,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A row is one thing that applications do. `prepare` returns the step that each of `clients` connections repeats, waiting for its result.
+// A row is one thing that applications do. `prepare` returns the step that each of `clients`
+// connections repeats, waiting for its result.
 type row struct {
 	name    string
 	clients int
@@ -93,7 +94,8 @@ var rows = []row{
 	{"kv-update", 8, func() func(jetstream.JetStream, int, int) { // compare and set
 		kv, body, revisions := bucketOf("u"), randomBytes(256), make([]uint64, 8)
 		return func(js jetstream.JetStream, c, n int) {
-			// nats-server with replicas sometimes rejects an update that follows its own acknowledgement at once.
+			// nats-server with replicas sometimes rejects an update that follows its own acknowledgement at
+			// once.
 			for tries := 0; ; tries++ {
 				revision, err := kv(js).Update(ctx, fmt.Sprint("own", c), body, revisions[c])
 				if err == nil || tries == 100 {
@@ -136,14 +138,16 @@ var rows = []row{
 	}},
 }
 
-// everyday runs each row on the same servers: `seconds` to warm up, then `seconds` measured. ROWS=a,b selects rows and their order.
-// WARM_UP=3s sets another warm-up. Zero seconds only check that the rows work.
+// everyday runs each row on the same servers: `seconds` to warm up, then `seconds` measured.
+// ROWS=a,b selects rows and their order. WARM_UP=3s sets another warm-up. Zero seconds only check
+// that the rows work.
 func everyday(seconds int) {
 	stream(client(0), jetstream.StreamConfig{Name: "READY"})
 	for _, r := range selectedRows() {
 		step := r.prepare()
 		span := max(time.Duration(seconds)*time.Second, 50*time.Millisecond)
-		// Connecting under load would outlast the warm-up, and the CPU time would then miss part of the measured span.
+		// Connecting under load would outlast the warm-up, and the CPU time would then miss part of the
+		// measured span.
 		clients := make([]jetstream.JetStream, r.clients)
 		for c := range clients {
 			clients[c] = client(c + nearLeader(r))
@@ -161,7 +165,8 @@ func everyday(seconds int) {
 			go func() {
 				defer group.Done()
 				defer js.Conn().Close()
-				// A step that crosses either end of the span counts with its whole duration, so that slow steps are not undercounted.
+				// A step that crosses either end of the span counts with its whole duration, so that slow steps
+				// are not undercounted.
 				var own []float64
 				var busy time.Duration
 				for n := 0; len(own) == 0 || time.Now().Before(from.Add(span)); n++ {
@@ -200,7 +205,8 @@ func selectedRows() (selected []row) {
 	return selected
 }
 
-// nearLeader connects a lone publisher to its stream's leader, so that the row does not depend on where the leader happens to be.
+// nearLeader connects a lone publisher to its stream's leader, so that the row does not depend on
+// where the leader happens to be.
 func nearLeader(r row) int {
 	if r.name != "publish-1" || replicas == 1 {
 		return 0

@@ -1,5 +1,6 @@
-// This program starts one or three servers and runs a workload against them with the official Go client. bench/workloads/everyday.ts builds
-// and runs it. CPU time, memory and disk space are the totals of all servers. bench/launcher lists the environment variables.
+// This program starts one or three servers and runs a workload against them with the official Go
+// client. bench/workloads/everyday.ts builds and runs it. CPU time, memory and disk space are the
+// totals of all servers. bench/launcher lists the environment variables.
 package main
 
 import (
@@ -30,7 +31,8 @@ var (
 	ctx      = context.Background()
 )
 
-// failing is never unlocked, so that clients which fail while the servers stop do not interrupt the cleanup.
+// failing is never unlocked, so that clients which fail while the servers stop do not interrupt the
+// cleanup.
 var failing sync.Mutex
 
 func fail(what ...any) {
@@ -108,7 +110,8 @@ func fill(js jetstream.JetStream, count int, body []byte, subject func(int) stri
 	}
 }
 
-// services: 100 connections each publish and wait, to 50 work queues, each with two workers that acknowledge.
+// services: 100 connections each publish and wait, to 50 work queues, each with two workers that
+// acknowledge.
 func services(seconds int) {
 	var mu sync.Mutex
 	var waits []float64
@@ -152,7 +155,8 @@ func services(seconds int) {
 		n/seconds, waits[n/2], waits[n*99/100], waits[n-1], (cpu-cpu0)*1e6/float64(n), rss, diskMiB(), errors.Load(), int(done.Load())-n)
 }
 
-// bucket writes thousands of keys, overwrites them, lists them, and restarts the servers after kill -9.
+// bucket writes thousands of keys, overwrites them, lists them, and restarts the servers after kill
+// -9.
 func bucket(thousands int) {
 	js, keys := client(0), thousands*1000
 	stream(js, jetstream.StreamConfig{Name: "READY"})

@@ -13,8 +13,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// paced measures servers far from saturation. `rate` messages a second go into a stream that is at its size limit and on to a worker, on a
-// schedule that does not wait for replies, so a pause delays every message that is sent during it. Core messages go alongside.
+// paced measures servers far from saturation. `rate` messages a second go into a stream that is at
+// its size limit and on to a worker, on a schedule that does not wait for replies, so a pause
+// delays every message that is sent during it. Core messages go alongside.
 func paced(rate int) {
 	const warmUp, span = 10 * time.Second, 15 * time.Second
 	s := stream(client(0), jetstream.StreamConfig{Name: "E", Subjects: []string{"e.>"}, MaxBytes: 8 << 20})

@@ -1,7 +1,9 @@
-// Package launcher configures, starts, stops and inspects the servers of the benchmarks that are written in Go.
+// Package launcher configures, starts, stops and inspects the servers of the benchmarks that are
+// written in Go.
 //
-// In the environment, JETSTREAM adds settings to the jetstream block and CONFIG to the top level, and KEEP=1 keeps the stores and logs.
-// Under bench/volumes/with-volumes, each server stores on its own simulated device.
+// In the environment, JETSTREAM adds settings to the jetstream block and CONFIG to the top level,
+// and KEEP=1 keeps the stores and logs. Under bench/volumes/with-volumes, each server stores on its
+// own simulated device.
 package launcher
 
 import (
@@ -44,7 +46,8 @@ type Server struct {
 
 type Cluster []*Server
 
-// lastPort stays below the ports of outgoing connections, which could otherwise take that of a stopped server.
+// lastPort stays below the ports of outgoing connections, which could otherwise take that of a
+// stopped server.
 var lastPort = 10000 + rand.IntN(9000)
 
 var portLock sync.Mutex
@@ -79,12 +82,14 @@ func New(binary string, size int) (c Cluster, err error) {
 	return c, nil
 }
 
-// Launch writes a server's configuration, with further settings for the jetstream block and the top level, and starts the server.
+// Launch writes a server's configuration, with further settings for the jetstream block and the top
+// level, and starts the server.
 func (c Cluster) Launch(s *Server, jetstream, more string) error {
 	return s.Launch(fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n%s\n}\n%s\n%s", s.Store, jetstream, os.Getenv("JETSTREAM"), more, c.ClusterBlock(s)))
 }
 
-// ClusterBlock returns the configuration of a server's routes, which is empty for a standalone server.
+// ClusterBlock returns the configuration of a server's routes, which is empty for a standalone
+// server.
 func (c Cluster) ClusterBlock(s *Server) string {
 	if len(c) == 1 {
 		return ""
@@ -126,7 +131,8 @@ func (c Cluster) CPUSeconds() (sum float64) {
 	return sum
 }
 
-// cpuSeconds reads the process's CPU clock, as clock_getcpuclockid names it. The times in /proc are rounded to 10 ms.
+// cpuSeconds reads the process's CPU clock, as clock_getcpuclockid names it. The times in /proc are
+// rounded to 10 ms.
 func (s *Server) cpuSeconds() float64 {
 	const schedulerClock = 2
 	var used unix.Timespec
@@ -139,7 +145,8 @@ func (s *Server) cpuSeconds() float64 {
 
 func (s *Server) LogPath() string { return strings.TrimSuffix(s.ConfigPath, ".conf") + ".log" }
 
-// Start runs the server, through a wrapper command if one is given. The wrapper must keep the process ID.
+// Start runs the server, through a wrapper command if one is given. The wrapper must keep the
+// process ID.
 func (s *Server) Start(wrapper ...string) error {
 	log, err := os.OpenFile(s.LogPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -179,7 +186,8 @@ func (s *Server) Stop(signal syscall.Signal) error {
 	return nil
 }
 
-// Get reports whether a monitoring endpoint responded with success. It decodes the response unless `into` is nil.
+// Get reports whether a monitoring endpoint responded with success. It decodes the response unless
+// `into` is nil.
 func (s *Server) Get(path string, into any) bool {
 	body, err := s.Read(path)
 	return err == nil && (into == nil || json.Unmarshal(body, into) == nil)
@@ -210,7 +218,8 @@ func (s *Server) RunQueueDelay() time.Duration {
 	return time.Duration(s.procNumber("schedstat", " ", 0))
 }
 
-// procNumber reads the word at an index after a marker in one of the process's files in /proc. It is 0 without a process.
+// procNumber reads the word at an index after a marker in one of the process's files in /proc. It
+// is 0 without a process.
 func (s *Server) procNumber(file, marker string, index int) int {
 	process := s.Process
 	if process == nil {

@@ -17,7 +17,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// prepare opens what a client needs. The program that it returns works until the round is over, and then verifies its results.
+// prepare opens what a client needs. The program that it returns works until the round is over, and
+// then verifies its results.
 type app struct {
 	name    string
 	prepare func(*client) (program func())
@@ -100,7 +101,8 @@ func publishAsync(c *client) func() {
 	}
 }
 
-// verifyLog checks that no message is stored twice, and that the acknowledged ones are stored in the order of sending.
+// verifyLog checks that no message is stored twice, and that the acknowledged ones are stored in
+// the order of sending.
 func verifyLog(c *client, acknowledged map[int]uint64) {
 	stored := insist("reading LOG", func() (map[int][]uint64, error) { return readLog(c) })
 	for _, sequences := range stored {
@@ -180,7 +182,8 @@ func putKeys(c *client) func() {
 	}
 }
 
-// compareAndSet is the only writer of its key, so an update that follows a successful one must not conflict.
+// compareAndSet is the only writer of its key, so an update that follows a successful one must not
+// conflict.
 func compareAndSet(c *client) func() {
 	bucket := openBucket(c.js, "STATE")
 	revision := insist("putting a key", func() (uint64, error) { return bucket.Put(ctx, c.name, nil) })

@@ -1,4 +1,5 @@
-// This file loads a cluster unevenly, so that a server that balances its leaders moves those of the readers' streams.
+// This file loads a cluster unevenly, so that a server that balances its leaders moves those of the
+// readers' streams.
 package main
 
 import (
@@ -10,10 +11,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// ballastFactor makes a server with ballast busier than one that leads both of the readers' streams.
+// ballastFactor makes a server with ballast busier than one that leads both of the readers'
+// streams.
 const ballastFactor = 9
 
-// balance pins a busy stream to the leaders of JOBS and KV_STATE, so that only moving these two can even out the load.
+// balance pins a busy stream to the leaders of JOBS and KV_STATE, so that only moving these two can
+// even out the load.
 func balance(r *round) {
 	o := r.operator
 	loading, stop := context.WithCancel(ctx)

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// An outcome is the harm that one row shows. Errors after which an application simply continues are not part of it.
+// An outcome is the harm that one row shows. Errors after which an application simply continues are
+// not part of it.
 type outcome struct {
 	Harms        tally
 	PauseSeconds float64

@@ -67,7 +67,8 @@ func startCluster(binary string, e event) *cluster {
 // server wraps around at the end of the cluster.
 func (c *cluster) server(i int) *server { return c.servers[i%len(c.servers)] }
 
-// awaitHealth waits as a careful operator does: until every server is healthy and has routes to all others.
+// awaitHealth waits as a careful operator does: until every server is healthy and has routes to all
+// others.
 func (c *cluster) awaitHealth() {
 	for _, s := range c.servers {
 		if !within(time.Minute, func() bool {

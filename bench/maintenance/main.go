@@ -1,5 +1,5 @@
-// maintenance shows what ordinary applications notice of planned operations on a cluster, and of the failure of one server.
-// Usage: maintenance [-events a,b] [-apps a,b] SERVER. See README.md.
+// maintenance shows what ordinary applications notice of planned operations on a cluster, and of
+// the failure of one server. Usage: maintenance [-events a,b] [-apps a,b] SERVER. See README.md.
 package main
 
 import (
@@ -37,7 +37,8 @@ var (
 	ctx = context.Background()
 )
 
-// The matrix observes until the pulls that were open at the event have expired, and waits for three missed heartbeats.
+// The matrix observes until the pulls that were open at the event have expired, and waits for three
+// missed heartbeats.
 const matrixDefaults = "-events balance,stream-stepdown,stepdown,term,kill -rounds 1 -speed 0.06 -tolerance 2s -observe 32s -patience 50s"
 
 func main() {
@@ -167,7 +168,8 @@ func within(limit time.Duration, holds func() bool) bool {
 	return true
 }
 
-// insist repeats a step of setting up, operating or verifying. Measured operations are never repeated.
+// insist repeats a step of setting up, operating or verifying. Measured operations are never
+// repeated.
 func insist[T any](what string, step func() (T, error)) (value T) {
 	var err error
 	if !within(time.Minute, func() bool { value, err = step(); return err == nil }) {

@@ -1,4 +1,5 @@
-// Reads and uploads with nats.js and its default options. other_clients.go starts it and describes its input and output.
+// Reads and uploads with nats.js and its default options. other_clients.go starts it and describes
+// its input and output.
 
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -18,7 +18,8 @@ const fixedKeys = 50
 
 var fixedObject = contentOf("fixed", 160<<10)
 
-// An operator administers the cluster through a server that stays up. Nothing that it does is measured.
+// An operator administers the cluster through a server that stays up. Nothing that it does is
+// measured.
 type operator struct {
 	via    *server
 	js     jetstream.JetStream
@@ -102,7 +103,8 @@ func inParallel[T any](items []T, work func(T)) {
 	group.Wait()
 }
 
-// lead gives a server the leadership of a STREAM, or of a CONSUMER whose name has the form stream.consumer.
+// lead gives a server the leadership of a STREAM, or of a CONSUMER whose name has the form
+// stream.consumer.
 func (o *operator) lead(kind, name string, to *server) {
 	stepDown(o.js.Conn(), "$JS.API."+kind+".LEADER.STEPDOWN."+name, to, func() string { return o.leaderOf(kind, name) })
 }
@@ -136,7 +138,8 @@ func stepDown(nc *nats.Conn, subject string, to *server, leader func() string) {
 	}
 }
 
-// edit changes every stream, and waits until each has the configured number of current replicas, none of them on `avoided`.
+// edit changes every stream, and waits until each has the configured number of current replicas,
+// none of them on `avoided`.
 func (o *operator) edit(avoided string, change func(*jetstream.StreamConfig)) {
 	inParallel(streams, func(name string) {
 		config := openStream(o.js, name).CachedInfo().Config

@@ -1,5 +1,6 @@
-// This file builds and runs the programs of the other client libraries. In each round, one process per library hosts all its clients,
-// each on a connection of its own. It gets commands on its standard input and reports on its standard output, one line each.
+// This file builds and runs the programs of the other client libraries. In each round, one process
+// per library hosts all its clients, each on a connection of its own. It gets commands on its
+// standard input and reports on its standard output, one line each.
 //
 //	commands: "ID WAY URL CONSUMER FILTER" (start reading), "ID put URL NAME BASE64" (upload).
 //	          The end of the input ends the process.

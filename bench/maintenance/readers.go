@@ -14,11 +14,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// ackWait is above every limit for a pause, and below the default of 30 s only to keep a round short.
+// ackWait is above every limit for a pause, and below the default of 30 s only to keep a round
+// short.
 const ackWait = 6 * time.Second
 
-// A feed gives readers something to read. It never waits for an acknowledgement, so a reader's pauses are the cluster's doing.
-// Each message has a subject of its own, so none is overwritten, and holds the time of its sending.
+// A feed gives readers something to read. It never waits for an acknowledgement, so a reader's
+// pauses are the cluster's doing. Each message has a subject of its own, so none is overwritten,
+// and holds the time of its sending.
 type feed struct {
 	prefix  string
 	header  nats.Header
@@ -90,7 +92,8 @@ func (r *reader) receiveJob(sequence uint64, data []byte) {
 	}
 }
 
-// missing counts the stored messages that have not arrived, before and after the newest one that has.
+// missing counts the stored messages that have not arrived, before and after the newest one that
+// has.
 func (r *reader) missing() (skipped, unread int) {
 	var newest uint64
 	for sequence := range r.seen.Range {
@@ -125,7 +128,8 @@ func (r *reader) readToEnd() {
 
 func sequenceOf(m jetstream.Msg) uint64 { return must(m.Metadata()).Sequence.Stream }
 
-// createConsumer gives each worker its own durable consumer, so that the others do not hide its pauses.
+// createConsumer gives each worker its own durable consumer, so that the others do not hide its
+// pauses.
 func createConsumer(c *client, source *feed, config jetstream.ConsumerConfig) jetstream.Consumer {
 	c.round.durables = append(c.round.durables, "JOBS."+c.name)
 	config.Durable, config.FilterSubject, config.AckWait = c.name, source.prefix+"*", ackWait

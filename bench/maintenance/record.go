@@ -15,7 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Failures with less than this between them belong to one pause, even if some operations succeed meanwhile.
+// Failures with less than this between them belong to one pause, even if some operations succeed
+// meanwhile.
 const calm = time.Second
 
 // The kinds of harm that the comparison with a baseline treats specially.
@@ -133,7 +134,8 @@ func (r *record) longestPause() time.Duration {
 	return r.pause
 }
 
-// isStalled reports whether the client has waited for so long that the round no longer waits for it.
+// isStalled reports whether the client has waited for so long that the round no longer waits for
+// it.
 func (r *record) isStalled() bool {
 	r.lock.Lock()
 	defer r.lock.Unlock()

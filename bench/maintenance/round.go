@@ -95,7 +95,8 @@ func playRound(c *cluster, e event, apps []app, number int) []*client {
 	group.Go(func() { r.updates.run(r) })
 	for i, one := range r.clients {
 		group.Go(programs[i])
-		// Clients start in groups of six, because hundreds of clients that connect at once would exceed their timeouts.
+		// Clients start in groups of six, because hundreds of clients that connect at once would exceed
+		// their timeouts.
 		if i%6 == 5 {
 			within(10*time.Second, one.hasSucceeded.Load)
 		}

@@ -1,5 +1,5 @@
-// This file makes an application of each way of consuming that a client library offers. The name of the way decides which consumer
-// it gets and how it is judged, so all libraries are treated alike.
+// This file makes an application of each way of consuming that a client library offers. The name of
+// the way decides which consumer it gets and how it is judged, so all libraries are treated alike.
 package main
 
 import (
@@ -15,7 +15,8 @@ import (
 // workers is the name of every queue group and priority group.
 const workers = "workers"
 
-// A task tells a library to connect and to read in one way until the round ends. A durable consumer has the name of the client.
+// A task tells a library to connect and to read in one way until the round ends. A durable consumer
+// has the name of the client.
 type task struct {
 	*client
 	way, filter string

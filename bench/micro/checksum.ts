@@ -1,4 +1,5 @@
-// Benchmarks the WASM record checksum against its twin and the runtime's built-in hash, by input size, and prints a table.
+// Benchmarks the WASM record checksum against its twin and the runtime's built-in hash, by input
+// size, and prints a table.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
-// Measures the time to deliver a message, from the publisher's bytes to complete frames in the subscribers' outboxes.
+// Measures the time to deliver a message, from the publisher's bytes to complete frames in the
+// subscribers' outboxes.
 
 import { Bed, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";

@@ -1,4 +1,5 @@
-// Drives the WASM fabric and its twin through one interface, feeding and draining them as the server does but without sockets.
+// Drives the WASM fabric and its twin through one interface, feeding and draining them as the
+// server does but without sockets.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -71,7 +72,10 @@ export class Bed {
     fabric.subscribe({ slot, account, subject, queue, sid, filtersDenied: false });
   }
 
-  /** Ingests one chunk and drains all outboxes. Returns the number of bytes that would have been written. */
+  /**
+   * Ingests one chunk and drains all outboxes. Returns the number of bytes that would have been
+   * written.
+   */
   feed(chunk: Uint8Array, from: SlotIndex = this.publisher): number {
     const { fabric } = this;
     let written = 0;

@@ -1,4 +1,5 @@
-// Measures the time to send a message to another server and to receive one, the two halves of a delivery across a cluster.
+// Measures the time to send a message to another server and to receive one, the two halves of a
+// delivery across a cluster.
 
 import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../../src/wasm/fabric-links.ts";

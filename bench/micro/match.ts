@@ -1,4 +1,5 @@
-// Measures subject matching: with cache hits, with cache misses, with wildcards, and among many other subscriptions.
+// Measures subject matching: with cache hits, with cache misses, with wildcards, and among many
+// other subscriptions.
 
 import { Bed, type Chunk, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";

@@ -1,4 +1,5 @@
-// Runs microbenchmarks with mitata on the WASM fabric and its twin. They measure the time per message without sockets or servers.
+// Runs microbenchmarks with mitata on the WASM fabric and its twin. They measure the time per
+// message without sockets or servers.
 
 import { measure } from "mitata";
 import type { Fabric } from "../../src/wasm/fabric.ts";

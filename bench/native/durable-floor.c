@@ -1,5 +1,5 @@
-// Measures the least time in which any server can acknowledge a durable message: receive it, write it, sync, reply.
-// Build: cc -O2 durable-floor.c -o durable-floor. Usage: durable-floor DIR [PORT]
+// Measures the least time in which any server can acknowledge a durable message: receive it, write
+// it, sync, reply. Build: cc -O2 durable-floor.c -o durable-floor. Usage: durable-floor DIR [PORT]
 // With PORT it is only the client, for another server that answers each 1,024 bytes with one byte.
 #define _GNU_SOURCE
 #include <arpa/inet.h>

@@ -1,14 +1,16 @@
 //go:build ignore
 
-// device MOUNT: a FUSE directory whose file `disk` is a block device in memory, with a volatile write cache.
-// A flush makes the writes durable that had ended when it began. Commands, written to `control`:
+// device MOUNT: a FUSE directory whose file `disk` is a block device in memory, with a volatile
+// write cache. A flush makes the writes durable that had ended when it began. Commands, written to
+// `control`:
 //   latency US   each write takes this long, and up to 30 % more, so that writes end out of order
 //   lie          flushes do nothing for the writes of the last 50 ms
 //   cut SEED     within 0.3 s, once a few writes are unflushed, a random subset of their sectors
 //                becomes durable and all requests hang
 //   drain        requests end again without effect, so that the file system can be unmounted
 //   on           only what is durable remains
-// Reading `control` gives the last cut's unflushed writes, how many were in flight, and how many were torn.
+// Reading `control` gives the last cut's unflushed writes, how many were in flight, and how many
+// were torn.
 #define FUSE_USE_VERSION 31
 #include <err.h>
 #include <errno.h>

@@ -37,7 +37,8 @@ var (
 	keys       [][]record // the versions of each key since the last check
 )
 
-// A record is an acknowledged message. A ledger has those of a stream by sequence, and the confirmed acknowledgements by id.
+// A record is an acknowledged message. A ledger has those of a stream by sequence, and the
+// confirmed acknowledgements by id.
 type record struct {
 	id, sequence uint64
 	at           time.Time
@@ -141,7 +142,8 @@ func setCaching(value string) {
 	}
 }
 
-// publish keeps a window of messages in flight, until one gets no response. It never repeats a message.
+// publish keeps a window of messages in flight, until one gets no response. It never repeats a
+// message.
 func (l *ledger) publish(c *nats.Conn, window int) {
 	inbox := nats.NewInbox() + "."
 	sub, err := c.SubscribeSync(inbox + "*")

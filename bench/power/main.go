@@ -1,4 +1,5 @@
-// Power cuts the power of real servers at the block device, and checks that everything they acknowledged is still there. See README.md.
+// Power cuts the power of real servers at the block device, and checks that everything they
+// acknowledged is still there. See README.md.
 package main
 
 import (
@@ -152,7 +153,8 @@ func playRound(some []*node, stopsCleanly bool) {
 	stopLoad()
 }
 
-// awaitMomentToCut returns just after a log file was renamed, during a write-back, or at a random time.
+// awaitMomentToCut returns just after a log file was renamed, during a write-back, or at a random
+// time.
 func awaitMomentToCut(some []*node) {
 	if !awaitCount("publishes", minPublishes) {
 		must(fmt.Errorf("fewer than %d publishes were acknowledged", minPublishes))

@@ -30,7 +30,8 @@ var (
 
 type node struct {
 	*launcher.Server
-	// The mount points of the store's file system and of the FUSE device, and the loop device between them.
+	// The mount points of the store's file system and of the FUSE device, and the loop device between
+	// them.
 	mount, deviceMount, loop string
 	device                   *exec.Cmd
 }
@@ -120,7 +121,8 @@ func (n *node) watchRenames() {
 	}
 }
 
-// writeBack starts writing some dirty pages near the ends of the files, as the kernel may at any time.
+// writeBack starts writing some dirty pages near the ends of the files, as the kernel may at any
+// time.
 func (n *node) writeBack() {
 	const syncFileRangeWrite, tailBytes = 2, 256 << 10
 	filepath.WalkDir(n.Store, func(path string, _ fs.DirEntry, _ error) error {

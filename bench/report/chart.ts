@@ -1,5 +1,6 @@
-// Draws ratios as an SVG chart, with one line for each workload and one column of bars for each comparison. The scale is logarithmic,
-// so that half the rate and twice the rate have bars of the same length.
+// Draws ratios as an SVG chart, with one line for each workload and one column of bars for each
+// comparison. The scale is logarithmic, so that half the rate and twice the rate have bars of the
+// same length.
 
 export interface ChartLine {
   readonly title: string;

@@ -1,5 +1,6 @@
-// Implements `bun run bench growth`, which compares Midge with nats-server at production sizes, with one replica and with three: recovery,
-// searches and memory. bench/go-client/growth generates the load. `--quick` runs a tenth of each size.
+// Implements `bun run bench growth`, which compares Midge with nats-server at production sizes,
+// with one replica and with three: recovery, searches and memory. bench/go-client/growth generates
+// the load. `--quick` runs a tenth of each size.
 
 import { readArguments } from "../support/arguments.ts";
 import { executableOf, generator, outputOf } from "../support/generators.ts";

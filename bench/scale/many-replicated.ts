@@ -1,5 +1,5 @@
-// Measures the total CPU time and memory that three servers need for a thousand R3 streams. Run `bun run bench many-replicated
-// PATH` with a server's command.
+// Measures the total CPU time and memory that three servers need for a thousand R3 streams. Run
+// `bun run bench many-replicated PATH` with a server's command.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -17,7 +17,9 @@ function sumOf(of: (pid: number) => number): number {
   return servers.pids.reduce((sum, pid) => sum + of(pid), 0);
 }
 
-/** Set `isFromStart` if `work` starts the processes, so that their CPU time is counted from zero. */
+/**
+ * Set `isFromStart` if `work` starts the processes, so that their CPU time is counted from zero.
+ */
 async function measure(
   what: string,
   work: () => Promise<void>,

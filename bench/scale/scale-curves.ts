@@ -1,5 +1,5 @@
-// Measures the server's CPU time per message, in microseconds, as the numbers of messages, subjects and idle consumers grow. Each
-// row is a series of measurements on one server.
+// Measures the server's CPU time per message, in microseconds, as the numbers of messages, subjects
+// and idle consumers grow. Each row is a series of measurements on one server.
 
 import type { ServerProcess } from "../../test/support/server-process.ts";
 import type { Figures } from "../support/harness.ts";

@@ -1,5 +1,5 @@
-// Measures publishing to a stream that has many consumers with different filters. The consumers are either idle, or have pending
-// pull requests and receive every message.
+// Measures publishing to a stream that has many consumers with different filters. The consumers are
+// either idle, or have pending pull requests and receive every message.
 
 import type { Figures } from "../support/harness.ts";
 import { processMicros } from "../support/processes.ts";

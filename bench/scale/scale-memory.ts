@@ -1,5 +1,5 @@
-// Measures the memory used per stream, consumer and stored message: the growth in resident memory, after an idle period, divided
-// by their number.
+// Measures the memory used per stream, consumer and stored message: the growth in resident memory,
+// after an idle period, divided by their number.
 
 import type { ServerProcess } from "../../test/support/server-process.ts";
 import type { Figures } from "../support/harness.ts";

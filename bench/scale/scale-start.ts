@@ -1,5 +1,6 @@
-// Measures startup time with many streams and consumers, until the account's statistics are complete and the last stream
-// responds. The same server creates the store beforehand and shuts down cleanly.
+// Measures startup time with many streams and consumers, until the account's statistics are
+// complete and the last stream responds. The same server creates the store beforehand and shuts
+// down cleanly.
 
 import { freePorts } from "../../test/support/held-ports.ts";
 import type { Figures } from "../support/harness.ts";

@@ -1,4 +1,5 @@
-// Measures the memory of an idle TLS connection. bench/costs measures the CPU time of handshakes and messages.
+// Measures the memory of an idle TLS connection. bench/costs measures the CPU time of handshakes
+// and messages.
 
 import { certificateFiles as files, serverFiles } from "../../test/support/certificate-files.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";

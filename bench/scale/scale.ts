@@ -1,5 +1,6 @@
-// Implements `bun run bench scale`, which measures JetStream at scale, and TLS. The groups are filters, memory, curves, start and
-// tls. Each measures one or two servers in turn, with a fresh process and an empty store for each run, and prints a table.
+// Implements `bun run bench scale`, which measures JetStream at scale, and TLS. The groups are
+// filters, memory, curves, start and tls. Each measures one or two servers in turn, with a fresh
+// process and an empty store for each run, and prints a table.
 
 import { exitWith, readArguments } from "../support/arguments.ts";
 import { compare } from "../support/harness.ts";

@@ -21,7 +21,10 @@ export function isGenerator(name: string): name is keyof typeof sources {
   return name in sources;
 }
 
-/** Builds a program once and returns its path. The first build of a Go program downloads the official client. */
+/**
+ * Builds a program once and returns its path. The first build of a Go program downloads the
+ * official client.
+ */
 export function generator(name: keyof typeof sources): string {
   const path = join(outputDirectory, name);
   if (!built.has(name)) {
@@ -59,7 +62,10 @@ export function outputOf(
   return { text: `${stdout}`, isSuccess: success };
 }
 
-/** Returns a lookup of natsload's figures. Throws if a message was lost, repeated, corrupted or reordered. */
+/**
+ * Returns a lookup of natsload's figures. Throws if a message was lost, repeated, corrupted or
+ * reordered.
+ */
 export function natsload(line: string, server: readonly string[] = []): (name: string) => number {
   const { text, isSuccess } = outputOf([
     generator("natsload"),
@@ -89,7 +95,10 @@ export interface GoWorkload {
   readonly maxSeconds?: number;
 }
 
-/** Returns figures with names such as "job p50, µs". A run that fails still has those of its earlier rows. */
+/**
+ * Returns figures with names such as "job p50, µs". A run that fails still has those of its earlier
+ * rows.
+ */
 export function goClient(server: Contestant, load: GoWorkload): Figures {
   const { workload, replicas, size, rows = [], volume, maxSeconds = 900 } = load;
   const { text, isSuccess } = outputOf(

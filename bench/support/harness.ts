@@ -1,5 +1,5 @@
-// Runs the rows of a benchmark on each server in turn, and prints the medians side by side. A run that fails is reported and sets
-// the exit code, and the other runs continue.
+// Runs the rows of a benchmark on each server in turn, and prints the medians side by side. A run
+// that fails is reported and sets the exit code, and the other runs continue.
 
 import { amount, median, ratio, table } from "./table.ts";
 
@@ -17,7 +17,10 @@ export type Run = Readonly<Record<string, Figures>>;
 
 export interface Row {
   readonly name: string;
-  /** Starts fresh servers and measures them. Returns no figures if the row does not apply to the contestant. */
+  /**
+   * Starts fresh servers and measures them. Returns no figures if the row does not apply to the
+   * contestant.
+   */
   readonly measure: (contestant: Contestant) => Figures | Promise<Figures>;
 }
 

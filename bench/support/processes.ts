@@ -10,7 +10,9 @@ export function residentBytes(pid: number): number {
   return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) * 1024;
 }
 
-/** Returns the CPU time of a process's threads, or NaN without /proc or if a thread exits meanwhile. */
+/**
+ * Returns the CPU time of a process's threads, or NaN without /proc or if a thread exits meanwhile.
+ */
 export function processMicros(pid: number): number {
   try {
     const nanos = readdirSync(`/proc/${pid}/task`).map((thread) =>

@@ -1,4 +1,5 @@
-// Publishes to a stream over a raw connection, keeping a fixed window of unacknowledged messages in flight.
+// Publishes to a stream over a raw connection, keeping a fixed window of unacknowledged messages in
+// flight.
 
 import type { Frame, Wire } from "./wire.ts";
 import { Wire as RawWire } from "./wire.ts";
@@ -22,7 +23,9 @@ export interface Published {
   readonly faults: number;
 }
 
-/** The frames for all subjects, concatenated twice so that any run of them can be sent in one write. */
+/**
+ * The frames for all subjects, concatenated twice so that any run of them can be sent in one write.
+ */
 interface Round {
   readonly bytes: Uint8Array;
   readonly starts: Uint32Array;

@@ -1,5 +1,5 @@
-// Keeps a pull request pending on each of many consumers, acknowledges the messages, and renews each request when it is
-// exhausted. It counts messages without examining them.
+// Keeps a pull request pending on each of many consumers, acknowledges the messages, and renews
+// each request when it is exhausted. It counts messages without examining them.
 
 import { type Frame, Wire } from "./wire.ts";
 

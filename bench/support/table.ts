@@ -7,7 +7,10 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? high : ((sorted[middle - 1] ?? Number.NaN) + high) / 2;
 }
 
-/** Formats a value with three significant digits and a k or M suffix. NaN, which means not measured, becomes a dash. */
+/**
+ * Formats a value with three significant digits and a k or M suffix. NaN, which means not measured,
+ * becomes a dash.
+ */
 export function amount(value: number): string {
   if (Number.isNaN(value)) {
     return "-";

@@ -1,5 +1,6 @@
-// Provides a raw connection for the JetStream benchmarks. It supports concurrent requests and windows of publishes, and passes
-// each received frame to the caller without copying or interpreting it.
+// Provides a raw connection for the JetStream benchmarks. It supports concurrent requests and
+// windows of publishes, and passes each received frame to the caller without copying or
+// interpreting it.
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();

@@ -1,5 +1,6 @@
-// Compares Midge with nats-server under load that does not wait, or keeps many requests in flight. bench/native/natsload.c
-// generates the load and checks every message. Each run has fresh servers, and each figure is the median of the runs.
+// Compares Midge with nats-server under load that does not wait, or keeps many requests in flight.
+// bench/native/natsload.c generates the load and checks every message. Each run has fresh servers,
+// and each figure is the median of the runs.
 
 import { freePorts } from "../../test/support/held-ports.ts";
 import { clusterBlock, ServerCluster } from "../../test/support/server-cluster.ts";
@@ -8,7 +9,9 @@ import { readArguments } from "../support/arguments.ts";
 import { natsload } from "../support/generators.ts";
 import { compare, type Figures, type Row } from "../support/harness.ts";
 
-/** The configurations of the subscriber's server and of the publisher's, given a link port for each. */
+/**
+ * The configurations of the subscriber's server and of the publisher's, given a link port for each.
+ */
 const links: Readonly<Record<string, (one: number, other: number) => readonly string[]>> = {
   route: (one, other) => [clusterBlock(one, []), clusterBlock(other, [one])],
   leaf: (one) => [
@@ -21,7 +24,10 @@ const links: Readonly<Record<string, (one: number, other: number) => readonly st
   ],
 };
 
-/** `servers` is "core", "R1", "R3" or a kind of link. `words` are the arguments of natsload, without the number of messages. */
+/**
+ * `servers` is "core", "R1", "R3" or a kind of link. `words` are the arguments of natsload, without
+ * the number of messages.
+ */
 type Burst = readonly [servers: string, name: string, messages: number, words: string];
 
 const inFlight = "--inflight 256";

@@ -1,5 +1,6 @@
-// Counts what Midge asks of a block device, on simulated volumes. These counts hardly depend on the speed of the machine. It needs
-// root and what bench/volumes/with-volumes lists. FS=xfs replaces ext4.
+// Counts what Midge asks of a block device, on simulated volumes. These counts hardly depend on the
+// speed of the machine. It needs root and what bench/volumes/with-volumes lists. FS=xfs replaces
+// ext4.
 //
 //   bun run bench device [SERVER] [--only TEXT] [--runs N] [--quick]
 
@@ -7,7 +8,10 @@ import { exitWith, readArguments } from "../support/arguments.ts";
 import { goClient } from "../support/generators.ts";
 import { compare, type Figures, type Row } from "../support/harness.ts";
 
-/** A wait is the median latency divided by that of the device, which is so high that CPU time hardly counts. */
+/**
+ * A wait is the median latency divided by that of the device, which is so high that CPU time hardly
+ * counts.
+ */
 const latencyMicros = 20_000;
 const measurements = [
   {

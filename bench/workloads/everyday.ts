@@ -1,5 +1,6 @@
-// Compares Midge with nats-server in what applications do all day: they send one message, or one batch, and wait. The official Go
-// client generates the load (bench/go-client/everyday.go). The workloads run one after another on the same fresh servers.
+// Compares Midge with nats-server in what applications do all day: they send one message, or one
+// batch, and wait. The official Go client generates the load (bench/go-client/everyday.go). The
+// workloads run one after another on the same fresh servers.
 
 import { tmpdir } from "node:os";
 import { join } from "node:path";

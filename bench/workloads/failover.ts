@@ -1,5 +1,5 @@
-// Measures how long applications pause when the server that leads everything steps down, restarts or is killed. bench/maintenance
-// runs them. `bun run bench failover PATH` measures publishers.
+// Measures how long applications pause when the server that leads everything steps down, restarts
+// or is killed. bench/maintenance runs them. `bun run bench failover PATH` measures publishers.
 
 import { join } from "node:path";
 import { commandInArguments, root } from "../support/arguments.ts";
@@ -8,7 +8,10 @@ import { compare, type Figures, failed, type Row } from "../support/harness.ts";
 
 const maxSeconds = 120;
 
-/** The figures have names such as "publish stayed errors". A client "went" if its own server stopped, and otherwise "stayed". */
+/**
+ * The figures have names such as "publish stayed errors". A client "went" if its own server
+ * stopped, and otherwise "stayed".
+ */
 export function failoverRow(event: string, apps: readonly string[]): Row {
   return {
     name: `failover by ${event}`,

@@ -1,5 +1,5 @@
-// Compares the CPU time of ordinary operations in the working tree with the previous release, and exits with 1 if one has regressed.
-// Its arguments are passed to bench/costs.
+// Compares the CPU time of ordinary operations in the working tree with the previous release, and
+// exits with 1 if one has regressed. Its arguments are passed to bench/costs.
 
 import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

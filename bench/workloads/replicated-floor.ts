@@ -1,6 +1,7 @@
 #!/usr/bin/env bun
-// Does the least that a Bun program must do to acknowledge a JetStream publish after a quorum has synced it. It is a baseline for
-// bench/workloads/everyday.ts and not a server: n0 always leads, it overwrites one file, and it has no index, checksums or rules.
+// Does the least that a Bun program must do to acknowledge a JetStream publish after a quorum has
+// synced it. It is a baseline for bench/workloads/everyday.ts and not a server: n0 always leads, it
+// overwrites one file, and it has no index, checksums or rules.
 
 import { fdatasyncSync, openSync, readFileSync, writeSync } from "node:fs";
 import type { Socket, SocketHandler } from "bun";
@@ -8,7 +9,10 @@ import type { Socket, SocketHandler } from "bun";
 const hostname = "127.0.0.1";
 const fileBytes = 64 * 1024 * 1024;
 const pageBytes = 4096;
-/** A frame between servers has its kind (u8), a count of messages (u32) and the length of its content (u32). */
+/**
+ * A frame between servers has its kind (u8), a count of messages (u32) and the length of its
+ * content (u32).
+ */
 const headBytes = 9;
 const frameKind = { forward: 0, append: 1, synced: 2, done: 3 } as const;
 const maxDials = 200;

@@ -1,4 +1,5 @@
-// Sends HTTP requests to the server that served this page. Paths are those of the monitoring port, without a leading slash.
+// Sends HTTP requests to the server that served this page. Paths are those of the monitoring port,
+// without a leading slash.
 
 const root: string = document.documentElement.dataset["root"] ?? "./";
 /** A server that is frozen or cut off does not close its connections. */

@@ -1,4 +1,5 @@
-// Declares the types of the monitoring endpoints' responses, limited to the fields that the dashboard uses.
+// Declares the types of the monitoring endpoints' responses, limited to the fields that the
+// dashboard uses.
 
 export interface Varz {
   readonly server_id: string;
@@ -226,7 +227,10 @@ export interface ConsumerInfo {
   /** Releases before 1.3.0 report these two only in the metadata. */
   readonly key_order?: Readonly<Record<string, unknown>>;
   readonly dead_letters?: { readonly problem?: string };
-  /** One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit it. */
+  /**
+   * One page of the blocked keys, and the sequence at which the next begins. Earlier releases omit
+   * it.
+   */
   readonly blocked?: { readonly keys: readonly BlockedKey[]; readonly next: number | null };
   readonly unacknowledged?: readonly {
     readonly seq: number;

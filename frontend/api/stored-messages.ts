@@ -43,11 +43,17 @@ export interface Step {
   readonly messages: readonly StoredMessage[];
   /** The number of messages that the server has examined. */
   readonly searched: number;
-  /** The query that continues after this step, or null if there are no more messages. Its count is 0 if enough were found. */
+  /**
+   * The query that continues after this step, or null if there are no more messages. Its count is 0
+   * if enough were found.
+   */
   readonly rest: (MessageQuery & { readonly count: number }) | null;
 }
 
-/** Sends one request. The server limits the work for one response, so it may find fewer messages than there are. */
+/**
+ * Sends one request. The server limits the work for one response, so it may find fewer messages
+ * than there are.
+ */
 export async function readStep(stream: string, query: MessageQuery): Promise<Step> {
   const listing = await asUser<Listing>("messages", { stream, ...query });
   const { searched, lastSearched, hasReachedLimit } = listing;

@@ -13,8 +13,8 @@ export interface Fetched<T> {
 }
 
 /**
- * `key` must include every input that the request depends on. The signal is aborted when the value is no longer needed. With
- * `intervalMillis`, a visible tab also reloads regularly.
+ * `key` must include every input that the request depends on. The signal is aborted when the value
+ * is no longer needed. With `intervalMillis`, a visible tab also reloads regularly.
  */
 export function useFetched<T>(
   key: string,

@@ -11,7 +11,10 @@ export interface Polled<T> {
   readonly error: string;
 }
 
-/** A null path disables polling. The delay starts after each response and grows with its latency, to spare a busy server. */
+/**
+ * A null path disables polling. The delay starts after each response and grows with its latency, to
+ * spare a busy server.
+ */
 export function usePolled<T>(
   path: string | null,
   intervalMillis: number,

@@ -1,5 +1,5 @@
-// Provides a hook that searches a stream in short steps. The search shows its progress, can be cancelled, and pauses after a fixed
-// number of messages.
+// Provides a hook that searches a stream in short steps. The search shows its progress, can be
+// cancelled, and pauses after a fixed number of messages.
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import { errorMessage } from "./http.ts";
@@ -33,8 +33,9 @@ export function useSearch(stream: string, query: MessageQuery): Search {
   const current =
     state.query === query ? state : { ...startOf(query), query, pauseAt: maxSearchedMessages };
   const { rest, isRunning } = current;
-  // Each run of this effect is one step. Its result starts the next one. An ordinary effect would be cleaned up only after the
-  // next paint, so a step that ended before it would undo a cancellation.
+  // Each run of this effect is one step. Its result starts the next one. An ordinary effect would
+  // be cleaned up only after the next paint, so a step that ended before it would undo a
+  // cancellation.
   useLayoutEffect(() => {
     if (!isRunning || rest === null) {
       return undefined;

@@ -1,4 +1,5 @@
-// Provides a hook that subscribes to a subject as the logged-in user, by polling the server's buffer while the tab is visible.
+// Provides a hook that subscribes to a subject as the logged-in user, by polling the server's
+// buffer while the tab is visible.
 
 import { useEffect, useState } from "preact/hooks";
 import { asUser, fromBase64, textOf } from "../session/session.ts";
@@ -59,7 +60,9 @@ function withBatch(before: Subscription, { messages, isFull, isNew }: Batch): Su
   };
 }
 
-/** A new `request` object starts a new subscription. Null ends it, and keeps the received messages. */
+/**
+ * A new `request` object starts a new subscription. Null ends it, and keeps the received messages.
+ */
 export function useSubscription(request: { readonly subject: string } | null): Subscription {
   const [state, setState] = useState(idle);
   useEffect(() => {

@@ -1,4 +1,5 @@
-// Renders the graphs of a stream or consumer: the server's history, continued with the sample of each poll.
+// Renders the graphs of a stream or consumer: the server's history, continued with the sample of
+// each poll.
 
 import type { JSX } from "preact";
 import { useMemo, useRef } from "preact/hooks";

@@ -1,4 +1,5 @@
-// Lists the keys that block a key-ordered consumer, with buttons to view, retry or skip a blocked message.
+// Lists the keys that block a key-ordered consumer, with buttons to view, retry or skip a blocked
+// message.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -20,7 +21,10 @@ interface ConsumerProps {
   readonly consumer: ConsumerInfo;
 }
 
-/** Returns an entry of the status of key ordering as text, as the metadata has it, or "" if it is missing. */
+/**
+ * Returns an entry of the status of key ordering as text, as the metadata has it, or "" if it is
+ * missing.
+ */
 function orderStatus({ config, key_order: order }: ConsumerInfo, name: string): string {
   const metadata = config["metadata"] as Readonly<Record<string, string>> | undefined;
   const value = order?.[name] ?? metadata?.[`midge.order.${name}`] ?? "";
@@ -58,7 +62,10 @@ function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element 
   ) : null;
 }
 
-/** Goes through the keys once in the order of their sequences, so a message that fails again is not retried twice. */
+/**
+ * Goes through the keys once in the order of their sequences, so a message that fails again is not
+ * retried twice.
+ */
 async function retryAll(
   { account, stream, consumer }: ConsumerProps,
   signal: AbortSignal,

@@ -13,7 +13,9 @@ import { Pager } from "../ui/table.tsx";
 
 const limit = 50;
 const maxHistory = 64;
-/** A search for a part of a key covers this many keys. A whole key is found in a bucket of any size. */
+/**
+ * A search for a part of a key covers this many keys. A whole key is found in a bucket of any size.
+ */
 const maxSearchedKeys = 2_000_000;
 const keyPattern = /^[-/_=a-zA-Z0-9]+(?:\.[-/_=a-zA-Z0-9]+)*$/;
 
@@ -33,13 +35,18 @@ function keyOf(subject: string): string {
   return subject.split(".").slice(2).join(".");
 }
 
-/** Returns the subjects of the matching keys from `offset` on, as many as the server sends in one reply. */
+/**
+ * Returns the subjects of the matching keys from `offset` on, as many as the server sends in one
+ * reply.
+ */
 async function subjectsOf(stream: string, keys: string, offset: number): Promise<Subjects> {
   const { total, counts } = await subjectCounts(stream, `$KV.*.${keys}`, offset);
   return { total, subjects: counts.map(([subject]) => subject) };
 }
 
-/** Returns the subjects of all keys that contain the text. A key that equals the text comes first. */
+/**
+ * Returns the subjects of all keys that contain the text. A key that equals the text comes first.
+ */
 async function searchKeys(stream: string, text: string, signal: AbortSignal): Promise<Subjects> {
   const found = new Set(keyPattern.test(text) ? (await subjectsOf(stream, text, 0)).subjects : []);
   let isPartial = true;

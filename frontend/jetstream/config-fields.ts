@@ -1,4 +1,5 @@
-// Converts between a stream or consumer configuration and the text of its form fields, and assigns server errors to fields.
+// Converts between a stream or consumer configuration and the text of its form fields, and assigns
+// server errors to fields.
 
 import { errorMessage } from "../api/http.ts";
 import { FieldError } from "../ui/action-button.tsx";
@@ -127,7 +128,10 @@ function otherSettingsIn(form: FormData): Config | string {
   }
 }
 
-/** Throws FieldError if a field's text is invalid. Empty fields are omitted, so that the server's defaults apply. */
+/**
+ * Throws FieldError if a field's text is invalid. Empty fields are omitted, so that the server's
+ * defaults apply.
+ */
 export function configOf(fields: readonly ConfigField[], form: FormData): Config {
   const config = otherSettingsIn(form);
   if (typeof config === "string") {
@@ -144,7 +148,10 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
   return config;
 }
 
-/** Returns a FieldError for the field that the error mentions first, or the failure itself if it mentions none. */
+/**
+ * Returns a FieldError for the field that the error mentions first, or the failure itself if it
+ * mentions none.
+ */
 export function atField(fields: readonly ConfigField[], failure: unknown): unknown {
   const text = errorMessage(failure);
   const [first] = fields

@@ -80,7 +80,10 @@ export function filtersOf(config: Config): readonly string[] {
   return [config["filter_subjects"] ?? config["filter_subject"] ?? []].flat().map(String);
 }
 
-/** A single filter goes into the request's subject, as client libraries send it, because permissions may depend on it. */
+/**
+ * A single filter goes into the request's subject, as client libraries send it, because permissions
+ * may depend on it.
+ */
 function save(stream: string, name: string, form: Config, action: string): Promise<unknown> {
   const [filter, ...more] = filtersOf(form);
   const isSingle = filter !== undefined && more.length === 0;

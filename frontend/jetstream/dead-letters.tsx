@@ -50,7 +50,10 @@ interface DeadLettersProps {
   readonly subject?: string;
 }
 
-/** Visits the sequences of all dead letters up to `lastSequence`, because a resent message may become a dead letter again. */
+/**
+ * Visits the sequences of all dead letters up to `lastSequence`, because a resent message may
+ * become a dead letter again.
+ */
 async function* allSequences({
   stream,
   lastSequence,

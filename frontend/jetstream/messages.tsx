@@ -1,5 +1,5 @@
-// Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered by subject, header and
-// payload text. The search is kept in the URL, so that it can be shared.
+// Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered
+// by subject, header and payload text. The search is kept in the URL, so that it can be shared.
 
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
@@ -223,7 +223,10 @@ function SearchStatus({
   );
 }
 
-/** Starts again when a link or the browser's history changes the search. A search from the form keeps the form and its focus. */
+/**
+ * Starts again when a link or the browser's history changes the search. A search from the form
+ * keeps the form and its focus.
+ */
 export function Messages(props: MessagesProps): JSX.Element {
   const filter = filterIn(props.route);
   const shown = useRef({ filter, round: 0 });
@@ -241,7 +244,8 @@ export function Messages(props: MessagesProps): JSX.Element {
 function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): void }): JSX.Element {
   const { route, stream, lastSequence, isEditable, onSearch } = props;
   const [initial] = useState(() => filterIn(route));
-  // Messages that arrive later are only announced, so that the list does not move while the user reads it.
+  // Messages that arrive later are only announced, so that the list does not move while the user
+  // reads it.
   const firstPage = (filter: MessageQuery): { query: MessageQuery; newest: number } => {
     const start =
       filter.from === undefined && filter.since === undefined ? { before: lastSequence + 1 } : {};

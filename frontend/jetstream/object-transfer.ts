@@ -1,4 +1,5 @@
-// Uploads, downloads and deletes objects in the format of the NATS client libraries: chunk messages, then one metadata message.
+// Uploads, downloads and deletes objects in the format of the NATS client libraries: chunk
+// messages, then one metadata message.
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { messagesOf } from "../api/stored-messages.ts";
@@ -23,7 +24,10 @@ function base64Url(data: Uint8Array | string): string {
   return toBase64(data).replaceAll("+", "-").replaceAll("/", "_");
 }
 
-/** Returns null if the message is not an object's metadata. Null fields are dropped: the Rust client writes them for unset values. */
+/**
+ * Returns null if the message is not an object's metadata. Null fields are dropped: the Rust client
+ * writes them for unset values.
+ */
 export function objectInfoOf(bytes: Uint8Array): ObjectInfo | null {
   try {
     const text = new TextDecoder().decode(bytes);
@@ -46,7 +50,9 @@ export class ObjectStore {
     this.#bucket = stream.slice("OBJ_".length);
   }
 
-  /** Replaces an object of the same name. If the upload fails or is cancelled, that object is kept. */
+  /**
+   * Replaces an object of the same name. If the upload fails or is cancelled, that object is kept.
+   */
   async upload(
     file: File,
     name: string,
@@ -70,7 +76,8 @@ export class ObjectStore {
       await this.#purgeChunks(nuid).catch(() => undefined);
       throw failure;
     }
-    // The chunks are kept if this request fails, because the server may have stored the metadata without replying.
+    // The chunks are kept if this request fails, because the server may have stored the metadata
+    // without replying.
     await this.#putMetadata(this.#metadataSubject(name), {
       name,
       nuid,
@@ -115,14 +122,18 @@ export class ObjectStore {
     saveFile(object.name, parts);
   }
 
-  /** `subject` is that of the stored metadata, because client libraries differ in how they encode names outside ASCII. */
+  /**
+   * `subject` is that of the stored metadata, because client libraries differ in how they encode
+   * names outside ASCII.
+   */
   async remove({ name, nuid }: ObjectInfo, subject: string): Promise<void> {
     await this.#putMetadata(subject, { name, nuid, deleted: true, size: 0, chunks: 0 });
     await this.#purgeChunks(nuid);
   }
 
   #chunkSubject(nuid: string, bucket: string = this.#bucket): string {
-    // The nuid comes from a stored message. A wildcard in it would select the chunks of other objects.
+    // The nuid comes from a stored message. A wildcard in it would select the chunks of other
+    // objects.
     if (!/^[^\s.*>]+$/.test(nuid ?? "")) {
       throw new Error("The object's metadata is invalid.");
     }

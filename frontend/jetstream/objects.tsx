@@ -1,4 +1,5 @@
-// Lists the objects of an object store, newest first, with buttons to upload, download and delete them.
+// Lists the objects of an object store, newest first, with buttons to upload, download and delete
+// them.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";

@@ -126,7 +126,9 @@ const bucketKinds: readonly StreamKind[] = [
   },
 ];
 
-/** Enforces the rule of the client libraries, because to the server a bucket is an ordinary stream. */
+/**
+ * Enforces the rule of the client libraries, because to the server a bucket is an ordinary stream.
+ */
 function checkHistory({ prefix }: StreamKind, config: Config): void {
   const history = Number(config[perSubject.key]);
   if (prefix === "KV_" && !(history >= 1 && history <= maxKeyHistory)) {

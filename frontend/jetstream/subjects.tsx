@@ -1,4 +1,5 @@
-// Lists a stream's subjects by their numbers of messages. The list is loaded on request, because it may be long.
+// Lists a stream's subjects by their numbers of messages. The list is loaded on request, because it
+// may be long.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";

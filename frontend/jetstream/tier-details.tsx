@@ -1,4 +1,5 @@
-// Renders the status of a tiered stream: where its bytes are, how far the uploads are behind, and what is failing.
+// Renders the status of a tiered stream: where its bytes are, how far the uploads are behind, and
+// what is failing.
 
 import type { JSX } from "preact";
 import type { TierStatus } from "../api/responses.ts";

@@ -1,4 +1,5 @@
-// Renders the Health panel, which lists the findings of the whole cluster. They are the same as those of the doctor command.
+// Renders the Health panel, which lists the findings of the whole cluster. They are the same as
+// those of the doctor command.
 
 import type { JSX } from "preact";
 import type { ClusterStatus, Finding } from "../api/responses.ts";

@@ -28,7 +28,8 @@ function useHistory(): History {
         samples = [...samples, ...next.samples].filter(([at = 0]) => at >= oldest);
         setHistory({ measures: next.measures, samples });
       } catch {
-        // The page already reports that the server is not responding. The graphs resume when it does.
+        // The page already reports that the server is not responding. The graphs resume when it
+        // does.
       } finally {
         isLoading = false;
       }

@@ -43,7 +43,10 @@ interface Seen {
   readonly link: RatedLink;
 }
 
-/** Computes rates between two responses that differ. A link whose counters stay unchanged for 1.5 polling intervals is idle. */
+/**
+ * Computes rates between two responses that differ. A link whose counters stay unchanged for 1.5
+ * polling intervals is idle.
+ */
 function useRates(links: readonly Link[]): readonly RatedLink[] {
   const seen = useRef<Map<string, Seen>>(new Map());
   const now = performance.now();

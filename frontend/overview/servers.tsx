@@ -1,5 +1,5 @@
-// Lists the servers of the cluster, including those that are down. A user of the system account also sees the servers beyond it,
-// such as leaf nodes.
+// Lists the servers of the cluster, including those that are down. A user of the system account
+// also sees the servers beyond it, such as leaf nodes.
 
 import type { JSX } from "preact";
 import type { ClusterStatus, ServerRow, ServerStats, Varz } from "../api/responses.ts";

@@ -1,5 +1,5 @@
-// Draws this server and the servers linked to it, including cluster members that are down. Dashes move along a link in the
-// direction of its messages, faster at higher rates.
+// Draws this server and the servers linked to it, including cluster members that are down. Dashes
+// move along a link in the direction of its messages, faster at higher rates.
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
@@ -34,7 +34,10 @@ interface Layout {
   positionOf(index: number): Point;
 }
 
-/** Every node has its own row in a column, so nodes cannot overlap. A wide screen has a column on each side of this server. */
+/**
+ * Every node has its own row in a column, so nodes cannot overlap. A wide screen has a column on
+ * each side of this server.
+ */
 function layoutOf(nodes: number, isNarrow: boolean): Layout {
   const columns = isNarrow ? 1 : 2;
   const width = isNarrow ? 360 : 720;
@@ -55,7 +58,10 @@ function layoutOf(nodes: number, isNarrow: boolean): Layout {
   };
 }
 
-/** Shortens a name in the middle, because the names of a cluster's servers often differ only at the end. */
+/**
+ * Shortens a name in the middle, because the names of a cluster's servers often differ only at the
+ * end.
+ */
 function shortened(text: string): string {
   const name = visible(serverName(text));
   const half = maxNameLength / 2;

@@ -1,5 +1,5 @@
-// Renders the Connections page, which lists the clients of the whole cluster. The server sorts them, by default with the most
-// pending bytes first.
+// Renders the Connections page, which lists the clients of the whole cluster. The server sorts
+// them, by default with the most pending bytes first.
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -23,7 +23,9 @@ import { type Route, setQuery } from "../ui/route.ts";
 import { type Column, Pager, Table } from "../ui/table.tsx";
 
 const limit = 50;
-/** With more clients than this, sorting is expensive for the server, so the page polls less often. */
+/**
+ * With more clients than this, sorting is expensive for the server, so the page polls less often.
+ */
 const manyClients = 5000;
 
 function columnsOf(
@@ -225,7 +227,8 @@ function Detail({ server, cid, state, onClose }: DetailProps): JSX.Element {
   const session = useSession();
   const subscriptions = one?.subscriptions_list_detail ?? [];
   const closer = useRef<HTMLButtonElement>(null);
-  // For keyboard users, the focus moves into the panel, and returns to the previous element when the panel closes.
+  // For keyboard users, the focus moves into the panel, and returns to the previous element when
+  // the panel closes.
   useEffect(() => {
     const opener = document.activeElement;
     closer.current?.focus();

@@ -1,4 +1,5 @@
-// Renders the page of one consumer: its configuration, its progress, and the messages that it has not finished with.
+// Renders the page of one consumer: its configuration, its progress, and the messages that it has
+// not finished with.
 
 import type { JSX } from "preact";
 import { pathOf } from "../api/http.ts";

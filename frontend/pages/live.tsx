@@ -1,4 +1,5 @@
-// Renders the Live page, on which the logged-in user watches a subject, publishes messages and sends requests.
+// Renders the Live page, on which the logged-in user watches a subject, publishes messages and
+// sends requests.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";

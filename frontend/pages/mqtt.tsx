@@ -1,4 +1,5 @@
-// Renders the MQTT page, which lists the persistent sessions and the retained messages of the logged-in user's account.
+// Renders the MQTT page, which lists the persistent sessions and the retained messages of the
+// logged-in user's account.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";

@@ -1,4 +1,5 @@
-// Renders the Overview page: the health and the servers of the cluster, then this server's metrics and graphs.
+// Renders the Overview page: the health and the servers of the cluster, then this server's metrics
+// and graphs.
 
 import type { JSX } from "preact";
 import type { ClusterStatus, Varz } from "../api/responses.ts";

@@ -155,7 +155,10 @@ interface ContentProps {
   readonly lastSequence: number;
 }
 
-/** Renders the keys of a key-value bucket or the objects of an object store, and nothing for any other stream. */
+/**
+ * Renders the keys of a key-value bucket or the objects of an object store, and nothing for any
+ * other stream.
+ */
 function BucketContent({ info: { config }, lastSequence }: ContentProps): JSX.Element | null {
   const props = { stream: config.name, isMirror: config["mirror"] !== undefined };
   if (config.name.startsWith("KV_")) {

@@ -1,4 +1,5 @@
-// Signs a login with a user's nkey. The seed never leaves the page: the server receives the public key or JWT, and the signature.
+// Signs a login with a user's nkey. The seed never leaves the page: the server receives the public
+// key or JWT, and the signature.
 
 import { getPublicKey, hashes, sign } from "@noble/ed25519";
 import { sha512 } from "@noble/hashes/sha2.js";
@@ -68,7 +69,10 @@ function base64url(bytes: Uint8Array): string {
   return text.replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
 }
 
-/** Returns the login fields for a seed or the text of a credentials file, or null if the text contains no user seed. */
+/**
+ * Returns the login fields for a seed or the text of a credentials file, or null if the text
+ * contains no user seed.
+ */
 export function signedLogin(text: string, nonce: string): Readonly<Record<string, string>> | null {
   const seedText = seedForm.exec(text)?.[0];
   if (seedText === undefined) {

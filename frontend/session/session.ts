@@ -1,5 +1,5 @@
-// Tracks the logged-in user and sends requests on that user's behalf. The session token lasts as long as the tab, and only this
-// page sends it, so other sites cannot use it.
+// Tracks the logged-in user and sends requests on that user's behalf. The session token lasts as
+// long as the tab, and only this page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
 import { errorMessage, HttpError, post, read } from "../api/http.ts";
@@ -41,7 +41,10 @@ export function useSession(): Session | null {
   return session;
 }
 
-/** Returns the account to which the login narrows the view, or "" for a visitor and for a user of the system account. */
+/**
+ * Returns the account to which the login narrows the view, or "" for a visitor and for a user of
+ * the system account.
+ */
 export function useOnlyAccount(): string {
   const session = useSession();
   return session === null || session.isSystem ? "" : session.account;
@@ -88,7 +91,10 @@ export function asUser<T>(name: string, body: object): Promise<T> {
   return inSession((session) => post<T>(`dashboard/${name}`, body, session));
 }
 
-/** Reads an endpoint. The dashboard's own endpoints narrow their responses to the account of the logged-in user. */
+/**
+ * Reads an endpoint. The dashboard's own endpoints narrow their responses to the account of the
+ * logged-in user.
+ */
 export function readAsViewer<T>(path: string): Promise<T> {
   return inSession((session) => read<T>(path, session));
 }
@@ -161,7 +167,10 @@ export async function send(
   return (await asUser<{ answers: readonly Reply[] }>("request", body)).answers[0];
 }
 
-/** Sends a request whose reply is JSON, and returns that text. Rejects if the reply contains an error. */
+/**
+ * Sends a request whose reply is JSON, and returns that text. Rejects if the reply contains an
+ * error.
+ */
 export async function requestText(
   subject: string,
   data: Uint8Array | string = "",

@@ -1,4 +1,5 @@
-// Renders a button for an action that changes something. It asks for confirmation, describes the effect, and shows any error.
+// Renders a button for an action that changes something. It asks for confirmation, describes the
+// effect, and shows any error.
 
 import { type ComponentChildren, type Context, createContext, type JSX } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
@@ -24,7 +25,10 @@ interface FieldProps {
   children(attributes: { readonly name: string; readonly "aria-invalid": boolean }): JSX.Element;
 }
 
-/** Renders a labelled input of an action's form. If the action fails because of this field, it shows the error and takes the focus. */
+/**
+ * Renders a labelled input of an action's form. If the action fails because of this field, it shows
+ * the error and takes the focus.
+ */
 export function Field({ name, label, children }: FieldProps): JSX.Element {
   const failure = useContext(Failure);
   const element = useRef<HTMLDivElement>(null);

@@ -21,12 +21,18 @@ export function plural(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;
 }
 
-/** Formats subjects in the form that `parseSubjects` reads. A subject may contain a comma, and is quoted if it does. */
+/**
+ * Formats subjects in the form that `parseSubjects` reads. A subject may contain a comma, and is
+ * quoted if it does.
+ */
 export function subjectList(subjects: readonly string[]): string {
   return subjects.map((one) => (/,|^"/.test(one) ? JSON.stringify(one) : one)).join(", ");
 }
 
-/** Splits a list at spaces and commas, except inside JSON quotes. Returns null if the quotes are invalid. */
+/**
+ * Splits a list at spaces and commas, except inside JSON quotes. Returns null if the quotes are
+ * invalid.
+ */
 export function parseSubjects(text: string): readonly string[] | null {
   try {
     return Array.from(text.matchAll(/"(?:[^"\\]|\\.)*"|[^\s,]+/g), ([word]) =>
@@ -37,7 +43,10 @@ export function parseSubjects(text: string): readonly string[] | null {
   }
 }
 
-/** The attributes of an input that takes a single subject. They reject a list or an invalid subject, which would silently match nothing. */
+/**
+ * The attributes of an input that takes a single subject. They reject a list or an invalid subject,
+ * which would silently match nothing.
+ */
 export const oneSubject = {
   pattern: "(?!.*[*>],)\\s*((?!>\\.)[^\\s.]+\\.)*[^\\s.]+\\s*",
   title: "Enter one subject, not a list. No token may be empty, and > must be the last token.",
@@ -100,7 +109,10 @@ export function serverName(name: string): string {
   return serverId.test(name) ? `${name.slice(0, 8)}…` : name;
 }
 
-/** Shows user-supplied text, isolated so that it cannot change the order or direction of the surrounding text. */
+/**
+ * Shows user-supplied text, isolated so that it cannot change the order or direction of the
+ * surrounding text.
+ */
 export function Name({ text }: { readonly text: string }): JSX.Element {
   const shown = visible(text);
   // The title has the full text, because the element is truncated where space is short.

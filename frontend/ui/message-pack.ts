@@ -2,12 +2,17 @@
 
 import { decode } from "@msgpack/msgpack";
 
-/** The decoder allocates an array by its declared length, so this bounds the sum of those lengths. */
+/**
+ * The decoder allocates an array by its declared length, so this bounds the sum of those lengths.
+ */
 const maxDeclaredItems = 16_000_000;
 const array16 = 0xdc;
 const array32 = 0xdd;
 
-/** Returns null unless the bytes are exactly one value. Binary data, and numbers that JSON cannot represent, become strings. */
+/**
+ * Returns null unless the bytes are exactly one value. Binary data, and numbers that JSON cannot
+ * represent, become strings.
+ */
 export function messagePackAsJson(bytes: Uint8Array): string | null {
   const arrays = bytes.filter((byte) => byte === array16 || byte === array32).length;
   const maxArrayLength = Math.min(bytes.length, maxDeclaredItems / arrays);

@@ -1,4 +1,5 @@
-// Renders a message's headers and payload, and a list item that shows its content only while it is expanded.
+// Renders a message's headers and payload, and a list item that shows its content only while it is
+// expanded.
 
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";

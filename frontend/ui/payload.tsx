@@ -1,4 +1,5 @@
-// Renders a stored payload as JSON, text, MessagePack or a hex dump. The content is always inserted as text, never as HTML.
+// Renders a stored payload as JSON, text, MessagePack or a hex dump. The content is always inserted
+// as text, never as HTML.
 
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
@@ -10,7 +11,9 @@ export type Format = "json" | "text" | "msgpack" | "bytes";
 const formats: readonly Format[] = ["json", "text", "msgpack", "bytes"];
 const bytesPerRow = 16;
 const maxRows = 512;
-/** The size of indented JSON grows with the square of its depth, so deeper JSON is shown as it is. */
+/**
+ * The size of indented JSON grows with the square of its depth, so deeper JSON is shown as it is.
+ */
 const maxIndentedDepth = 32;
 const previewBytes = 200;
 const maxUnpackedPreviewBytes = 4096;
@@ -24,7 +27,10 @@ function textIn(bytes: Uint8Array): string | null {
   }
 }
 
-/** Returns indented JSON, or null if the text is not JSON. Numbers stay as written, because JavaScript would round long ones. */
+/**
+ * Returns indented JSON, or null if the text is not JSON. Numbers stay as written, because
+ * JavaScript would round long ones.
+ */
 function jsonIn(text: string | null): string | null {
   if (text === null || !/^\s*[[{"]/.test(text)) {
     return null;
@@ -72,7 +78,9 @@ function hexDump(bytes: Uint8Array): string {
   return rows.join("\n");
 }
 
-/** Recognizes only a map or an array, because almost any few bytes are some other MessagePack value. */
+/**
+ * Recognizes only a map or an array, because almost any few bytes are some other MessagePack value.
+ */
 function looksPacked(json: string | null): json is string {
   return json !== null && /^[[{]/.test(json);
 }

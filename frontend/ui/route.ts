@@ -1,4 +1,5 @@
-// Keeps the dashboard's current location in the URL fragment, so that it can be bookmarked and shared.
+// Keeps the dashboard's current location in the URL fragment, so that it can be bookmarked and
+// shared.
 
 import { useEffect, useState } from "preact/hooks";
 

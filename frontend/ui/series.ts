@@ -1,4 +1,5 @@
-// Derives the lines of a graph from a history, by the name of a measure: as sampled, as an average, or as a rate per second.
+// Derives the lines of a graph from a history, by the name of a measure: as sampled, as an average,
+// or as a rate per second.
 
 import type { History } from "../api/responses.ts";
 
@@ -17,7 +18,10 @@ export class Series {
     return this.#history.samples.map((sample) => sample[at] ?? null);
   }
 
-  /** Returns the average milliseconds per operation in each interval, from a cumulative time and a cumulative count. */
+  /**
+   * Returns the average milliseconds per operation in each interval, from a cumulative time and a
+   * cumulative count.
+   */
   average(times: string, counts: string): readonly (number | null)[] {
     const totals = this.level(times);
     const numbers = this.level(counts);

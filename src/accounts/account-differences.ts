@@ -1,5 +1,6 @@
-// Determines what must be recompiled when account definitions change: the parts of each account that differ, and the imports of
-// every account that imports from them. Unchanged parts keep their compiled objects.
+// Determines what must be recompiled when account definitions change: the parts of each account
+// that differ, and the imports of every account that imports from them. Unchanged parts keep their
+// compiled objects.
 
 import type { Gradual } from "../base/gradual.ts";
 import { sameValue } from "../config/diff/same-value.ts";
@@ -30,7 +31,10 @@ interface Difference extends AccountToCompile {
   readonly hasSameImportsAndExports: boolean;
 }
 
-/** The result lists affected importers that have no new definition first, then the accounts in definition order. */
+/**
+ * The result lists affected importers that have no new definition first, then the accounts in
+ * definition order.
+ */
 export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradual<Differences> {
   const { definitions, removed } = next;
   const differing = new Map<string, Difference>();
@@ -80,7 +84,10 @@ function* unnamed(
   return found;
 }
 
-/** Keeps the definition, mappings and exports of an account, and has only its imports resolved again. */
+/**
+ * Keeps the definition, mappings and exports of an account, and has only its imports resolved
+ * again.
+ */
 export function withOtherImports({
   options,
   mappings,

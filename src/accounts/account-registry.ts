@@ -1,5 +1,6 @@
-// Keeps all accounts of the server. Configured accounts are validated together: every import must match an export. Single
-// accounts can also be added, changed and removed at run time. Only the accounts that a change affects are recompiled.
+// Keeps all accounts of the server. Configured accounts are validated together: every import must
+// match an export. Single accounts can also be added, changed and removed at run time. Only the
+// accounts that a change affects are recompiled.
 
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
@@ -30,17 +31,29 @@ export interface AccountChanges {
   readonly removed: readonly Account[];
   /** Accounts whose definition changed in something other than their users. */
   readonly changed: readonly Account[];
-  /** Accounts whose mappings, exports or imports were recompiled. State derived from those must be rebuilt. */
+  /**
+   * Accounts whose mappings, exports or imports were recompiled. State derived from those must be
+   * rebuilt.
+   */
   readonly rerouted: readonly Account[];
-  /** Accounts whose stream imports changed. The shadow subscriptions of their existing subscriptions must be re-created. */
+  /**
+   * Accounts whose stream imports changed. The shadow subscriptions of their existing subscriptions
+   * must be re-created.
+   */
   readonly withOtherStreamImports: readonly Account[];
-  /** Log texts for unresolved imports of run-time accounts. Such an import takes effect once a matching export exists. */
+  /**
+   * Log texts for unresolved imports of run-time accounts. Such an import takes effect once a
+   * matching export exists.
+   */
   readonly lackedImports: readonly string[];
 }
 
 /** An update that has passed validation, so that committing it cannot fail. */
 export interface PreparedAccounts {
-  /** False if the accounts have changed since the update was prepared. It must then not be committed. */
+  /**
+   * False if the accounts have changed since the update was prepared. It must then not be
+   * committed.
+   */
   readonly isCurrent: boolean;
   /** Takes little time, regardless of the number of accounts. */
   commit(): AccountChanges;
@@ -52,7 +65,9 @@ export class AccountRegistry {
     importers: new Importers(),
     compiledOf: (name) => this.#accounts.get(name)?.compiled,
   };
-  /** The accounts added by put(). A reload leaves them alone unless the configuration defines them. */
+  /**
+   * The accounts added by put(). A reload leaves them alone unless the configuration defines them.
+   */
   readonly #atRuntime: Set<string> = new Set();
   readonly #random: Random;
   #systemName: string | null = null;
@@ -96,8 +111,8 @@ export class AccountRegistry {
     let differences = yield* differencesOf(this.#known, { definitions, removed });
     let compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
     if (errors.length > 0 || errorsOf(compiled, atRuntime).length > 0) {
-      // A cycle may be detectable from one import but not from another. Compile everything, so that a reload reports the same
-      // errors as a start.
+      // A cycle may be detectable from one import but not from another. Compile everything, so that
+      // a reload reports the same errors as a start.
       differences = { toCompile: this.#everything(definitions, atRuntime), alike: [] };
       compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
       pushAll(errors, errorsOf(compiled, atRuntime));
@@ -125,8 +140,9 @@ export class AccountRegistry {
   }
 
   /**
-   * Adds an account at run time, or replaces the account of the same name. Fails if its mappings or exports are invalid. Its
-   * imports need not be exported yet, and other accounts lose their imports of anything it no longer exports.
+   * Adds an account at run time, or replaces the account of the same name. Fails if its mappings or
+   * exports are invalid. Its imports need not be exported yet, and other accounts lose their
+   * imports of anything it no longer exports.
    */
   put(options: AccountOptions): Result<AccountChanges, readonly string[]> {
     const { name } = options;
@@ -146,8 +162,8 @@ export class AccountRegistry {
   }
 
   /**
-   * Removes an account at run time; its importers lose those imports. Returns null for an unknown account, the global account and
-   * the system account.
+   * Removes an account at run time; its importers lose those imports. Returns null for an unknown
+   * account, the global account and the system account.
    */
   remove(name: string): AccountChanges | null {
     if (!this.#accounts.has(name) || name === globalAccountName || name === this.#systemName) {
@@ -195,8 +211,8 @@ export class AccountRegistry {
   }
 
   /**
-   * Lists all accounts for compilation, as at startup. Run-time accounts were validated when added, so only their imports are
-   * resolved again.
+   * Lists all accounts for compilation, as at startup. Run-time accounts were validated when added,
+   * so only their imports are resolved again.
    */
   #everything(
     definitions: ReadonlyMap<string, AccountOptions>,
@@ -307,8 +323,8 @@ function isReroutedBetween(before: CompiledAccount, after: CompiledAccount): boo
 }
 
 /**
- * Returns the values that determine the stream imports of an account: their definitions, the ones that were resolved, and the
- * mappings that may change their subjects.
+ * Returns the values that determine the stream imports of an account: their definitions, the ones
+ * that were resolved, and the mappings that may change their subjects.
  */
 function streams({ options, importsAndExports }: CompiledAccount): readonly unknown[] {
   const defined = options.imports.filter(({ kind }) => kind === "stream");

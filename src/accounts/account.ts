@@ -1,5 +1,6 @@
-// Represents one account: its definition, its imports and exports, and its connection counts. The object survives reloads, so
-// connections can keep a reference to it; only the definition is replaced. It does not refer to connections or to other accounts.
+// Represents one account: its definition, its imports and exports, and its connection counts. The
+// object survives reloads, so connections can keep a reference to it; only the definition is
+// replaced. It does not refer to connections or to other accounts.
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
@@ -74,7 +75,10 @@ export class Account {
     return this.#compiled.importsAndExports;
   }
 
-  /** The stream imports as subscribers see them, with the account's own mappings applied to their subjects. */
+  /**
+   * The stream imports as subscribers see them, with the account's own mappings applied to their
+   * subjects.
+   */
   get streamImports(): readonly StreamImport[] {
     const { importsAndExports, mappings } = this.#compiled;
     this.#streamImports ??= mappedImports(importsAndExports.streamImports, mappings);
@@ -170,8 +174,9 @@ export class Account {
 }
 
 /**
- * Selects the destination subject of a publish in an account with mappings. The caller checks permissions and delivers the
- * message. Returns the subject after the account's mappings, or null if a mapping drops the message.
+ * Selects the destination subject of a publish in an account with mappings. The caller checks
+ * permissions and delivers the message. Returns the subject after the account's mappings, or null
+ * if a mapping drops the message.
  */
 export function mappedSubject(account: Account, subject: string, cluster: string): string | null {
   const selected = account.mappings.select(subject, cluster);

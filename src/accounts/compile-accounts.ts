@@ -1,5 +1,6 @@
-// Compiles account definitions: their mappings, their exports, and their imports from each other and from accounts that are
-// already compiled. The caller decides which accounts to compile together and how to treat errors.
+// Compiles account definitions: their mappings, their exports, and their imports from each other
+// and from accounts that are already compiled. The caller decides which accounts to compile
+// together and how to treat errors.
 
 import type { Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
@@ -61,7 +62,10 @@ interface OpenAccount extends AccountToCompile {
   readonly importsAndExports: OpenImportsAndExports;
 }
 
-/** Compiles the exports of all accounts before any import, so that the order of the accounts does not matter. */
+/**
+ * Compiles the exports of all accounts before any import, so that the order of the accounts does
+ * not matter.
+ */
 export function* compileAccounts(
   accounts: readonly AccountToCompile[],
   others: OtherAccounts,

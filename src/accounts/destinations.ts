@@ -1,4 +1,5 @@
-// Follows a subject through service imports and the mappings of their exporters, to predict where a message can arrive.
+// Follows a subject through service imports and the mappings of their exporters, to predict where a
+// message can arrive.
 
 import { matches } from "../subjects/overlap.ts";
 import type { Account } from "./account.ts";
@@ -18,7 +19,10 @@ export function exportedSubject(one: ServiceImport, subject: string): string {
   return one.transform?.rewrite(subject) ?? (one.keepsSubject ? subject : one.to);
 }
 
-/** `start` has the subject after mappings, and is part of the result. Returns null if there are too many destinations. */
+/**
+ * `start` has the subject after mappings, and is part of the result. Returns null if there are too
+ * many destinations.
+ */
 export function destinationsFrom(
   accounts: Pick<AccountRegistry, "find">,
   start: Destination,
@@ -51,7 +55,10 @@ function nextDestinations(
   });
 }
 
-/** Returns the subjects in `home` whose messages its service imports take to the target. An exporter's mappings are not reversed. */
+/**
+ * Returns the subjects in `home` whose messages its service imports take to the target. An
+ * exporter's mappings are not reversed.
+ */
 export function subjectsLeadingTo(
   accounts: Pick<AccountRegistry, "find">,
   home: Account,
@@ -89,7 +96,10 @@ function importedSubjects(importer: Account, { account, subject }: Destination):
     );
 }
 
-/** Returns the subjects under which a message of another account arrives in `home`, through stream imports or service imports. */
+/**
+ * Returns the subjects under which a message of another account arrives in `home`, through stream
+ * imports or service imports.
+ */
 export function subjectsArrivingFrom(
   accounts: Pick<AccountRegistry, "find">,
   home: Account,

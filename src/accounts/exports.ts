@@ -104,7 +104,10 @@ function latencyError(option: ExportOptions, deps: ExportDeps): string | null {
   return option.responseType === "single" ? null : `${on}bad service response type`;
 }
 
-/** Finds the export for a subject or pattern: an exact match, or else the first export that covers it. */
+/**
+ * Finds the export for a subject or pattern: an exact match, or else the first export that covers
+ * it.
+ */
 export function findExport<Kind extends Export>(
   exports: readonly Kind[],
   subject: string,
@@ -122,8 +125,8 @@ interface ExportIndex {
 const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
 
 /**
- * Maps subjects to positions in the list. The index is cached, which is safe because a list only grows or has an export replaced
- * by one with the same subject.
+ * Maps subjects to positions in the list. The index is cached, which is safe because a list only
+ * grows or has an export replaced by one with the same subject.
  */
 function indexOf(exports: readonly Export[]): PatternTrie<number> {
   const index = indexes.get(exports) ?? { positions: new PatternTrie(), count: 0 };
@@ -136,7 +139,8 @@ function indexOf(exports: readonly Export[]): PatternTrie<number> {
 }
 
 /**
- * Whether an account may import `subject`, which the export covers. `activation` is the activation that the importer presents.
+ * Whether an account may import `subject`, which the export covers. `activation` is the activation
+ * that the importer presents.
  */
 export function mayImport(
   offer: Export,

@@ -1,5 +1,5 @@
-// Records which accounts declare imports from which others, whether or not the imports are authorized. This determines the
-// accounts to recompile when an exporter changes.
+// Records which accounts declare imports from which others, whether or not the imports are
+// authorized. This determines the accounts to recompile when an exporter changes.
 
 import type { Gradual } from "../base/gradual.ts";
 import type { AccountOptions } from "../config/options/options.ts";

@@ -1,5 +1,5 @@
-// Compiles the imports of an account, checks that the exporter authorizes them, and detects import cycles. It sees only the
-// names, imports, exports and mappings of accounts.
+// Compiles the imports of an account, checks that the exporter authorizes them, and detects import
+// cycles. It sees only the names, imports, exports and mappings of accounts.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { ActivationOptions, ImportOptions } from "../config/options/options.ts";
@@ -28,7 +28,9 @@ export interface StreamImport {
   readonly from: string;
   /** The pattern in the importing account. */
   readonly to: string;
-  /** Maps the exporter's subjects to the importer's. Null if they are identical or both are literal. */
+  /**
+   * Maps the exporter's subjects to the importer's. Null if they are identical or both are literal.
+   */
   readonly transform: SubjectTransform | null;
   /** Whether message traces may follow messages into the importing account. */
   readonly allowsTrace: boolean;
@@ -40,7 +42,10 @@ export interface ServiceImport {
   readonly from: string;
   /** The subject or pattern in the exporting account. */
   readonly to: string;
-  /** Maps the importer's subject to the exporter's. Null if the subject simply becomes `to` or stays unchanged. */
+  /**
+   * Maps the importer's subject to the exporter's. Null if the subject simply becomes `to` or stays
+   * unchanged.
+   */
   readonly transform: SubjectTransform | null;
   readonly keepsSubject: boolean;
   /** Whether details of the requester are shared with the responder. */
@@ -49,7 +54,10 @@ export interface ServiceImport {
   readonly offer: ServiceExport | null;
 }
 
-/** The imports and exports of one account. Imports are added one at a time, in the order in which they are validated. */
+/**
+ * The imports and exports of one account. Imports are added one at a time, in the order in which
+ * they are validated.
+ */
 export interface ImportsAndExports {
   readonly name: string;
   readonly streamExports: readonly StreamExport[];
@@ -157,8 +165,8 @@ export function compileServiceImport(
 }
 
 /**
- * Compiles only the subject translation, without authorization or cycle checks. Used directly for imports that the server adds
- * itself.
+ * Compiles only the subject translation, without authorization or cycle checks. Used directly for
+ * imports that the server adds itself.
  */
 export function compileSystemServiceImport(
   exporter: string,
@@ -207,7 +215,10 @@ function isOfferedTo(
   return offer !== null && mayImport(offer, importer, subject, activation);
 }
 
-/** An import as an edge in the cycle search: it applies to subjects that overlap `meets`, and continues with `becomes`. */
+/**
+ * An import as an edge in the cycle search: it applies to subjects that overlap `meets`, and
+ * continues with `becomes`.
+ */
 interface Step {
   readonly exporter: string;
   readonly meets: string;
@@ -239,11 +250,16 @@ interface Search {
   readonly stepsOf: StepsOf;
   /** The accounts on the path from the importer to the current position. */
   readonly path: Set<string>;
-  /** Pairs of account and subject known to lead to no cycle. Several paths may reach the same pair. */
+  /**
+   * Pairs of account and subject known to lead to no cycle. Several paths may reach the same pair.
+   */
   readonly done: Set<string>;
 }
 
-/** Follows the exporter's own imports whose subjects overlap `subject`. Returns null if there is no cycle. */
+/**
+ * Follows the exporter's own imports whose subjects overlap `subject`. Returns null if there is no
+ * cycle.
+ */
 function circleError(
   importer: ImportsAndExports,
   exporter: ImportsAndExports,
@@ -295,8 +311,9 @@ function follow(
 }
 
 /**
- * Applies the importing account's own mappings to the subjects of its stream imports. A mapping applies only if it treats all
- * subjects of the import alike, because imported messages are not mapped one by one.
+ * Applies the importing account's own mappings to the subjects of its stream imports. A mapping
+ * applies only if it treats all subjects of the import alike, because imported messages are not
+ * mapped one by one.
  */
 export function mappedImports(
   imports: readonly StreamImport[],
@@ -323,7 +340,10 @@ function mappedImport(one: StreamImport, mappings: Mappings): StreamImport {
   return transform.ok ? { ...one, to, transform: transform.value } : one;
 }
 
-/** Whether the mapping only rearranges tokens reversibly. Subscriptions must be translated back to the exporter's subjects. */
+/**
+ * Whether the mapping only rearranges tokens reversibly. Subscriptions must be translated back to
+ * the exporter's subjects.
+ */
 function keepsAll(mapping: SubjectTransform): boolean {
   const isPlain = tokensOf(mapping.destination).every((token) => {
     const step = parseMappingFunction(token);

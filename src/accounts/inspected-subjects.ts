@@ -1,12 +1,19 @@
-// Lists the JetStream subjects that a stream grant opens, and those whose requests are inspected before they are delivered.
+// Lists the JetStream subjects that a stream grant opens, and those whose requests are inspected
+// before they are delivered.
 
 import { collide } from "../subjects/overlap.ts";
 import type { Account } from "./account.ts";
 
-/** A server behind a leaf node link can import a JetStream API under any prefix. Requests are recognized after up to this many tokens. */
+/**
+ * A server behind a leaf node link can import a JetStream API under any prefix. Requests are
+ * recognized after up to this many tokens.
+ */
 const maxApiPrefixTokens = 8;
 
-/** The requests that can set a dead letter subject. They are inspected for every user whose publishes are restricted. */
+/**
+ * The requests that can set a dead letter subject. They are inspected for every user whose
+ * publishes are restricted.
+ */
 export const consumerCreations: readonly string[] = ["$JS.API", "$JS.*.API"].flatMap((prefix) => [
   `${prefix}.CONSUMER.CREATE.>`,
   `${prefix}.CONSUMER.DURABLE.CREATE.>`,
@@ -23,8 +30,8 @@ export const confinedRequests: readonly string[] = Array.from(
 );
 
 /**
- * Returns the subjects that the account's mappings and imports may turn into a request that needs inspection. An exporter can
- * forward any subject again, so all of them count for a confined user.
+ * Returns the subjects that the account's mappings and imports may turn into a request that needs
+ * inspection. An exporter can forward any subject again, so all of them count for a confined user.
  */
 export function redirectedSubjects({
   options,

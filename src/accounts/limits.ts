@@ -1,4 +1,5 @@
-// Evaluates account limits. These are pure functions of the configured values; callers do the counting.
+// Evaluates account limits. These are pure functions of the configured values; callers do the
+// counting.
 
 import type { AccountLimits } from "../config/options/options.ts";
 
@@ -36,7 +37,9 @@ export function payloadLimit(serverMax: number, limits: AccountLimits): number {
   return limits.maxPayload < 0 ? serverMax : Math.min(serverMax, limits.maxPayload);
 }
 
-/** The lower of the server's and the account's limit of subscriptions per connection; 0 is no limit. */
+/**
+ * The lower of the server's and the account's limit of subscriptions per connection; 0 is no limit.
+ */
 export function subscriptionLimit(serverMax: number, limits: AccountLimits): number {
   if (limits.maxSubscriptions < 0) {
     return serverMax;
@@ -45,8 +48,8 @@ export function subscriptionLimit(serverMax: number, limits: AccountLimits): num
 }
 
 /**
- * Whether a connection with `count` subscriptions exceeds its limit. An account limit of 0 rejects every connection, because a
- * per-connection limit of 0 would mean unlimited.
+ * Whether a connection with `count` subscriptions exceeds its limit. An account limit of 0 rejects
+ * every connection, because a per-connection limit of 0 would mean unlimited.
  */
 export function hasTooManySubscriptions(
   serverMax: number,

@@ -1,5 +1,5 @@
-// Implements an account's weighted subject mappings: it selects the destination subject for each publish. The caller delivers the
-// message and supplies the random source and the cluster name.
+// Implements an account's weighted subject mappings: it selects the destination subject for each
+// publish. The caller delivers the message and supplies the random source and the cluster name.
 
 import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -30,7 +30,8 @@ interface Mapping {
 export class Mappings {
   readonly #mappings: readonly Mapping[];
   /**
-   * Maps sources to positions in the list, so that lookup cost depends on the subject's tokens, not on the number of mappings.
+   * Maps sources to positions in the list, so that lookup cost depends on the subject's tokens, not
+   * on the number of mappings.
    */
   readonly #positions: PatternTrie<number> = new PatternTrie();
   readonly #random: Random;
@@ -43,7 +44,10 @@ export class Mappings {
     }
   }
 
-  /** On failure, returns an error message for the operator. Of two mappings with the same source, the later one wins. */
+  /**
+   * On failure, returns an error message for the operator. Of two mappings with the same source,
+   * the later one wins.
+   */
   static compile(options: readonly MappingOptions[], random: Random): Result<Mappings, string> {
     const bySource = new Map<string, Mapping>();
     for (const option of options) {
@@ -86,7 +90,10 @@ export class Mappings {
     return choices?.map(({ transform }) => transform.rewrite(subject)) ?? [subject];
   }
 
-  /** Returns the transform that always applies to every subject of the pattern, or null if there is no such single transform. */
+  /**
+   * Returns the transform that always applies to every subject of the pattern, or null if there is
+   * no such single transform.
+   */
   fixedTransformOf(pattern: string): SubjectTransform | null {
     const first = this.#mappings.find(({ source }) => collide(source, pattern));
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
@@ -136,7 +143,8 @@ function compileMapping(option: MappingOptions, random: Random): Result<Mapping,
 }
 
 /**
- * Returns the prefix of an error message. The short form `source: destination` arrives as a single destination with weight 100.
+ * Returns the prefix of an error message. The short form `source: destination` arrives as a single
+ * destination with weight 100.
  */
 function introduction({ source, destinations }: MappingOptions): string {
   const [only, ...more] = destinations;
@@ -166,8 +174,8 @@ function weightError(destinations: readonly MappingDestination[]): string | null
 }
 
 /**
- * If the weights add up to less than 100, the remainder keeps the source subject. If the source is itself listed as a destination
- * (for any cluster), the remainder is dropped instead.
+ * If the weights add up to less than 100, the remainder keeps the source subject. If the source is
+ * itself listed as a destination (for any cluster), the remainder is dropped instead.
  */
 function choicesOf(
   source: string,

@@ -1,5 +1,5 @@
-// Compiles the publish and subscribe permissions of one identity. Subscriptions are checked here; for publishes it produces the
-// lists that the fast path enforces.
+// Compiles the publish and subscribe permissions of one identity. Subscriptions are checked here;
+// for publishes it produces the lists that the fast path enforces.
 
 import {
   allPermissions,
@@ -22,7 +22,10 @@ export interface PermissionLists {
   readonly responses: { readonly max: number; readonly millis: number } | null;
 }
 
-/** Selects the publishes that the fabric passes to the session for inspection. `PermissionsSpec` defines the fields. */
+/**
+ * Selects the publishes that the fabric passes to the session for inspection. `PermissionsSpec`
+ * defines the fields.
+ */
 export interface InspectionLists {
   readonly inspected: readonly string[];
   readonly inboxes: readonly string[] | null;
@@ -59,7 +62,10 @@ export class Permissions {
     return this.#subscribe.needsDenyFilter(subject, queue);
   }
 
-  /** The additional deny patterns for a queue subscription: those from entries that name its queue group. */
+  /**
+   * The additional deny patterns for a queue subscription: those from entries that name its queue
+   * group.
+   */
   deniedToQueue(queue: string): readonly string[] {
     if (queue === "") {
       return [];
@@ -68,7 +74,10 @@ export class Permissions {
     return this.#subscribe.deniedFor(queue).filter((pattern) => !all.has(pattern));
   }
 
-  /** Whether the allow and deny lists permit publishing to this literal subject. Response permissions are not considered. */
+  /**
+   * Whether the allow and deny lists permit publishing to this literal subject. Response
+   * permissions are not considered.
+   */
   mayPublish(subject: string): boolean {
     const { allow, deny } = this.#publish;
     const isAllowed =
@@ -82,22 +91,28 @@ export class Permissions {
     return isGranted && !this.mayPublishAll(subject) ? (this.options.grants ?? null) : null;
   }
 
-  /** Whether the lists permit publishing to every subject of the pattern. The API subjects of grants do not count. */
+  /**
+   * Whether the lists permit publishing to every subject of the pattern. The API subjects of grants
+   * do not count.
+   */
   mayPublishAll(pattern: string): boolean {
     const { allow, deny } = this.#publish;
     const isAllowed = allow === null || covers(allow, pattern);
     return isAllowed && !deny.some((denied) => collide(denied, pattern));
   }
 
-  /** Whether the user may receive every subject of the pattern, by a subscription or under a grant. */
+  /**
+   * Whether the user may receive every subject of the pattern, by a subscription or under a grant.
+   */
   mayReadAll(pattern: string): boolean {
     const isGranted = this.options.grants?.streams.some(({ read }) => covers(read, pattern));
     return isGranted === true || this.#mayReceiveAll(pattern);
   }
 
   /**
-   * Whether a confined user may have replies or deliveries sent to this subject. Permission to publish to it does not suffice: an
-   * import can turn any request into a get, and a stream would act on the headers of the result, such as another publisher's rollup.
+   * Whether a confined user may have replies or deliveries sent to this subject. Permission to
+   * publish to it does not suffice: an import can turn any request into a get, and a stream would
+   * act on the headers of the result, such as another publisher's rollup.
    */
   mayDirectTo(subject: string): boolean {
     return this.#isInbox(subject) || (this.mayPublishAll(">") && this.mayTraceTo(subject));
@@ -119,7 +134,10 @@ export class Permissions {
     );
   }
 
-  /** Whether a message on this literal subject must be withheld from an otherwise permitted subscription. */
+  /**
+   * Whether a message on this literal subject must be withheld from an otherwise permitted
+   * subscription.
+   */
   deniesDelivery(subject: string, queue: string): boolean {
     return this.#subscribe.deniedFor(queue).some((pattern) => matches(pattern, subject));
   }
@@ -145,7 +163,10 @@ export class Permissions {
     return { inspected: [...this.#reachable(confinedRequests), ...this.#granted], inboxes };
   }
 
-  /** Leaves out the patterns to which the user cannot publish anyway, because each user's patterns take memory. */
+  /**
+   * Leaves out the patterns to which the user cannot publish anyway, because each user's patterns
+   * take memory.
+   */
   #reachable(patterns: readonly string[]): readonly string[] {
     const { allow } = this.#publish;
     return patterns.filter((pattern) => allow?.some((one) => collide(one, pattern)) ?? true);
@@ -161,7 +182,10 @@ function covers(patterns: readonly string[], inner: string): boolean {
   return patterns.some((pattern) => collide(pattern, inner) && isSubset(inner, pattern));
 }
 
-/** Adds entries to the deny lists. Null options allow everything. Returns the same object if it has all of the entries already. */
+/**
+ * Adds entries to the deny lists. Null options allow everything. Returns the same object if it has
+ * all of the entries already.
+ */
 export function withDenied(
   options: PermissionOptions | null,
   denied: { readonly publish: readonly string[]; readonly subscribe: readonly string[] },

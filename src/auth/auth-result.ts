@@ -1,4 +1,5 @@
-// Defines the result of authentication: an identity, or the reason for rejection. Its log texts contain no secrets.
+// Defines the result of authentication: an identity, or the reason for rejection. Its log texts
+// contain no secrets.
 
 import { type Result, refused } from "../base/result.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
@@ -32,7 +33,8 @@ export function refusal(
 }
 
 /**
- * A client that bypassed a required proxy receives the ordinary authorization error; only monitoring endpoints show the reason.
+ * A client that bypassed a required proxy receives the ordinary authorization error; only
+ * monitoring endpoints show the reason.
  */
 export function violationOf(detail: string): ClosingViolation {
   return detail === proxyRequired ? violation.proxyRequired : violation.authorization;

@@ -1,5 +1,6 @@
-// Turns credentials and transport facts into an Identity or a refusal, for every kind of session. A new Authenticator is created
-// when a reload changes users or accounts. Its texts for the log contain no secrets.
+// Turns credentials and transport facts into an Identity or a refusal, for every kind of session. A
+// new Authenticator is created when a reload changes users or accounts. Its texts for the log
+// contain no secrets.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { hasSameTags } from "../config/diff/changes.ts";
@@ -118,7 +119,10 @@ export class Authenticator {
     return this.#deps.jwtUsers?.hasExpired(account) ?? false;
   }
 
-  /** Returns a promise only if it must wait for bcrypt, ML-DSA, an OIDC token's check, an account resolver or an auth callout. `signal` cancels that work. */
+  /**
+   * Returns a promise only if it must wait for bcrypt, ML-DSA, an OIDC token's check, an account
+   * resolver or an auth callout. `signal` cancels that work.
+   */
   authenticate(
     given: ConnectOptions,
     transport: TransportInfo,
@@ -143,12 +147,18 @@ export class Authenticator {
     );
   }
 
-  /** The time that replaces the login timeout while these credentials are checked, or null if the timeout applies. */
+  /**
+   * The time that replaces the login timeout while these credentials are checked, or null if the
+   * timeout applies.
+   */
   maxCheckMillis(request: ConnectOptions): number | null {
     return this.#deps.oidc?.maxCheckMillis(request) ?? null;
   }
 
-  /** Unlike a configured user, this one does not make an open server reject clients that send unknown credentials. */
+  /**
+   * Unlike a configured user, this one does not make an open server reject clients that send
+   * unknown credentials.
+   */
   #systemMethod({ user, password }: NonNullable<Options["systemLogin"]>): LoginMethod {
     const identity: Identity = {
       ...globalIdentity({ kind: "user", name: user }, "secret"),
@@ -215,7 +225,10 @@ export class Authenticator {
     });
   }
 
-  /** Applies the proxy requirement and the auth callout to the result for a configured user or a user JWT. */
+  /**
+   * Applies the proxy requirement and the auth callout to the result for a configured user or a
+   * user JWT.
+   */
   #completed(
     known: AuthResult,
     request: ConnectOptions,
@@ -231,7 +244,10 @@ export class Authenticator {
       : result;
   }
 
-  /** `known` is the result for the configured users. Every rejection is also published in the service's account. */
+  /**
+   * `known` is the result for the configured users. Every rejection is also published in the
+   * service's account.
+   */
   #byCallout(
     callout: ConfiguredCallout,
     known: AuthResult,
@@ -255,7 +271,10 @@ export class Authenticator {
       );
   }
 
-  /** The request to a callout service contains the credentials of the `no_auth_user`, and an MQTT password that is a user JWT as `jwt`. */
+  /**
+   * The request to a callout service contains the credentials of the `no_auth_user`, and an MQTT
+   * password that is a user JWT as `jwt`.
+   */
   #impliedCredentials(
     known: Identity | null,
     { password }: ConnectOptions,
@@ -277,14 +296,19 @@ export class Authenticator {
     });
   }
 
-  /** Whether a client whose first operation is not CONNECT goes to the auth callout service, as the `no_auth_user`. */
+  /**
+   * Whether a client whose first operation is not CONNECT goes to the auth callout service, as the
+   * `no_auth_user`.
+   */
   asksWithoutConnect(transport: TransportInfo): boolean {
     const { jwtUsers, callout } = this.#deps;
     const login = this.#loginFor(transport);
     return jwtUsers === null && callout !== null && login.withoutConnect(transport) !== null;
   }
 
-  /** The identity of a client whose first operation is not CONNECT. Null if it must authenticate. */
+  /**
+   * The identity of a client whose first operation is not CONNECT. Null if it must authenticate.
+   */
   withoutConnect(transport: TransportInfo): Identity | null {
     const { jwtUsers, callout } = this.#deps;
     if (jwtUsers !== null || callout !== null || transport.requiresSecret === true) {
@@ -295,8 +319,8 @@ export class Authenticator {
   }
 
   /**
-   * Checks a connection again after a reload or an account JWT update. `former` accepted it, and may be this object. The result
-   * is its current identity, or the violation that closes it.
+   * Checks a connection again after a reload or an account JWT update. `former` accepted it, and
+   * may be this object. The result is its current identity, or the violation that closes it.
    */
   renewed(
     identity: Identity,
@@ -317,7 +341,8 @@ export class Authenticator {
       return refused(violation.authorization);
     }
     if (identity.token !== null) {
-      // The decision of an auth callout stays valid as long as the same service is configured and the server's tags are unchanged.
+      // The decision of an auth callout stays valid as long as the same service is configured and
+      // the server's tags are unchanged.
       const isSame =
         callout?.isSame(former.#deps.callout) === true &&
         hasSameTags(former.#options, this.#options);

@@ -1,5 +1,5 @@
-// Maps a client certificate to a configured user: by an email address, DNS name or URI among its subject alternative names, or
-// else by its subject. The first match wins.
+// Maps a client certificate to a configured user: by an email address, DNS name or URI among its
+// subject alternative names, or else by its subject. The first match wins.
 
 import {
   compareNames,
@@ -52,7 +52,10 @@ function userOfSubject<User extends Named>(
   return reordered ?? named(text) ?? named(formerText(text)) ?? null;
 }
 
-/** Parses a list such as "DNS:a.example, email:ann@example.com". A name with special characters is quoted as a JSON string. */
+/**
+ * Parses a list such as "DNS:a.example, email:ann@example.com". A name with special characters is
+ * quoted as a JSON string.
+ */
 export function alternativeNames(text: string): readonly (readonly [string, string])[] {
   const found = text.matchAll(/(?:^|, )([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,]*)/g);
   return Array.from(found, ([, kind = "", name = ""]) => [kind, unquoted(name)] as const);

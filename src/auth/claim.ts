@@ -1,5 +1,5 @@
-// Represents the identity that a client claims, verified or not, and formats it for display. Tokens and other secrets are never
-// displayed.
+// Represents the identity that a client claims, verified or not, and formats it for display. Tokens
+// and other secrets are never displayed.
 
 import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import { goQuote } from "../formats/go-quote.ts";

@@ -1,5 +1,6 @@
-// Authenticates a connection against the users, nkeys, token and certificate names of the configuration, and repeats the check
-// after a reload. JWTs, the auth callout and proxies are handled by the Authenticator.
+// Authenticates a connection against the users, nkeys, token and certificate names of the
+// configuration, and repeats the check after a reload. JWTs, the auth callout and proxies are
+// handled by the Authenticator.
 
 import { accepted } from "../base/result.ts";
 import { goQuote } from "../formats/go-quote.ts";
@@ -47,7 +48,10 @@ export class ConfiguredLogin {
     return byName ?? this.#bySingleSecret(request, signal);
   }
 
-  /** The identity of a client whose first operation is not CONNECT, or null. A no_auth_user that is an nkey does not apply. */
+  /**
+   * The identity of a client whose first operation is not CONNECT, or null. A no_auth_user that is
+   * an nkey does not apply.
+   */
   withoutConnect({ connectionType }: TransportInfo): Identity | null {
     const { hasCredentials, allowsAnonymousGlobal, users, noAuthUser } = this.realm;
     if (!hasCredentials || allowsAnonymousGlobal) {
@@ -60,8 +64,9 @@ export class ConfiguredLogin {
   }
 
   /**
-   * The current identity of a connection that `former` accepted, or null if it is no longer accepted. The secrets that clients
-   * send are not kept, so a login stays valid only while its configured secret is unchanged.
+   * The current identity of a connection that `former` accepted, or null if it is no longer
+   * accepted. The secrets that clients send are not kept, so a login stays valid only while its
+   * configured secret is unchanged.
    */
   renewed(identity: Identity, former: Realm, transport: TransportInfo): Identity | null {
     const { mappedUsers, hasCredentials } = this.realm;

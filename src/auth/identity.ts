@@ -1,4 +1,5 @@
-// The result of authentication: the account of a connection, its user, and the permissions, limits and expiry that apply to it.
+// The result of authentication: the account of a connection, its user, and the permissions, limits
+// and expiry that apply to it.
 
 import type { AccountLimits } from "../config/options/options.ts";
 import type { RateLimits } from "../config/options/rate-limit-options.ts";
@@ -37,7 +38,10 @@ export interface JwtGrant {
 export interface UserLimits extends Pick<AccountLimits, "maxPayload" | "maxSubscriptions"> {
   /** Overrides the rates that the account and the server set for connections and users. */
   readonly rates?: RateLimits;
-  /** Connections of one account with the same key share the user's rates. By default, the identity's claim is the key. */
+  /**
+   * Connections of one account with the same key share the user's rates. By default, the identity's
+   * claim is the key.
+   */
   readonly rateKey?: string;
 }
 
@@ -68,19 +72,28 @@ export interface Identity {
   readonly mqttClientIds?: readonly string[];
 }
 
-/** The limits of a user who has none except for rates. Pass `rateKey` if the claim does not identify the user. */
+/**
+ * The limits of a user who has none except for rates. Pass `rateKey` if the claim does not identify
+ * the user.
+ */
 export function rateLimitsOnly(rates: RateLimits, rateKey?: string): UserLimits {
   return { maxPayload: -1, maxSubscriptions: -1, rates, ...(rateKey ? { rateKey } : {}) };
 }
 
-/** Identifies a user within an account, on every server and across logins. The name beside a bearer JWT is not verified. */
+/**
+ * Identifies a user within an account, on every server and across logins. The name beside a bearer
+ * JWT is not verified.
+ */
 export function userKeyOf(identity: Identity | null): string {
   return identity?.oidc === undefined
     ? (identity?.nkey ?? identity?.claim.name ?? "")
     : JSON.stringify([identity.oidc.issuer, identity.oidc.subject]);
 }
 
-/** Whether an auth callout has left the user's name to the client, so that several users can have the same key. */
+/**
+ * Whether an auth callout has left the user's name to the client, so that several users can have
+ * the same key.
+ */
 export function isUnnamed(identity: Identity | null): boolean {
   return identity?.token?.isByCallout === true && identity.token.user.name === "";
 }

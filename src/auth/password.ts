@@ -1,5 +1,5 @@
-// Wraps configured secrets, plaintext or bcrypt, and checks client input against them. A secret cannot be read back, and
-// plaintext secrets are compared in constant time.
+// Wraps configured secrets, plaintext or bcrypt, and checks client input against them. A secret
+// cannot be read back, and plaintext secrets are compared in constant time.
 
 import { utf8Bytes } from "../base/text.ts";
 import type { UserOptions } from "../config/options/user-options.ts";
@@ -44,7 +44,10 @@ function digestOf(text: string, crypto: Crypto): Uint8Array {
   return crypto.sha256(utf8Bytes(text));
 }
 
-/** Caches the passwords of configured users, so that each is hashed once and not again on every reload. */
+/**
+ * Caches the passwords of configured users, so that each is hashed once and not again on every
+ * reload.
+ */
 export class Passwords {
   readonly #crypto: Crypto;
   readonly #known: WeakMap<UserOptions, Password> = new WeakMap();

@@ -1,6 +1,7 @@
-// Selects the configured credentials that apply to one connection type. This is the only place where listeners differ: the
-// websocket and mqtt blocks can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
-// listener has its own verify_and_map. The http_gateway block can replace no_auth_user.
+// Selects the configured credentials that apply to one connection type. This is the only place
+// where listeners differ: the websocket and mqtt blocks can replace the single user, the token and
+// no_auth_user, the leafnodes block can replace all users, and each listener has its own
+// verify_and_map. The http_gateway block can replace no_auth_user.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";
@@ -22,14 +23,19 @@ export interface Realm {
   readonly hasCredentials: boolean;
   /** The account that every connection joins if there are no credentials. */
   readonly openAccount: string;
-  /** Whether user JWTs, OIDC tokens and the auth callout apply. They do not to the users of the leafnodes block. */
+  /**
+   * Whether user JWTs, OIDC tokens and the auth callout apply. They do not to the users of the
+   * leafnodes block.
+   */
   readonly isDelegated: boolean;
   readonly users: UserList;
   /** With verify_and_map, the users that a certificate can name. Null otherwise. */
   readonly mappedUsers: ReadonlyMap<string, ConfiguredUser> | null;
   /** "" if there is none. */
   readonly noAuthUser: string;
-  /** Only the system account has users, so connections without credentials join the global account. */
+  /**
+   * Only the system account has users, so connections without credentials join the global account.
+   */
   readonly allowsAnonymousGlobal: boolean;
   readonly token: Password | null;
   readonly single: { readonly user: string; readonly password: Password } | null;
@@ -102,9 +108,9 @@ function withListenerOverrides(options: Options, type: ConnectionType): Options 
 }
 
 /**
- * A configuration that only gives the system account users is meant to enable monitoring, not to lock out other clients, so
- * clients without credentials may still join the global account. This does not apply if there is an authorization or oidc block, another
- * account or a no_auth_user.
+ * A configuration that only gives the system account users is meant to enable monitoring, not to
+ * lock out other clients, so clients without credentials may still join the global account. This
+ * does not apply if there is an authorization or oidc block, another account or a no_auth_user.
  */
 export function allowsAnonymousGlobal(options: Options): boolean {
   const { user, password, token, users, defaultPermissions, timeoutMillis, callout } =
@@ -132,7 +138,10 @@ function isGiven(text: string | null): boolean {
   return text !== null && text !== "";
 }
 
-/** Builds the user list of a configuration and hashes its passwords ahead of use, because that is slow with very many users. */
+/**
+ * Builds the user list of a configuration and hashes its passwords ahead of use, because that is
+ * slow with very many users.
+ */
 export class KnownUsers {
   readonly #passwords: Passwords;
   readonly #lists: WeakMap<Options, UserList> = new WeakMap();

@@ -1,9 +1,13 @@
-// Verifies that a client connected through a trusted proxy, which proves this by signing the server's nonce (ADR-55).
+// Verifies that a client connected through a trusted proxy, which proves this by signing the
+// server's nonce (ADR-55).
 
 import { loginSignatureError } from "../formats/nonce-signature.ts";
 import type { Crypto } from "../ports/crypto.ts";
 
-/** The rejection reason, for the debug log, when a user that requires a trusted proxy connects without one. */
+/**
+ * The rejection reason, for the debug log, when a user that requires a trusted proxy connects
+ * without one.
+ */
 export const proxyRequired = "proxy connection required";
 
 export class TrustedProxies {
@@ -24,8 +28,8 @@ export class TrustedProxies {
   }
 
   /**
-   * Returns the key of the proxy that signed, "" if there is no signature or no trusted proxy, and null if no trusted key
-   * matches. Returns a promise only if an ML-DSA key must be tried.
+   * Returns the key of the proxy that signed, "" if there is no signature or no trusted proxy, and
+   * null if no trusted key matches. Returns a promise only if an ML-DSA key must be tried.
    */
   signerOf(signature: string, nonce: string): string | null | Promise<string | null> {
     if (signature === "" || !this.areThere) {

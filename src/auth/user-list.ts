@@ -39,7 +39,10 @@ const certificateTypes: readonly ConnectionType[] = [
 ];
 const defaultResponses = { max: 1, millis: 2 * 60 * 1000 };
 
-/** The users of the accounts and of the authorization block. It yields after each one, because there may be very many. */
+/**
+ * The users of the accounts and of the authorization block. It yields after each one, because there
+ * may be very many.
+ */
 export function listUsers(options: Options, passwords: Passwords): Gradual<UserList> {
   const { users, defaultPermissions } = options.authorization;
   const groups = [...options.accounts, { name: globalAccount, users, defaultPermissions }];
@@ -115,7 +118,10 @@ function* collectUsers(
 export class UserList {
   readonly #byName: ReadonlyMap<string, ConfiguredUser>;
   readonly #byKey: ReadonlyMap<string, ConfiguredUser>;
-  /** The password checked for unknown users to equalize timing. It is a bcrypt hash if any user has one. */
+  /**
+   * The password checked for unknown users to equalize timing. It is a bcrypt hash if any user has
+   * one.
+   */
   readonly decoy: Password;
   readonly hasPlainPasswords: boolean;
 
@@ -176,7 +182,8 @@ function configuredUser(
 }
 
 /**
- * A user with response permissions may otherwise publish only to explicitly allowed subjects. A limit of 0 selects the default.
+ * A user with response permissions may otherwise publish only to explicitly allowed subjects. A
+ * limit of 0 selects the default.
  */
 function withResponseRules(permissions: PermissionOptions | null): PermissionOptions | null {
   if (permissions === null || permissions.responses === null) {

@@ -1,5 +1,6 @@
-// Defines a queue of server-generated replies, each delayed until its ticket (an ordered number) is released. The caller
-// decides what a ticket represents, for example a write that must be synced first.
+// Defines a queue of server-generated replies, each delayed until its ticket (an ordered number) is
+// released. The caller decides what a ticket represents, for example a write that must be synced
+// first.
 
 /** What happens to a delayed reply if the operation that it waits for fails. */
 export const answerFate = {
@@ -20,17 +21,24 @@ export interface ReplyRows {
   replyLength(row: number): number;
 }
 
-/** Delayed replies are sent in order. All bytes passed in are copied. Disposing drops the delayed replies and any added later. */
+/**
+ * Delayed replies are sent in order. All bytes passed in are copied. Disposing drops the delayed
+ * replies and any added later.
+ */
 export interface Answers extends Disposable {
   /** The number of delayed replies. */
   readonly count: number;
   /** Sets the text that precedes the number in replies added with `addNumber`. */
   setText(text: Uint8Array): void;
   /**
-   * Adds a reply made of the text, `value` and a closing brace, to subject bytes[start, start + length). Its fate is `promise`.
+   * Adds a reply made of the text, `value` and a closing brace, to subject bytes[start, start +
+   * length). Its fate is `promise`.
    */
   addNumber(ticket: number, value: number, bytes: Uint8Array, start: number, length: number): void;
-  /** Like `addNumber`, for each row that has a reply subject. The number starts at `value` and increases by one per row. */
+  /**
+   * Like `addNumber`, for each row that has a reply subject. The number starts at `value` and
+   * increases by one per row.
+   */
   addNumbers(ticket: number, value: number, rows: ReplyRows, row: number, count: number): void;
   add(
     ticket: number,
@@ -43,6 +51,9 @@ export interface Answers extends Disposable {
   subjectsByNumber(maxCount: number): ReadonlyMap<number, string>;
   /** Sends all replies up to this ticket. Delivery to subscribers inside the server is deferred. */
   release(ticket: number): void;
-  /** Handles every delayed reply according to its `AnswerFate`. Replies with the fate `promise` are sent with this body. */
+  /**
+   * Handles every delayed reply according to its `AnswerFate`. Replies with the fate `promise` are
+   * sent with this body.
+   */
   fail(body: Uint8Array): void;
 }

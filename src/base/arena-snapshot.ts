@@ -1,5 +1,6 @@
-// Keeps the contents that the pages of a word arena had at one moment, while the arena keeps changing. Before the arena overwrites
-// a line of a page that has not been read yet, that line is copied aside (copy-on-write). Only the changed lines need memory.
+// Keeps the contents that the pages of a word arena had at one moment, while the arena keeps
+// changing. Before the arena overwrites a line of a page that has not been read yet, that line is
+// copied aside (copy-on-write). Only the changed lines need memory.
 
 import { type ByteSnapshot, numberBytes } from "./byte-snapshot.ts";
 

@@ -1,5 +1,6 @@
-// Provides assertions. A failed assertion is a bug in the server: it ends the process or halts one stream (decision 0004).
-// Assertions stay enabled in production. Do not use them to validate external input.
+// Provides assertions. A failed assertion is a bug in the server: it ends the process or halts one
+// stream (decision 0004). Assertions stay enabled in production. Do not use them to validate
+// external input.
 
 export class AssertionError extends Error {
   override name = "AssertionError";
@@ -12,7 +13,10 @@ export function assert(condition: boolean, what: string): asserts condition {
   }
 }
 
-/** Returns a value that an invariant guarantees, such as an array's element. A default like `?? 0` would hide the bug instead. */
+/**
+ * Returns a value that an invariant guarantees, such as an array's element. A default like `?? 0`
+ * would hide the bug instead.
+ */
 export function required<T>(value: T | null | undefined, what: string): T {
   assert(value !== undefined && value !== null, what);
   return value;

@@ -1,4 +1,5 @@
-// Computes exponential backoff: a delay that doubles with each attempt, up to a limit. A caller that needs jitter adds its own.
+// Computes exponential backoff: a delay that doubles with each attempt, up to a limit. A caller
+// that needs jitter adds its own.
 
 /** `attempt` counts from 0, and may grow without bound if `firstMillis` is positive. */
 export function backoffMillis(firstMillis: number, maxMillis: number, attempt: number): number {

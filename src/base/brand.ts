@@ -1,4 +1,5 @@
-// Defines nominal types over primitives, so that the compiler rejects mixing two kinds of number or string.
+// Defines nominal types over primitives, so that the compiler rejects mixing two kinds of number or
+// string.
 
 declare const brand: unique symbol;
 

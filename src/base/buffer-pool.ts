@@ -1,9 +1,12 @@
-// Reuses the memory of byte arrays that live for a few seconds, such as Raft entries. The allocator returns freed pages to the
-// kernel so soon that each new array would have to fault its pages in.
+// Reuses the memory of byte arrays that live for a few seconds, such as Raft entries. The allocator
+// returns freed pages to the kernel so soon that each new array would have to fault its pages in.
 
 /** Smaller arrays are cheaper to leave to the garbage collector. */
 const minReusedBytes = 256;
-/** Arrays in this range have space for a prefix, and become empty when they are returned. Larger ones are rare. */
+/**
+ * Arrays in this range have space for a prefix, and become empty when they are returned. Larger
+ * ones are rare.
+ */
 const minPooledBytes = 16 * 1024;
 const maxPooledBytes = 2 * 1024 * 1024;
 /** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
@@ -13,8 +16,8 @@ const maxPrefixBytes = 64;
 
 export class BufferPool {
   /**
-   * Whether a small copy of the content at `start` will be given back. If not, it needs no ArrayBuffer, thousands of which make a garbage
-   * collection's pause several times as long.
+   * Whether a small copy of the content at `start` will be given back. If not, it needs no
+   * ArrayBuffer, thousands of which make a garbage collection's pause several times as long.
    */
   isGivenBack: (bytes: Uint8Array, start: number) => boolean = () => true;
   /** The free buffers by length. */
@@ -56,8 +59,9 @@ export class BufferPool {
   }
 
   /**
-   * Returns a view of `prefix` followed by `bytes`, without copying `bytes`. It is valid until the next call. Returns null unless
-   * `bytes` is the beginning of a pooled array and the prefix is short.
+   * Returns a view of `prefix` followed by `bytes`, without copying `bytes`. It is valid until the
+   * next call. Returns null unless `bytes` is the beginning of a pooled array and the prefix is
+   * short.
    */
   withPrefix(prefix: Uint8Array, bytes: Uint8Array): Uint8Array | null {
     const start = maxPrefixBytes - prefix.length;
@@ -70,9 +74,10 @@ export class BufferPool {
   }
 
   /**
-   * Takes back a result of `copy` or `take`. A large one becomes empty, so that it can never show another's bytes, and other large arrays
-   * are ignored. That would cost more than a small array saves, so a small one is only zeroed. It must have its buffer to itself, and be
-   * given only once.
+   * Takes back a result of `copy` or `take`. A large one becomes empty, so that it can never show
+   * another's bytes, and other large arrays are ignored. That would cost more than a small array
+   * saves, so a small one is only zeroed. It must have its buffer to itself, and be given only
+   * once.
    */
   give(bytes: Uint8Array): void {
     // Check the length first, because reading `buffer` of a tiny array allocates one.
@@ -107,7 +112,10 @@ export class BufferPool {
     this.#keptBytes += buffer.byteLength;
   }
 
-  /** Called about once a second. Frees the buffers whose length was not needed since the previous call. */
+  /**
+   * Called about once a second. Frees the buffers whose length was not needed since the previous
+   * call.
+   */
   releaseIdle(): void {
     for (const [length, buffers] of this.#free) {
       if (!this.#used.has(length)) {

@@ -1,5 +1,5 @@
-// Buffers bytes that arrive in chunks and are read in chunks of other sizes. Bytes are copied only when a read spans several
-// chunks.
+// Buffers bytes that arrive in chunks and are read in chunks of other sizes. Bytes are copied only
+// when a read spans several chunks.
 
 import { concatBytes } from "./bytes.ts";
 

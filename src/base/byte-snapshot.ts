@@ -1,6 +1,10 @@
-// Defines how a large in-memory structure is saved and loaded in pieces, so that neither needs a second copy of it or a long turn.
+// Defines how a large in-memory structure is saved and loaded in pieces, so that neither needs a
+// second copy of it or a long turn.
 
-/** The serialized state of a structure at one moment. Later changes to the structure do not affect it. */
+/**
+ * The serialized state of a structure at one moment. Later changes to the structure do not affect
+ * it.
+ */
 export interface ByteSnapshot extends Disposable {
   readonly byteLength: number;
   /** May be iterated once. Each part is valid until the next one is requested. */
@@ -8,7 +12,9 @@ export interface ByteSnapshot extends Disposable {
 }
 
 export interface ByteSource {
-  /** Returns the next `length` bytes, valid until the next call, or null if there are not enough. */
+  /**
+   * Returns the next `length` bytes, valid until the next call, or null if there are not enough.
+   */
   take(length: number): Uint8Array | null;
   /** Fills `into` with the next bytes. Returns false if there are not enough. */
   takeInto(into: Uint8Array): boolean;

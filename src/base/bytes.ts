@@ -44,7 +44,10 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }
 
-/** Frees a buffer without waiting for the garbage collector. All of its views become empty. A shared buffer is left unchanged. */
+/**
+ * Frees a buffer without waiting for the garbage collector. All of its views become empty. A shared
+ * buffer is left unchanged.
+ */
 export function freeBuffer(buffer: ArrayBufferLike): void {
   if (buffer instanceof ArrayBuffer) {
     buffer.transfer(0);

@@ -1,5 +1,6 @@
-// Implements a min-heap of numeric IDs ordered by deadline, with lazy deletion. Entries cannot be removed by ID: a callback
-// reports which are still live, and dead entries are skipped and eventually swept. The caller supplies the time.
+// Implements a min-heap of numeric IDs ordered by deadline, with lazy deletion. Entries cannot be
+// removed by ID: a callback reports which are still live, and dead entries are skipped and
+// eventually swept. The caller supplies the time.
 
 import { ArenaSnapshot } from "./arena-snapshot.ts";
 import { type ByteSnapshot, type ByteSource, joinedSnapshot } from "./byte-snapshot.ts";
@@ -30,7 +31,10 @@ export class DeadlineQueue {
   /** The open snapshots that share the memory of `#heap`. */
   #frozen: readonly ArenaSnapshot[] = noSnapshots;
 
-  /** `counts` returns whether an entry is still live. It may be called many times for the same entry. */
+  /**
+   * `counts` returns whether an entry is still live. It may be called many times for the same
+   * entry.
+   */
   constructor(counts: (id: number, deadline: number) => boolean) {
     this.#counts = counts;
   }
@@ -52,7 +56,10 @@ export class DeadlineQueue {
     this.#rise(this.#size - 1, deadline, id);
   }
 
-  /** Records that an entry has died. Calling this is optional, but it triggers the sweeps that bound memory use. */
+  /**
+   * Records that an entry has died. Calling this is optional, but it triggers the sweeps that bound
+   * memory use.
+   */
   noteDead(): void {
     this.#dead++;
     if (this.#unswept === 0 && this.#size > smallQueue && this.#dead * 2 > this.#size) {
@@ -68,7 +75,10 @@ export class DeadlineQueue {
     }
   }
 
-  /** Drops up to `max` dead entries from the front. Returns true if none is left there, so that `next` takes constant time. */
+  /**
+   * Drops up to `max` dead entries from the front. Returns true if none is left there, so that
+   * `next` takes constant time.
+   */
   trim(max: number = maxDroppedAtOnce): boolean {
     for (let left = max; this.#size > 0 && !this.#isLive(0); left--) {
       if (left === 0) {
@@ -87,8 +97,8 @@ export class DeadlineQueue {
   }
 
   /**
-   * Returns up to `max` IDs that are due at `now`, earliest first. They stay in the queue for as long as they are live. The list ends
-   * early after many dead entries.
+   * Returns up to `max` IDs that are due at `now`, earliest first. They stay in the queue for as
+   * long as they are live. The list ends early after many dead entries.
    */
   due(now: number, max: number): readonly number[] {
     const ids: number[] = [];
@@ -147,7 +157,10 @@ export class DeadlineQueue {
     };
   }
 
-  /** Replaces the entries with the `length` bytes of a `snapshot`. Returns false, and leaves the queue empty, if they are incomplete. */
+  /**
+   * Replaces the entries with the `length` bytes of a `snapshot`. Returns false, and leaves the
+   * queue empty, if they are incomplete.
+   */
   *load(source: ByteSource, length: number): Gradual<boolean> {
     this.clear();
     if (length % (8 * entryNumbers) !== 0) {

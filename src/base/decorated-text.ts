@@ -1,4 +1,5 @@
-// Reads the format of .creds and .jwt files, in which a JWT or seed is one line between a BEGIN and an END line of dashes.
+// Reads the format of .creds and .jwt files, in which a JWT or seed is one line between a BEGIN and
+// an END line of dashes.
 
 const dashes = "---";
 

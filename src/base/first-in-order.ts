@@ -1,13 +1,20 @@
-// Selects the first N items of a large sequence in a given order, without storing or sorting all of them.
+// Selects the first N items of a large sequence in a given order, without storing or sorting all of
+// them.
 
-/** The buffer is sorted and truncated when it contains twice the requested number of items plus this many. */
+/**
+ * The buffer is sorted and truncated when it contains twice the requested number of items plus this
+ * many.
+ */
 const spare = 1000;
 
 export class FirstInOrder<Item> {
   readonly #compare: (one: Item, other: Item) => number;
   readonly #max: number;
   #buffer: Item[] = [];
-  /** The last item kept by the latest truncation. Items that sort after it are discarded immediately. */
+  /**
+   * The last item kept by the latest truncation. Items that sort after it are discarded
+   * immediately.
+   */
   #last: Item | undefined;
 
   constructor(compare: (one: Item, other: Item) => number, max: number) {

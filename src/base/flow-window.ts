@@ -1,11 +1,15 @@
-// Limits the bytes in flight on a path to what it delivers in one round trip plus a short queue, so that a transfer fills the line
-// without making other traffic wait. The sender marks positions in its data, and the receiver confirms each mark.
+// Limits the bytes in flight on a path to what it delivers in one round trip plus a short queue, so
+// that a transfer fills the line without making other traffic wait. The sender marks positions in
+// its data, and the receiver confirms each mark.
 
 const minWindowBytes = 4 * 1024;
 const initialWindowBytes = 32 * 1024;
 /** The delay that a full window adds to the round trip. */
 const targetQueueMillis = 200;
-/** A delay counts as a queue once it has lasted this long. A busy server causes shorter ones, which a smaller window makes worse. */
+/**
+ * A delay counts as a queue once it has lasted this long. A busy server causes shorter ones, which
+ * a smaller window makes worse.
+ */
 const minQueueLifeMillis = 1000;
 /** The window grows to at most this multiple of the bytes that were in flight. */
 const maxGrowth = 8;
@@ -14,8 +18,9 @@ const idleBytes = 1024;
 /** So few bytes in flight cause no queue worth avoiding. */
 const lightBytes: number = 2 * minWindowBytes;
 /**
- * A queue that has lasted this long, and this many round trips, may belong to other traffic, and yielding to that would starve this
- * sender. The window then closes until the path is empty, which costs one round trip and shows the delay that remains.
+ * A queue that has lasted this long, and this many round trips, may belong to other traffic, and
+ * yielding to that would starve this sender. The window then closes until the path is empty, which
+ * costs one round trip and shows the delay that remains.
  */
 const drainAfterMillis = 8000;
 const drainAfterRoundTrips = 20;
@@ -77,7 +82,10 @@ export class FlowWindow {
     };
   }
 
-  /** Everything before the mark has arrived or is lost. Marks must be confirmed in order, but some may be skipped. */
+  /**
+   * Everything before the mark has arrived or is lost. Marks must be confirmed in order, but some
+   * may be skipped.
+   */
   confirm({ position, inFlightBytes, sinceMillis }: FlowMark, roundTripMillis: number): void {
     const now = this.#clock.monotonicMillis;
     const isLight = inFlightBytes <= lightBytes;
@@ -123,7 +131,10 @@ export class FlowWindow {
     return this.bytes <= initialWindowBytes || now - this.#lateSinceMillis >= minQueueLifeMillis;
   }
 
-  /** Starts measuring again, because the path may have changed. The bytes in flight stay counted until a later mark is confirmed. */
+  /**
+   * Starts measuring again, because the path may have changed. The bytes in flight stay counted
+   * until a later mark is confirmed.
+   */
   restart(): void {
     this.bytes = Math.min(this.bytes, Math.max(initialWindowBytes, this.bytes >> 2));
     this.#baseMillis = Number.POSITIVE_INFINITY;

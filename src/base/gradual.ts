@@ -1,10 +1,13 @@
-// Runs long work that is written as a generator and yields between short steps. The caller chooses whether it runs to completion
-// at once or is spread over several turns by the scheduler.
+// Runs long work that is written as a generator and yields between short steps. The caller chooses
+// whether it runs to completion at once or is spread over several turns by the scheduler.
 
 /** A computation that yields at each point where it may be paused. */
 export type Gradual<T> = Generator<undefined, T, undefined>;
 
-/** Runs the work to completion synchronously, for callers that cannot wait or know that the work is small. */
+/**
+ * Runs the work to completion synchronously, for callers that cannot wait or know that the work is
+ * small.
+ */
 export function atOnce<T>(work: Gradual<T>): T {
   for (;;) {
     const part = work.next();

@@ -1,9 +1,13 @@
-// Implements a histogram with fixed bucket bounds, so its size does not depend on the number of values.
+// Implements a histogram with fixed bucket bounds, so its size does not depend on the number of
+// values.
 
 export interface HistogramView {
   /** Inclusive upper bounds of the buckets, in ascending order. */
   readonly bounds: readonly number[];
-  /** The count of each bucket (not cumulative), followed by the count of values above the last bound. */
+  /**
+   * The count of each bucket (not cumulative), followed by the count of values above the last
+   * bound.
+   */
   readonly counts: ArrayLike<number>;
   readonly sum: number;
 }

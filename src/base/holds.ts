@@ -1,4 +1,5 @@
-// Defines the terms that the fabric and JetStream share for holding a stream's messages while it has no leader.
+// Defines the terms that the fabric and JetStream share for holding a stream's messages while it
+// has no leader.
 
 import { fnvOfCodeUnits } from "./fnv.ts";
 import { bytesAsLatin1 } from "./latin1-text.ts";
@@ -48,35 +49,49 @@ export const maxHoldKey = 999_999_999;
  */
 export const minLeafHoldKey: number = 2 ** 30;
 
-/** The key of a stream that moves across a leaf node link. It matches the stream's own key, and crosses links that share a JetStream. */
+/**
+ * The key of a stream that moves across a leaf node link. It matches the stream's own key, and
+ * crosses links that share a JetStream.
+ */
 export function moveHoldKey(key: number): number {
   return key + 2 * minLeafHoldKey;
 }
 
 /**
- * Converts between a stream's key in its leaf cluster and its key at the hub, in either direction. Streams of the hub, and streams with
- * the same name in other leaf clusters, are therefore not affected.
+ * Converts between a stream's key in its leaf cluster and its key at the hub, in either direction.
+ * Streams of the hub, and streams with the same name in other leaf clusters, are therefore not
+ * affected.
  */
 export function leafHoldKey(key: number, cluster: string): number {
   return key ^ minLeafHoldKey ^ (fnvOfCodeUnits(bytesAsLatin1(cluster)) % minLeafHoldKey);
 }
 
-/** Under load, the traffic log keeps between one and two times this many bytes of the latest messages. */
+/**
+ * Under load, the traffic log keeps between one and two times this many bytes of the latest
+ * messages.
+ */
 export const maxTrafficLogBytes: number = 4 * 1024 * 1024;
 
 /**
- * The traffic log and its payload ring each move on to their other half after this long, even if the current one is not full. Light
- * traffic therefore reuses a few pages, instead of slowly making all of them resident.
+ * The traffic log and its payload ring each move on to their other half after this long, even if
+ * the current one is not full. Light traffic therefore reuses a few pages, instead of slowly making
+ * all of them resident.
  */
 export const maxTrafficLogMillis = 120_000;
 
-/** The traffic log also keeps up to this many bytes of the latest payloads, except for those above half of it. */
+/**
+ * The traffic log also keeps up to this many bytes of the latest payloads, except for those above
+ * half of it.
+ */
 export const maxLoggedPayloadBytes: number = 16 * 1024 * 1024;
 
 /** The traffic log cuts the body of a direct get off at this length. */
 export const maxLoggedGetBytes = 256;
 
-/** The traffic log keeps this much of the end of a PubAck, which is enough for a sequence of eleven digits. */
+/**
+ * The traffic log keeps this much of the end of a PubAck, which is enough for a sequence of eleven
+ * digits.
+ */
 export const loggedPubAckBytes = 16;
 
 /** Whether the subject is that of a direct get, with or without a domain. */
@@ -107,7 +122,9 @@ export interface LoggedMessage {
   } | null;
 }
 
-/** A tally keeps this much of the end of an acknowledgement subject, which includes its sequences. */
+/**
+ * A tally keeps this much of the end of an acknowledgement subject, which includes its sequences.
+ */
 export const maxTalliedAckBytes = 80;
 
 /**

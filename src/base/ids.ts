@@ -1,4 +1,5 @@
-// Generates unique identifiers, such as NUIDs and inbox suffixes, from a random source that the caller supplies.
+// Generates unique identifiers, such as NUIDs and inbox suffixes, from a random source that the
+// caller supplies.
 
 import type { Brand } from "./brand.ts";
 
@@ -25,7 +26,10 @@ export function newNuid(source: IntegerSource): Nuid {
   return newToken(source, 22) as Nuid;
 }
 
-/** Spells the first `length` bytes of a digest as letters and digits, as nats-server does for the hashes in its subjects. */
+/**
+ * Spells the first `length` bytes of a digest as letters and digits, as nats-server does for the
+ * hashes in its subjects.
+ */
 export function digestToken(digest: Uint8Array, length: number): string {
   return Array.from(digest.subarray(0, length), (byte) => base62.charAt(byte % base62.length)).join(
     "",

@@ -13,7 +13,9 @@ export function bytesAsLatin1(text: string): string {
   return isAscii(text) ? text : textOfCodePoints(utf8Bytes(text));
 }
 
-/** The inverse of `bytesAsLatin1`. Characters beyond Latin-1 show that the input is already text. */
+/**
+ * The inverse of `bytesAsLatin1`. Characters beyond Latin-1 show that the input is already text.
+ */
 export function textOfLatin1(characters: string): string {
   return isAscii(characters) || beyondLatin1.test(characters)
     ? characters.toWellFormed()

@@ -1,5 +1,6 @@
-// Works through lists of any length without growing the stack. Spreading a long list into the arguments of a call overflows it,
-// and so does a callback that starts the work on the next item when the work on each item completes at once.
+// Works through lists of any length without growing the stack. Spreading a long list into the
+// arguments of a call overflows it, and so does a callback that starts the work on the next item
+// when the work on each item completes at once.
 
 export function pushAll<Item>(list: Item[], items: Iterable<Item>): void {
   for (const item of items) {
@@ -7,7 +8,10 @@ export function pushAll<Item>(list: Item[], items: Iterable<Item>): void {
   }
 }
 
-/** Empties a list and keeps its storage. For a short list, this is much faster than setting its length, which calls into the runtime. */
+/**
+ * Empties a list and keeps its storage. For a short list, this is much faster than setting its
+ * length, which calls into the runtime.
+ */
 export function clearList(list: unknown[]): void {
   while (list.length > 0) {
     list.pop();
@@ -38,7 +42,10 @@ export function maxOf(
   return max;
 }
 
-/** Returns a function that calls `step`. If it is called while `step` is running, the next step starts after that one returns. */
+/**
+ * Returns a function that calls `step`. If it is called while `step` is running, the next step
+ * starts after that one returns.
+ */
 export function trampoline(step: () => void): () => void {
   let isRunning = false;
   let isDue = false;

@@ -2,7 +2,10 @@
 
 const maxLength = 1024;
 
-/** Escapes control characters, so that the text cannot forge a separate log line, and truncates long text. */
+/**
+ * Escapes control characters, so that the text cannot forge a separate log line, and truncates long
+ * text.
+ */
 export function loggable(text: string): string {
   const escaped = text
     .slice(0, maxLength)

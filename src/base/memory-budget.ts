@@ -1,6 +1,6 @@
-// Divides a server's memory among the buffers that grow under load. Each kind gets a share of the limit, and the shares shrink as the
-// measured use of the process approaches it, so that they adapt to memory that no buffer accounts for.
-// See docs/decisions/0039-one-memory-budget.md.
+// Divides a server's memory among the buffers that grow under load. Each kind gets a share of the
+// limit, and the shares shrink as the measured use of the process approaches it, so that they adapt
+// to memory that no buffer accounts for. See docs/decisions/0039-one-memory-budget.md.
 
 /** What memory is used for. These are label values in /metrics, so they must not change. */
 export const memoryUses = [
@@ -26,37 +26,62 @@ const shares: Readonly<Record<MemoryShare, number>> = {
   downloadCache: 1 / 8,
 };
 
-/** Between these fractions of the limit, the shares shrink from their full size to `minScale` of it. */
+/**
+ * Between these fractions of the limit, the shares shrink from their full size to `minScale` of it.
+ */
 const tightShare = 0.65;
 const scarceShare = 0.88;
 const minScale = 1 / 8;
-/** Streams reject messages once the use exceeds the first fraction of the limit, until it has fallen below the second. */
+/**
+ * Streams reject messages once the use exceeds the first fraction of the limit, until it has fallen
+ * below the second.
+ */
 const exhaustedShare = 0.92;
 const recoveredShare = 0.9;
-/** A stream must leave this fraction of its own size free for others, but at most a fraction of the limit and `maxReserveBytes`. */
+/**
+ * A stream must leave this fraction of its own size free for others, but at most a fraction of the
+ * limit and `maxReserveBytes`.
+ */
 const reserveShare = 1 / 2;
 const maxReserveShare = 1 / 8;
 const maxReserveBytes: number = 256 * 1024 * 1024;
-/** Many memory streams may grow at once, so each leaves this multiple of its messages free, up to half of the largest reserve. */
+/**
+ * Many memory streams may grow at once, so each leaves this multiple of its messages free, up to
+ * half of the largest reserve.
+ */
 const reservePerMessageByte = 4;
-/** However large the other streams' backlogs are, a stream's publishers are not suspended below this backlog. */
+/**
+ * However large the other streams' backlogs are, a stream's publishers are not suspended below this
+ * backlog.
+ */
 const minBacklogThresholdBytes: number = 64 * 1024;
-/** The same for rejections. It leaves space for the input that is still processed after a publisher was told to wait. */
+/**
+ * The same for rejections. It leaves space for the input that is still processed after a publisher
+ * was told to wait.
+ */
 const minRejectedBacklogBytes: number = 2 * 1024 * 1024;
-/** Rejections begin when the backlogs exceed their current share by this fraction of the full one. */
+/**
+ * Rejections begin when the backlogs exceed their current share by this fraction of the full one.
+ */
 const overdraftShare = 1 / 2;
 
 export interface MemoryStatus {
   readonly limitBytes: number;
   readonly usedBytes: number;
   readonly isExhausted: boolean;
-  /** `other` is the rest of the measured use: the runtime, connections, subscriptions, indexes, consumers and garbage. */
+  /**
+   * `other` is the rest of the measured use: the runtime, connections, subscriptions, indexes,
+   * consumers and garbage.
+   */
   readonly uses: readonly { readonly use: string; readonly bytes: number }[];
 }
 
 export class MemoryBudget {
   readonly limitBytes: number;
-  /** Stored messages that are not yet written to their files. The owners of the buffers add and subtract. */
+  /**
+   * Stored messages that are not yet written to their files. The owners of the buffers add and
+   * subtract.
+   */
   writeBufferBytes = 0;
   /** The entries of all Raft logs. */
   raftLogBytes = 0;
@@ -88,7 +113,10 @@ export class MemoryBudget {
     return this.limitBytes * exhaustedShare - this.#usedBytes;
   }
 
-  /** The free memory below which a stream of this size must not grow. The largest streams are thus stopped first. */
+  /**
+   * The free memory below which a stream of this size must not grow. The largest streams are thus
+   * stopped first.
+   */
   reserveBeside(streamBytes: number, messageBytes: number): number {
     const maxBytes = Math.min(this.limitBytes * maxReserveShare, maxReserveBytes);
     return Math.max(
@@ -118,8 +146,9 @@ export class MemoryBudget {
   }
 
   /**
-   * The backlog above which a stream's publishers are suspended. It is the unused part of the share, so a stream that cannot write takes
-   * at most half of the share, and the publishers of the largest backlogs are suspended first.
+   * The backlog above which a stream's publishers are suspended. It is the unused part of the
+   * share, so a stream that cannot write takes at most half of the share, and the publishers of the
+   * largest backlogs are suspended first.
    */
   get backlogThresholdBytes(): number {
     return Math.max(minBacklogThresholdBytes, this.share("writes") - this.#backlogBytes);
@@ -131,8 +160,8 @@ export class MemoryBudget {
   }
 
   /**
-   * The backlog above which a follower takes no more entries. Its minimum is small, because every follower may use it even while memory
-   * is exhausted, and the leader sends ignored entries again.
+   * The backlog above which a follower takes no more entries. Its minimum is small, because every
+   * follower may use it even while memory is exhausted, and the leader sends ignored entries again.
    */
   get maxFollowerBacklogBytes(): number {
     return Math.max(minBacklogThresholdBytes, this.#unusedWithOverdraftBytes);

@@ -1,4 +1,5 @@
-// Finds the known word closest to a misspelled one. The result is only for "did you mean" hints and must not affect behaviour.
+// Finds the known word closest to a misspelled one. The result is only for "did you mean" hints and
+// must not affect behaviour.
 
 /** Returns null if no word is close. Ignores case, and treats dashes and underscores as equal. */
 export function nearestWord(word: string, known: readonly string[]): string | null {
@@ -19,7 +20,10 @@ function plainOf(word: string): string {
   return word.toLowerCase().replaceAll("-", "_");
 }
 
-/** Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent letters. */
+/**
+ * Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent
+ * letters.
+ */
 function distanceBetween(one: string, other: string): number {
   let beforeLast: readonly number[] = [];
   let last: readonly number[] = Array.from({ length: other.length + 1 }, (_, index) => index);

@@ -1,5 +1,5 @@
-// Describes a server-generated message as byte ranges in arbitrary buffers. The sender mutates and reuses the object, so the
-// receiver must copy everything immediately.
+// Describes a server-generated message as byte ranges in arbitrary buffers. The sender mutates and
+// reuses the object, so the receiver must copy everything immediately.
 
 const none: Uint8Array = new Uint8Array(0);
 
@@ -23,7 +23,10 @@ export class OutgoingMessage {
   bodyBytes: Uint8Array = none;
   bodyStart = 0;
   bodyLength = 0;
-  /** A performance hint: the matched subject will not be used again, as with the inbox of a single request. */
+  /**
+   * A performance hint: the matched subject will not be used again, as with the inbox of a single
+   * request.
+   */
   isOnce = false;
 
   /** Builds a message from whole buffers, off the hot path. */

@@ -1,4 +1,5 @@
-// Keeps pending requests, or other entries that wait for a limited time. An entry and its timer always end together.
+// Keeps pending requests, or other entries that wait for a limited time. An entry and its timer
+// always end together.
 
 import { required } from "./assert.ts";
 import type { TimerSource } from "./timer.ts";
@@ -10,7 +11,10 @@ export class PendingTable<Key, Value> {
     return this.#entries.size;
   }
 
-  /** Replaces any entry with this key. At the timeout, the entry is removed before `onTimeout` is called. */
+  /**
+   * Replaces any entry with this key. At the timeout, the entry is removed before `onTimeout` is
+   * called.
+   */
   add(key: Key, value: Value, timers: TimerSource, millis: number, onTimeout?: () => void): void {
     this.take(key);
     const timer = timers.after(millis, () => {

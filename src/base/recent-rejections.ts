@@ -1,5 +1,5 @@
-// Counts the connections, messages and requests that were rejected recently, so that the diagnosis can report a limit while it
-// affects clients, and no longer than that.
+// Counts the connections, messages and requests that were rejected recently, so that the diagnosis
+// can report a limit while it affects clients, and no longer than that.
 
 export type RejectionCause =
   | "descriptors"
@@ -26,10 +26,16 @@ export type RejectionCause =
   | "consumerCount"
   | "reservation";
 
-/** Rejections with one cause and target, each of which followed the previous one within `recentMillis`. */
+/**
+ * Rejections with one cause and target, each of which followed the previous one within
+ * `recentMillis`.
+ */
 export interface RejectionSeries {
   readonly cause: RejectionCause;
-  /** The name of an account or a stream, "<stream> <consumer>", or "" if the rejections concern no particular one. */
+  /**
+   * The name of an account or a stream, "<stream> <consumer>", or "" if the rejections concern no
+   * particular one.
+   */
   readonly target: string;
   count: number;
   lastMillis: number;

@@ -1,4 +1,5 @@
-// Defines the `Result` type, which returns expected failures ("refusals") as values instead of throwing them.
+// Defines the `Result` type, which returns expected failures ("refusals") as values instead of
+// throwing them.
 
 export type Result<T, Refusal> =
   | { readonly ok: true; readonly value: T }

@@ -1,13 +1,19 @@
-// Divides the time of each turn of the event loop among the work that could make it long. Jobs run in short steps, by priority and
-// in rotation within a priority, and all of them draw on one budget.
+// Divides the time of each turn of the event loop among the work that could make it long. Jobs run
+// in short steps, by priority and in rotation within a priority, and all of them draw on one
+// budget.
 
 import { assert } from "./assert.ts";
 import type { Gradual } from "./gradual.ts";
 
-/** The time of one turn for all priorities together. After it, each priority gets only its minimum. */
+/**
+ * The time of one turn for all priorities together. After it, each priority gets only its minimum.
+ */
 export const turnBudgetMillis = 8;
 
-/** The time that one priority gets in a turn. The minimum keeps it from starving, and the maximum keeps a quiet turn short. */
+/**
+ * The time that one priority gets in a turn. The minimum keeps it from starving, and the maximum
+ * keeps a quiet turn short.
+ */
 interface Share {
   readonly minMillis: number;
   readonly maxMillis: number;
@@ -30,7 +36,10 @@ export type Priority =
   | "connections"
   /** Input from busy sockets. */
   | "reading"
-  /** Publishers in the middle of a read. Pausing one costs a copy of its remaining input, so they may use the whole turn. */
+  /**
+   * Publishers in the middle of a read. Pausing one costs a copy of its remaining input, so they
+   * may use the whole turn.
+   */
   | "publishing"
   /** Searches, large removals, uploads and reloads. */
   | "background";
@@ -53,7 +62,10 @@ export const shares: Readonly<Record<Priority, Share>> = {
 /** A queue is compacted when this many finished jobs have accumulated at its front. */
 const maxFinishedJobs = 1024;
 
-/** Takes about a millisecond at most, or checks `isSpent`. Returns true if work remains, and is then called again in a later turn. */
+/**
+ * Takes about a millisecond at most, or checks `isSpent`. Returns true if work remains, and is then
+ * called again in a later turn.
+ */
 export type Step = () => unknown;
 
 interface TurnClock {
@@ -89,7 +101,10 @@ export class Scheduler {
     this.#loop = loop;
   }
 
-  /** Creates a queue for jobs that must run at a certain point of the turn. After `wake`, its owner must call `runTurn` there. */
+  /**
+   * Creates a queue for jobs that must run at a certain point of the turn. After `wake`, its owner
+   * must call `runTurn` there.
+   */
   attach(priority: Priority, wake: () => void): JobQueue {
     const queue = new JobQueue(this, priority, wake);
     this.#attached.add(queue);
@@ -160,8 +175,9 @@ export class Scheduler {
 }
 
 /**
- * A priority's part of one turn's budget. A loop that runs at a fixed point of the turn can use one without a queue. It wakes the
- * scheduler only when it is used up, so that a short turn costs no further callback.
+ * A priority's part of one turn's budget. A loop that runs at a fixed point of the turn can use one
+ * without a queue. It wakes the scheduler only when it is used up, so that a short turn costs no
+ * further callback.
  */
 export class TimeSlice {
   readonly #scheduler: Scheduler;
@@ -209,7 +225,10 @@ export class TimeSlice {
 
 /** Disposing of a job cancels its remaining steps. */
 export class Job implements Disposable {
-  /** A fixed text for the kind of work. It is a label in the metrics, so it must not contain the names of users' objects. */
+  /**
+   * A fixed text for the kind of work. It is a label in the metrics, so it must not contain the
+   * names of users' objects.
+   */
   readonly name: string;
   readonly addedMillis: number;
   step: Step | null;
@@ -244,7 +263,10 @@ export class JobQueue {
     this.#wake = wake;
   }
 
-  /** True if this priority has no time left in this turn, so that work should be queued instead of run. */
+  /**
+   * True if this priority has no time left in this turn, so that work should be queued instead of
+   * run.
+   */
   get isSpent(): boolean {
     // The end of the turn renews the slice.
     this.#stayAwake();
@@ -259,7 +281,10 @@ export class JobQueue {
     return this.#jobs.slice(this.#next).filter(({ step }) => step !== null);
   }
 
-  /** Queues the step for the end of a turn, after all others of this priority. It runs at most once per turn. */
+  /**
+   * Queues the step for the end of a turn, after all others of this priority. It runs at most once
+   * per turn.
+   */
   add(name: string, step: Step): Disposable {
     const job = new Job(name, step, this.#scheduler.clock.monotonicMillis());
     this.#jobs.push(job);
@@ -284,7 +309,10 @@ export class JobQueue {
     }
   }
 
-  /** Like `begin`, for a generator, which runs for as long as each turn allows. It is dropped when it is no longer wanted. */
+  /**
+   * Like `begin`, for a generator, which runs for as long as each turn allows. It is dropped when
+   * it is no longer wanted.
+   */
   run(name: string, work: Gradual<unknown>, isWanted?: () => boolean): void {
     this.begin(name, () => {
       do {
@@ -296,7 +324,10 @@ export class JobQueue {
     });
   }
 
-  /** Like `run`, but returns a promise that settles with the work's result or exception. That of dropped work never settles. */
+  /**
+   * Like `run`, but returns a promise that settles with the work's result or exception. That of
+   * dropped work never settles.
+   */
   resultOf<T>(name: string, work: Gradual<T>, isWanted?: () => boolean): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     function* settling(): Gradual<void> {

@@ -1,5 +1,6 @@
-// Implements the pieces (containers) of a `SequenceSet`: a full span, a bitmap, or a short list of runs. A sequence number is
-// split into a `key` (the high bits), which selects the piece, and a `low` 16-bit offset within it.
+// Implements the pieces (containers) of a `SequenceSet`: a full span, a bitmap, or a short list of
+// runs. A sequence number is split into a `key` (the high bits), which selects the piece, and a
+// `low` 16-bit offset within it.
 
 /** Log2 of the number of sequences per key. */
 const pieceBits = 16;
@@ -7,25 +8,35 @@ export const pieceSize: number = 1 << pieceBits;
 export const bitmapWords: number = pieceSize / 32;
 /** A longer list of runs becomes a bitmap. */
 const maxRuns = 256;
-/** A bitmap that lacks at most this many offsets becomes a list of runs again, so that a few old messages do not cost 8 KiB each. */
+/**
+ * A bitmap that lacks at most this many offsets becomes a list of runs again, so that a few old
+ * messages do not cost 8 KiB each.
+ */
 const maxHolesAsRuns = maxRuns / 2;
 const lastLow = pieceSize - 1;
 /** Numbers below this limit fit in 32 bits, so bit operations work on them. */
 const smallLimit = 2 ** 32;
 
-/** Covers `spans * 65,536` sequences starting at `key * 65,536`. Only a full piece can have more than one span. */
+/**
+ * Covers `spans * 65,536` sequences starting at `key * 65,536`. Only a full piece can have more
+ * than one span.
+ */
 export interface SequencePiece {
   readonly key: number;
   readonly spans: number;
   count: number;
-  /** Pairs of first and last offsets; null if the piece is full or a bitmap. Runs are never adjacent. */
+  /**
+   * Pairs of first and last offsets; null if the piece is full or a bitmap. Runs are never
+   * adjacent.
+   */
   runs: Uint16Array<ArrayBuffer> | null;
   runCount: number;
   bits: Int32Array<ArrayBuffer> | null;
 }
 
 export function keyOf(sequence: number): number {
-  // Shift where possible: the JIT compiler would treat a quotient, and everything derived from it, as floating point.
+  // Shift where possible: the JIT compiler would treat a quotient, and everything derived from it,
+  // as floating point.
   return sequence < smallLimit ? sequence >>> pieceBits : Math.floor(sequence / pieceSize);
 }
 
@@ -49,7 +60,10 @@ export function fullPiece(key: number, spans: number): SequencePiece {
   return { key, spans, count: spans * pieceSize, runs: null, runCount: 0, bits: null };
 }
 
-/** Returns a piece that contains every sequence of one key as a single run, so that sequences can be removed from it. */
+/**
+ * Returns a piece that contains every sequence of one key as a single run, so that sequences can be
+ * removed from it.
+ */
 export function wholeRun(key: number): SequencePiece {
   const runs = Uint16Array.of(0, lastLow);
   return { key, spans: 1, count: pieceSize, runs, runCount: 1, bits: null };
@@ -151,7 +165,10 @@ export function takeFrom(piece: SequencePiece, low: number): void {
   }
 }
 
-/** Removes an offset at either end of its run, as a queue does. Returns false if it is in the middle. */
+/**
+ * Removes an offset at either end of its run, as a queue does. Returns false if it is in the
+ * middle.
+ */
 function shortenRun(piece: SequencePiece, runs: Uint16Array, low: number): boolean {
   const at = 2 * runAt(piece, runs, low);
   const isFirst = runs[at] === low;
@@ -349,7 +366,10 @@ function fillBits(bits: Int32Array, first: number, last: number, value: number):
   }
 }
 
-/** Returns the first set bit at or after `low` (the first clear bit if `flip` is -1), or -1 if there is none. */
+/**
+ * Returns the first set bit at or after `low` (the first clear bit if `flip` is -1), or -1 if there
+ * is none.
+ */
 function nextBit(bits: Int32Array, low: number, flip: number): number {
   let word = low >>> 5;
   let rest = ((bits[word] ?? 0) ^ flip) & (-1 << (low & 31));

@@ -1,5 +1,5 @@
-// Implements a compact set of sequence numbers, such as the deleted sequences of a stream. Full spans take a few numbers each;
-// the rest is stored as 8 KiB bitmaps or short lists of runs.
+// Implements a compact set of sequence numbers, such as the deleted sequences of a stream. Full
+// spans take a few numbers each; the rest is stored as 8 KiB bitmaps or short lists of runs.
 
 import {
   addRangeTo,
@@ -37,7 +37,10 @@ export class SequenceSet {
   /** Sorted by key. No piece is empty. */
   #pieces: SequencePiece[] = [];
   #size = 0;
-  /** Index of the piece found by the last search. Consecutive lookups are usually for nearby sequences. */
+  /**
+   * Index of the piece found by the last search. Consecutive lookups are usually for nearby
+   * sequences.
+   */
   #hint = 0;
 
   get size(): number {
@@ -223,8 +226,8 @@ export class SequenceSet {
   }
 
   /**
-   * Visits runs of consecutive members in order, starting at `from`, until `visit` returns false. `visit` must not modify the
-   * set.
+   * Visits runs of consecutive members in order, starting at `from`, until `visit` returns false.
+   * `visit` must not modify the set.
    */
   eachRun(visit: (first: number, last: number) => boolean | undefined, from = 0): void {
     for (let first = this.nextPresent(from); first >= 0; ) {
@@ -249,7 +252,10 @@ export class SequenceSet {
       : dumpRuns(runs);
   }
 
-  /** Deserializes the output of `dump`. Returns null if the bytes are malformed, or the pieces alone exceed `maxMemoryBytes`. */
+  /**
+   * Deserializes the output of `dump`. Returns null if the bytes are malformed, or the pieces alone
+   * exceed `maxMemoryBytes`.
+   */
   static load(
     bytes: Uint8Array,
     maxMemoryBytes: number = Number.POSITIVE_INFINITY,

@@ -1,5 +1,5 @@
-// Defines the base class of errors caused by the environment (disk, network, configuration) rather than by bugs. Each module
-// handles them in one place.
+// Defines the base class of errors caused by the environment (disk, network, configuration) rather
+// than by bugs. Each module handles them in one place.
 
 export class ServerError extends Error {
   readonly code: string;
@@ -16,7 +16,10 @@ export class NetworkError extends ServerError {}
 /** A file operation failed. `code` is the system error code, such as ENOENT. */
 export class DiskError extends ServerError {}
 
-/** Runs `work` and returns the ServerError it throws, or null on success. Any other exception is a bug and propagates. */
+/**
+ * Runs `work` and returns the ServerError it throws, or null on success. Any other exception is a
+ * bug and propagates.
+ */
 export function failureOf(work: () => void): ServerError | null {
   try {
     work();

@@ -1,4 +1,5 @@
-// Keeps objects that are needed in every turn for their next use, so that they do not become garbage.
+// Keeps objects that are needed in every turn for their next use, so that they do not become
+// garbage.
 
 /** Further objects that are given back are left to the garbage collector. */
 const maxSpares = 64;

@@ -1,4 +1,5 @@
-// Describes the parts of a direct get's response, which the fabric builds from a stored message without an intermediate copy.
+// Describes the parts of a direct get's response, which the fabric builds from a stored message
+// without an intermediate copy.
 
 /** The most direct gets that are served as one run. */
 export const maxStoredReplies = 128;
@@ -15,7 +16,10 @@ export interface StoredParts {
   readonly bodyLength: number;
 }
 
-/** The values of the headers Nats-Num-Pending and Nats-Last-Sequence, which end the header block of each message in a batch. */
+/**
+ * The values of the headers Nats-Num-Pending and Nats-Last-Sequence, which end the header block of
+ * each message in a batch.
+ */
 export interface BatchProgress {
   pending: number;
   /** The sequence last sent, or 0 if there is none. */

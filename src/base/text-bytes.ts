@@ -1,5 +1,6 @@
-// Represents a subject or message ID as a range of bytes, so that the publish path needs no string for it. The object is reused: it
-// either points into a buffer of its owner or has a copy, and a receiver must not keep it beyond the call.
+// Represents a subject or message ID as a range of bytes, so that the publish path needs no string
+// for it. The object is reused: it either points into a buffer of its owner or has a copy, and a
+// receiver must not keep it beyond the call.
 
 import { textAt, utf8Bytes, writeAscii } from "./text.ts";
 
@@ -10,7 +11,9 @@ export class TextBytes {
   bytes: Uint8Array = noBytes;
   start = 0;
   length = 0;
-  /** Changes whenever the text may have changed. The result of a lookup can be reused until then. */
+  /**
+   * Changes whenever the text may have changed. The result of a lookup can be reused until then.
+   */
   version = 0;
   #text: string | null = "";
   #own: Uint8Array = noBytes;

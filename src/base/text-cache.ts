@@ -1,20 +1,29 @@
-// Caches the text of frequently repeated byte ranges such as subjects, so that the same bytes yield the
-// same string without an allocation.
+// Caches the text of frequently repeated byte ranges such as subjects, so that the same bytes yield
+// the same string without an allocation.
 
 import { textAt } from "./text.ts";
 
-/** Log2 of the number of cache entries. The cache is direct-mapped: a collision evicts the previous entry. */
+/**
+ * Log2 of the number of cache entries. The cache is direct-mapped: a collision evicts the previous
+ * entry.
+ */
 const capacityBits = 14;
 /** Longer texts are not cached. */
 const longestKept = 128;
-/** Words per entry: the length, then the bytes, four per word. The last word may overlap the one before it. */
+/**
+ * Words per entry: the length, then the bytes, four per word. The last word may overlap the one
+ * before it.
+ */
 const wordsPerEntry = 1 + longestKept / 4;
 const mixer = 0x9e3779b1;
 
 export class TextCache {
   readonly #texts: string[] = new Array<string>(2 ** capacityBits).fill("");
   readonly #words: Int32Array = new Int32Array(2 ** capacityBits * wordsPerEntry);
-  /** The most recently used entry. It is checked first because consecutive lookups are usually for the same text. */
+  /**
+   * The most recently used entry. It is checked first because consecutive lookups are usually for
+   * the same text.
+   */
   #last = 0;
   #bytes: Uint8Array = new Uint8Array(0);
   #view: DataView = new DataView(this.#bytes.buffer);

@@ -109,7 +109,9 @@ function encodedLength(point: number): number {
   return point < 0x10000 ? 3 : 4;
 }
 
-/** The length of the encoded text. Use it instead of `length` for every size and offset in bytes. */
+/**
+ * The length of the encoded text. Use it instead of `length` for every size and offset in bytes.
+ */
 export function utf8Length(text: string): number {
   if (isAscii(text)) {
     return text.length;

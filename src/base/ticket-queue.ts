@@ -1,5 +1,5 @@
-// Queues items, usually callbacks, that each wait until a ticket is durable or committed. The owner adds them in ticket order and
-// takes them out as its position advances.
+// Queues items, usually callbacks, that each wait until a ticket is durable or committed. The owner
+// adds them in ticket order and takes them out as its position advances.
 
 const nothing: readonly never[] = [];
 
@@ -17,7 +17,10 @@ export class TicketQueue<Item> {
     this.#items.push(item);
   }
 
-  /** Removes and returns the items whose ticket is at most `last`, oldest first. The queue may be changed while they are handled. */
+  /**
+   * Removes and returns the items whose ticket is at most `last`, oldest first. The queue may be
+   * changed while they are handled.
+   */
   takeUpTo(last: number): readonly Item[] {
     const tickets = this.#tickets;
     let count = 0;

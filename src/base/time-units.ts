@@ -1,4 +1,5 @@
-// Conversion factors between units of time. The `big` variants are for arithmetic on bigint nanoseconds.
+// Conversion factors between units of time. The `big` variants are for arithmetic on bigint
+// nanoseconds.
 
 export const millisPerSecond = 1000;
 export const microsPerMilli = 1000;

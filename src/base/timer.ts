@@ -1,4 +1,5 @@
-// Implements the timers that objects keep: `Timer` for one pending call, and `TimerSet` for any number of them.
+// Implements the timers that objects keep: `Timer` for one pending call, and `TimerSet` for any
+// number of them.
 
 import { backoffMillis } from "./backoff.ts";
 
@@ -14,13 +15,18 @@ interface IntervalSource {
   every(millis: number, action: () => void): Disposable;
 }
 
-/** Has at most one pending call. It takes the port with each call, so that it can be created in a field's initializer. */
+/**
+ * Has at most one pending call. It takes the port with each call, so that it can be created in a
+ * field's initializer.
+ */
 export class Timer {
   #pending: Disposable | null = null;
   #retries = 0;
   #isClosed = false;
 
-  /** False during the action of `start` or `ensure`, so that the action can schedule the next call. */
+  /**
+   * False during the action of `start` or `ensure`, so that the action can schedule the next call.
+   */
   get isRunning(): boolean {
     return this.#pending !== null;
   }
@@ -36,7 +42,10 @@ export class Timer {
     }
   }
 
-  /** Keeps the pending call if there is one. Code that runs per message checks `isRunning` instead, to avoid creating the action. */
+  /**
+   * Keeps the pending call if there is one. Code that runs per message checks `isRunning` instead,
+   * to avoid creating the action.
+   */
   ensure(timers: TimerSource, millis: number, action: () => void): void {
     if (this.#pending === null) {
       this.start(timers, millis, action);

@@ -1,4 +1,5 @@
-// Trims chosen characters from a string in linear time. A regular expression such as / +$/ takes quadratic time.
+// Trims chosen characters from a string in linear time. A regular expression such as / +$/ takes
+// quadratic time.
 
 export function trimEnd(text: string, characters: string): string {
   let end = text.length;

@@ -1,5 +1,6 @@
-// Allocates many small records of 32-bit words outside the object heap. Records refer to each other by integer reference. Memory
-// is stored in pages, with one free list per record size. A record never crosses a page boundary.
+// Allocates many small records of 32-bit words outside the object heap. Records refer to each other
+// by integer reference. Memory is stored in pages, with one free list per record size. A record
+// never crosses a page boundary.
 
 import { ArenaSnapshot } from "./arena-snapshot.ts";
 import { assert } from "./assert.ts";
@@ -32,7 +33,10 @@ export class WordArena {
   #bytes: Uint8Array<ArrayBuffer>[] = [];
   /** Offset of the first unallocated word in the last page. */
   #end = reservedWords;
-  /** The head of the free list for each size. A freed record stores the reference of the next in its first word. */
+  /**
+   * The head of the free list for each size. A freed record stores the reference of the next in its
+   * first word.
+   */
   readonly #free: Map<number, number> = new Map();
   #freeWords = 0;
   #snapshot: ArenaSnapshot | null = null;
@@ -47,7 +51,10 @@ export class WordArena {
     return this.#words.reduce((sum, page) => sum + page.byteLength, 64);
   }
 
-  /** Returns the page that contains a record; `offset` gives its position there. Valid until the next allocation. */
+  /**
+   * Returns the page that contains a record; `offset` gives its position there. Valid until the
+   * next allocation.
+   */
   wordsOf(reference: number): Uint32Array<ArrayBuffer> {
     return this.#words[reference >>> pageBits] ?? noWords;
   }
@@ -76,7 +83,10 @@ export class WordArena {
     return freed;
   }
 
-  /** Must be called before words of a record are changed, unless the record was allocated for that change. */
+  /**
+   * Must be called before words of a record are changed, unless the record was allocated for that
+   * change.
+   */
   willChange(reference: number, size: number): void {
     this.#snapshot?.preserve(reference >>> pageBits, WordArena.offset(reference), size);
   }
@@ -88,7 +98,10 @@ export class WordArena {
     this.#freeWords += size;
   }
 
-  /** Keeps a small first page, because the arena of a work queue is emptied and filled again for almost every message. */
+  /**
+   * Keeps a small first page, because the arena of a work queue is emptied and filled again for
+   * almost every message.
+   */
   clear(): void {
     if ((this.#words[0]?.length ?? 0) > maxKeptWords) {
       this.#dropPages();
@@ -101,7 +114,10 @@ export class WordArena {
     this.#end = reservedWords;
   }
 
-  /** Captures the arena for `load`, without the free lists. It invalidates an earlier snapshot that is still being read. */
+  /**
+   * Captures the arena for `load`, without the free lists. It invalidates an earlier snapshot that
+   * is still being read.
+   */
   snapshot(): ByteSnapshot {
     const head = numberBytes(this.#freeWords, this.#words.length);
     if (this.#words.length > 1) {
@@ -113,7 +129,10 @@ export class WordArena {
     return joinedSnapshot(page === undefined ? [head] : [head, numberBytes(page.length), page]);
   }
 
-  /** Replaces the contents with a snapshot. Returns false, and leaves the arena empty, if the snapshot is incomplete. */
+  /**
+   * Replaces the contents with a snapshot. Returns false, and leaves the arena empty, if the
+   * snapshot is incomplete.
+   */
   *load(source: ByteSource): Gradual<boolean> {
     this.#dropPages();
     this.clear();

@@ -1,5 +1,6 @@
-// The broker accepts connections, opens accounts in the fabric (the WASM core), and wires together and stops the components of
-// core NATS. Sessions implement the protocols; connections and the fabric move the bytes.
+// The broker accepts connections, opens accounts in the fabric (the WASM core), and wires together
+// and stops the components of core NATS. Sessions implement the protocols; connections and the
+// fabric move the bytes.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
@@ -212,7 +213,9 @@ export class Broker {
 
   // --- connections
 
-  /** Greets a new client socket and returns its handlers. Never throws because of external input. */
+  /**
+   * Greets a new client socket and returns its handlers. Never throws because of external input.
+   */
   accept(socket: Socket, origin: ConnectionOrigin | null = null): SocketHandlers {
     return this.clients.accept(socket, origin);
   }
@@ -340,7 +343,10 @@ export class Broker {
     closeExcessClients(this);
   }
 
-  /** Applies reloaded users and accounts. `changes` have already been committed to the account registry. */
+  /**
+   * Applies reloaded users and accounts. `changes` have already been committed to the account
+   * registry.
+   */
   applyAuthentication(authenticator: Authenticator, changes: AccountChanges | null): void {
     const former = this.#authenticator;
     this.#authenticator = authenticator;
@@ -372,7 +378,10 @@ export class Broker {
     return this.#names.alternates;
   }
 
-  /** Sets the other clusters, nearest first. Services receive this list in the Nats-Request-Info header. */
+  /**
+   * Sets the other clusters, nearest first. Services receive this list in the Nats-Request-Info
+   * header.
+   */
   applyAlternates(clusters: readonly string[]): void {
     this.#names.alternates = clusters;
   }
@@ -561,7 +570,10 @@ export class Broker {
   }
 }
 
-/** Returns a function that calls `onWritable` once, when the slot has space, stops making progress or is closed. */
+/**
+ * Returns a function that calls `onWritable` once, when the slot has space, stops making progress
+ * or is closed.
+ */
 function writableWatch(
   connections: ConnectionRegistry,
   slowConsumers: SlowConsumers,

@@ -1,5 +1,6 @@
-// Notifies the watchers of an account about changes in its subscription interest, at the end of each turn. Accounts without
-// watchers cost nothing. The fabric tracks the interest and, when called from here, advertises it to links itself.
+// Notifies the watchers of an account about changes in its subscription interest, at the end of
+// each turn. Accounts without watchers cost nothing. The fabric tracks the interest and, when
+// called from here, advertises it to links itself.
 
 import { type Scheduler, TimeSlice } from "../base/scheduler.ts";
 import type { Fabric, InterestChange } from "../wasm/fabric.ts";
@@ -24,7 +25,9 @@ export class InterestFeed {
   readonly #watchers: Map<AccountIndex, Set<OnInterestChange>> = new Map();
   /** The links to which interest is advertised. */
   readonly #links: Set<SlotIndex> = new Set();
-  /** The links that have not been sent all initial interest yet, and the callback that waits for it. */
+  /**
+   * The links that have not been sent all initial interest yet, and the callback that waits for it.
+   */
   readonly #starting: Map<SlotIndex, (() => void) | null> = new Map();
 
   constructor(

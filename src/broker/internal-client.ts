@@ -1,5 +1,6 @@
-// Lets the server itself publish, subscribe and send requests in one account. An internal client has no connection and no
-// permission checks. Its messages are written by the flush at the end of the turn.
+// Lets the server itself publish, subscribe and send requests in one account. An internal client
+// has no connection and no permission checks. Its messages are written by the flush at the end of
+// the turn.
 
 import type { Account } from "../accounts/account.ts";
 import type { Answers } from "../base/answers.ts";
@@ -35,7 +36,10 @@ import type { Backlog, Subscriber } from "./subscriber.ts";
 const noHeaders = new Uint8Array(0);
 const noShadows: InternalShadowsOf = () => [];
 
-/** How a message has reached a subscription: through a kind of link, through a stream import, or neither. */
+/**
+ * How a message has reached a subscription: through a kind of link, through a stream import, or
+ * neither.
+ */
 export type MessageSource = "local" | "route" | "gateway" | "leafnode" | "hub" | "import";
 
 /** The broker services that an internal client uses. */
@@ -49,7 +53,10 @@ export interface InternalDelivery {
   readonly wantFlush: () => void;
   /** The subscribers that store messages, by subscription. Used by message traces. */
   readonly internalReceivers?: Map<SubscriptionRef, Subscriber>;
-  /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
+  /**
+   * Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is
+   * closed.
+   */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly writeOrder?: WriteOrder;
   readonly serverId?: string;
@@ -69,7 +76,10 @@ export interface InternalPublishOptions {
   readonly headers?: Uint8Array;
   /** Appended to the body, so that the caller need not concatenate them. */
   readonly bodyParts?: readonly Uint8Array[];
-  /** The connection on whose behalf the message is published. Its echo and no_responders options apply. */
+  /**
+   * The connection on whose behalf the message is published. Its echo and no_responders options
+   * apply.
+   */
   readonly origin?: SlotIndex;
 }
 
@@ -117,7 +127,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Like `publish`, but allocates no strings or objects and can show receivers another subject. Resulting rows are routed later.
+   * Like `publish`, but allocates no strings or objects and can show receivers another subject.
+   * Resulting rows are routed later.
    */
   deliver(message: OutgoingMessage): number {
     const receivers = this.#delivery.fabric.deliver(this.account, message);
@@ -164,7 +175,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.router.linkReads.countFor(this.account);
   }
 
-  /** For how long messages have been queued on the link that an earlier message came from, while its bytes keep arriving. */
+  /**
+   * For how long messages have been queued on the link that an earlier message came from, while its
+   * bytes keep arriving.
+   */
   linkBacklogMillis(origin: SlotIndex | "longest", sinceMillis = 0): number {
     return this.#delivery.linkBacklogMillis?.(origin, sinceMillis) ?? 0;
   }
@@ -183,7 +197,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#delivery.routePeerAt?.(origin) ?? null;
   }
 
-  /** Whether the account has received messages from a hub. Only the hub can hold them, because it sends each server its own copy. */
+  /**
+   * Whether the account has received messages from a hub. Only the hub can hold them, because it
+   * sends each server its own copy.
+   */
   get isFedByHub(): boolean {
     return this.#delivery.fabric.linkCounters(this.account, linkKind.hub).inMessages > 0;
   }
@@ -193,7 +210,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#shadowsOf(this.account, pattern).length > 0;
   }
 
-  /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */
+  /**
+   * Called during a delivery: makes the connection that the message came from wait while the
+   * backlog is high.
+   */
   slowPublisher(backlog: Backlog): void {
     this.#delivery.router.highBacklog = backlog;
   }
@@ -218,13 +238,19 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     );
   }
 
-  /** Whether this subject reaches only the standby subscription that a stopping server keeps for a reconnecting client. */
+  /**
+   * Whether this subject reaches only the standby subscription that a stopping server keeps for a
+   * reconnecting client.
+   */
   isOnStandby(subject: string): boolean {
     const matched = this.#delivery.fabric.match(this.account, subject);
     return matched.length > 0 && matched.every(({ queue }) => queue === standbyGroup);
   }
 
-  /** The most specific subscriptions to a reply subject, so that a monitoring wildcard does not count. */
+  /**
+   * The most specific subscriptions to a reply subject, so that a monitoring wildcard does not
+   * count.
+   */
   inboxSubscriptionsOf(reply: string): readonly SubscriptionDetail[] {
     const matched = this.fabric
       .match(this.account, reply)
@@ -243,18 +269,26 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return this.#inboxSlotsOf(reply).map((slot) => this.#delivery.sourceAt?.(slot) ?? "local");
   }
 
-  /** Whether the subscriber of a reply subject can only be reached through servers that may be dead. */
+  /**
+   * Whether the subscriber of a reply subject can only be reached through servers that may be dead.
+   */
   isBehindQuietLink(reply: string): boolean {
     const slots = this.#inboxSlotsOf(reply);
     return slots.length > 0 && slots.every((slot) => this.#delivery.probeIfQuiet?.(slot));
   }
 
-  /** Whether there is a literal subscription to this subject in the queue group or, without `queue`, a plain one. */
+  /**
+   * Whether there is a literal subscription to this subject in the queue group or, without `queue`,
+   * a plain one.
+   */
   hasListener(subject: string, queue = ""): boolean {
     return this.#delivery.fabric.hasListener(this.account, subject, queue);
   }
 
-  /** Lists the subscribed subjects that begin with this text, including those of other servers. It reads all of the account's. */
+  /**
+   * Lists the subscribed subjects that begin with this text, including those of other servers. It
+   * reads all of the account's.
+   */
   subjectsWith(prefix: string): readonly string[] {
     const all = this.#delivery.fabric.subscriptionsIn(this.account, Number.POSITIVE_INFINITY);
     return Array.from(all, ({ subject }) => subject).filter((one) => one.startsWith(prefix));
@@ -266,8 +300,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Whether a message from inside the server has met a full receiver since the last call. If so, `onWritable` is called once,
-   * when that receiver has space again, stops making progress or is closed.
+   * Whether a message from inside the server has met a full receiver since the last call. If so,
+   * `onWritable` is called once, when that receiver has space again, stops making progress or is
+   * closed.
    */
   mustWait(onWritable: () => void): boolean {
     const slot = this.#delivery.fabric.takeStall();
@@ -279,7 +314,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Subscribes without advertising to the other servers of the cluster, which have their own subscriber or use another account.
+   * Subscribes without advertising to the other servers of the cluster, which have their own
+   * subscriber or use another account.
    */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable {
     return this.subscribe(subject, subscriber, "", interestSource.leafOnly);
@@ -291,8 +327,8 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Subscribes, including to stream imports, until the result is disposed of. `source` controls whether the interest is
-   * advertised to other servers.
+   * Subscribes, including to stream imports, until the result is disposed of. `source` controls
+   * whether the interest is advertised to other servers.
    */
   subscribe(
     subject: string,
@@ -311,8 +347,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Subscribes in the place of a stream. Unless `takesAll`, the interest is advertised only to gateways and leaf nodes, and a gate
-   * (`holdRole`) takes only the messages that enter the cluster at this server.
+   * Subscribes in the place of a stream. Unless `takesAll`, the interest is advertised only to
+   * gateways and leaf nodes, and a gate (`holdRole`) takes only the messages that enter the cluster
+   * at this server.
    */
   subscribeAsGate(
     subject: string,
@@ -343,7 +380,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return receivers;
   }
 
-  /** Subscribes observers with a key of `observed`. Unless they observe crossings, the account's forwarded requests are logged meanwhile. */
+  /**
+   * Subscribes observers with a key of `observed`. Unless they observe crossings, the account's
+   * forwarded requests are logged meanwhile.
+   */
   observe(
     patterns: readonly string[],
     key: number,
@@ -395,8 +435,9 @@ export class InternalClient implements SubscriptionOwner, Disposable {
   }
 
   /**
-   * Calls `onReply` exactly once, with the first response or null, unless the result is disposed of first. With `replyPrefix`,
-   * the reply subject is that prefix plus a random token that cannot be guessed from other requests.
+   * Calls `onReply` exactly once, with the first response or null, unless the result is disposed of
+   * first. With `replyPrefix`, the reply subject is that prefix plus a random token that cannot be
+   * guessed from other requests.
    */
   request(
     subject: string,
@@ -415,7 +456,10 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     this.#kept.getOrInsertComputed(owner, open);
   }
 
-  /** Cancels pending requests without calling back. Subscriptions must be ended by their owners, or be passed to `keep`. */
+  /**
+   * Cancels pending requests without calling back. Subscriptions must be ended by their owners, or
+   * be passed to `keep`.
+   */
   [Symbol.dispose](): void {
     this.isClosed = true;
     for (const resource of this.#kept.values()) {
@@ -433,7 +477,8 @@ interface PendingRequest {
 }
 
 /**
- * Receives the responses to an internal client's requests, through one wildcard subscription except for secret reply subjects.
+ * Receives the responses to an internal client's requests, through one wildcard subscription except
+ * for secret reply subjects.
  */
 class Inbox implements Subscriber, Disposable {
   readonly #client: InternalClient;

@@ -1,5 +1,5 @@
-// Implements lame duck mode: tells clients to reconnect elsewhere, waits for the grace period, then closes the remaining
-// connections gradually over the configured duration.
+// Implements lame duck mode: tells clients to reconnect elsewhere, waits for the grace period, then
+// closes the remaining connections gradually over the configured duration.
 
 import { Timer } from "../base/timer.ts";
 import type { Log } from "../ports/log.ts";
@@ -50,7 +50,8 @@ export class LameDuck implements Disposable {
     this.#timer.stop();
   }
 
-  // Timers have millisecond resolution, so clients are closed in batches when there is less than a millisecond for each.
+  // Timers have millisecond resolution, so clients are closed in batches when there is less than a
+  // millisecond for each.
   #closeNext(clients: readonly OpenClient[], from: number, total: number): void {
     const { durationMillis, graceMillis, timers, random, disconnect, onDone } = this.#deps;
     const spread = Math.max(durationMillis - graceMillis, 1);

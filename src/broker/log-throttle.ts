@@ -1,4 +1,5 @@
-// Rate-limits a log message that many clients cause at once, so that it is not logged once per client.
+// Rate-limits a log message that many clients cause at once, so that it is not logged once per
+// client.
 
 import type { Clock } from "../ports/clock.ts";
 

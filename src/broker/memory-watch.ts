@@ -1,17 +1,24 @@
-// Measures the process's memory for the budget, more often the closer it is to the limit, and frees what it can while memory is tight.
+// Measures the process's memory for the budget, more often the closer it is to the limit, and frees
+// what it can while memory is tight.
 
 import type { MemoryBudget, MemoryStatus } from "../base/memory-budget.ts";
 import { Timer } from "../base/timer.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import type { Host } from "../ports/host.ts";
 
-/** The fastest growth that is expected, in bytes per millisecond. The next measurement comes before it could reach the limit. */
+/**
+ * The fastest growth that is expected, in bytes per millisecond. The next measurement comes before
+ * it could reach the limit.
+ */
 const maxGrowthRate: number = 2 * 1024 * 1024;
 const minIntervalMillis = 10;
 const maxIntervalMillis = 5000;
 /** While memory is tight, idle buffers are released at this interval. */
 const releaseMillis = 100;
-/** While memory is tight, garbage is collected after the use has grown, or memory streams have shrunk, by this fraction of the limit. */
+/**
+ * While memory is tight, garbage is collected after the use has grown, or memory streams have
+ * shrunk, by this fraction of the limit.
+ */
 const growthShare = 1 / 32;
 /** The shortest time between two collections that stop the event loop. */
 const blockingCollectionMillis = 5000;
@@ -54,7 +61,8 @@ export class MemoryWatch implements Disposable {
       !wasExhausted &&
       now - this.#blockedMillis >= blockingCollectionMillis
     ) {
-      // No message is rejected because of garbage. Buffers count as idle when they were not used between two releases.
+      // No message is rejected because of garbage. Buffers count as idle when they were not used
+      // between two releases.
       this.#blockedMillis = now;
       this.#release(now);
       this.#release(now);
@@ -106,7 +114,10 @@ export class MemoryWatch implements Disposable {
   }
 }
 
-/** For example, "480 MB of 512 MB are used (memory_streams 380 MB, other 100 MB)". The largest use comes first. */
+/**
+ * For example, "480 MB of 512 MB are used (memory_streams 380 MB, other 100 MB)". The largest use
+ * comes first.
+ */
 export function describeMemory({
   usedBytes,
   limitBytes,

@@ -1,5 +1,6 @@
-// Represents a message delivered to a receiver inside the server. PassingMessage reads a handoff row in place and is valid only
-// until the delivering call returns. KeptMessage is a copy that may be retained.
+// Represents a message delivered to a receiver inside the server. PassingMessage reads a handoff
+// row in place and is valid only until the delivering call returns. KeptMessage is a copy that may
+// be retained.
 
 import { utf8Text } from "../base/bytes.ts";
 import { textAt, utf8Bytes } from "../base/text.ts";
@@ -11,7 +12,10 @@ const noBytes = new Uint8Array(0);
 
 export type KeptMessage = PublishOptions;
 
-/** One object is reused for all rows, so a reference kept after deliver() returns reads a different message. */
+/**
+ * One object is reused for all rows, so a reference kept after deliver() returns reads a different
+ * message.
+ */
 export class PassingMessage {
   /** The same for all messages routed in one pass; 0 if unknown. Only the router sets it. */
   round = 0;
@@ -35,12 +39,17 @@ export class PassingMessage {
     this.#reply = null;
   }
 
-  /** Marks the next `count` rows as consumed together with this one, so that the router skips them. */
+  /**
+   * Marks the next `count` rows as consumed together with this one, so that the router skips them.
+   */
   take(count: number): void {
     this.#row += count;
   }
 
-  /** Overrides `subject` for this delivery of an imported message. The row's bytes keep the published subject. */
+  /**
+   * Overrides `subject` for this delivery of an imported message. The row's bytes keep the
+   * published subject.
+   */
   overrideSubject(subject: string): void {
     this.#subject = subject;
     this.#isSubjectOverridden = true;

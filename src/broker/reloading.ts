@@ -1,5 +1,5 @@
-// Applies changes of accounts, users and limits to the open connections, in the order that keeps the fabric consistent. The
-// decision about each session is made in src/broker/admission/.
+// Applies changes of accounts, users and limits to the open connections, in the order that keeps
+// the fabric consistent. The decision about each session is made in src/broker/admission/.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
@@ -24,8 +24,8 @@ export interface ReloadingDeps {
 }
 
 /**
- * Checks the open connections again after credentials or accounts have changed. `former` is the authenticator that accepted
- * them; the broker already has the new one.
+ * Checks the open connections again after credentials or accounts have changed. `former` is the
+ * authenticator that accepted them; the broker already has the new one.
  */
 export function renewAuthentication(
   broker: ReloadingDeps,
@@ -82,7 +82,10 @@ function reroute(broker: ReloadingDeps, changes: AccountChanges | null): void {
   }
 }
 
-/** Closes the connections of every kind whose peer's key is no longer in `pinned_certs`. Returns how many were closed. */
+/**
+ * Closes the connections of every kind whose peer's key is no longer in `pinned_certs`. Returns how
+ * many were closed.
+ */
 export function closeUnpinned(broker: ReloadingDeps): number {
   const unpinned = [...broker.connections.open].filter(
     ({ connection }) => connection.tls?.matchesPins?.() === false,
@@ -104,7 +107,10 @@ export function closeExcessClients(broker: ReloadingDeps): void {
   }
 }
 
-/** Closes the newest local clients of an account that exceeds its connection limit, counting its clients on other servers too. */
+/**
+ * Closes the newest local clients of an account that exceeds its connection limit, counting its
+ * clients on other servers too.
+ */
 export function closeExcessAccountClients(broker: ReloadingDeps, account: Account): void {
   const { maxConnections } = account.limits;
   const surplus = account.connections + account.remoteClients - maxConnections;
@@ -119,7 +125,10 @@ export function closeExcessAccountClients(broker: ReloadingDeps, account: Accoun
   }
 }
 
-/** Returns the sessions of every kind in these accounts. The list of accounts is usually empty, and then the scan is skipped. */
+/**
+ * Returns the sessions of every kind in these accounts. The list of accounts is usually empty, and
+ * then the scan is skipped.
+ */
 function sessionsIn(
   broker: ReloadingDeps,
   accounts: readonly Account[],

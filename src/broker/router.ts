@@ -1,5 +1,5 @@
-// Delivers each handoff row (a message that the fabric passes to TypeScript) to the subscriber registered under its receiver
-// number.
+// Delivers each handoff row (a message that the fabric passes to TypeScript) to the subscriber
+// registered under its receiver number.
 
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
@@ -12,14 +12,20 @@ import type { Backlog, Subscriber } from "./subscriber.ts";
 
 export class Router {
   readonly linkReads: LinkReads = new LinkReads();
-  /** Set by a subscriber that is falling behind. The connection whose input is being processed takes it. */
+  /**
+   * Set by a subscriber that is falling behind. The connection whose input is being processed takes
+   * it.
+   */
   highBacklog: Backlog | null = null;
   readonly #fabric: Fabric;
   readonly #message: PassingMessage;
   /** By receiver number. 0 is never assigned. */
   readonly #subscribers: (Subscriber | null)[] = [null];
   readonly #free: number[] = [];
-  /** Numbers released while rows may still refer to them. They are reused only after the rows are cleared. */
+  /**
+   * Numbers released while rows may still refer to them. They are reused only after the rows are
+   * cleared.
+   */
   #released: number[] = [];
   #isRouting = false;
 
@@ -28,7 +34,10 @@ export class Router {
     this.#message = new PassingMessage(fabric.rows);
   }
 
-  /** Returns the receiver number for fabric.subscribeInternal. A subscriber may use one number for many subscriptions. */
+  /**
+   * Returns the receiver number for fabric.subscribeInternal. A subscriber may use one number for
+   * many subscriptions.
+   */
   register(subscriber: Subscriber): number {
     const receiver = this.#free.pop() ?? this.#subscribers.length;
     this.#subscribers[receiver] = subscriber;
@@ -46,8 +55,8 @@ export class Router {
   }
 
   /**
-   * Delivers all rows, including those that the deliveries produce, and clears them. A nested call does nothing, because the
-   * running call will reach the new rows.
+   * Delivers all rows, including those that the deliveries produce, and clears them. A nested call
+   * does nothing, because the running call will reach the new rows.
    */
   route(): void {
     const rows = this.#fabric.rows;
@@ -86,8 +95,9 @@ export class Router {
 }
 
 /**
- * Counts how often input from other servers was processed. While an account's count stays the same, no client of that account on
- * this server can have learned anything from another server, such as the acknowledgement of a write.
+ * Counts how often input from other servers was processed. While an account's count stays the same,
+ * no client of that account on this server can have learned anything from another server, such as
+ * the acknowledgement of a write.
  */
 class LinkReads {
   /** The count for links that carry all accounts. */

@@ -5,11 +5,15 @@ import type { PassingMessage } from "./message.ts";
 
 export interface Subscriber {
   /**
-   * Receives one message, which is valid only until this returns; use keep() to retain it. Messages published from here are
-   * routed after this call, never during it. It must not throw for any client input.
+   * Receives one message, which is valid only until this returns; use keep() to retain it. Messages
+   * published from here are routed after this call, never during it. It must not throw for any
+   * client input.
    */
   deliver(message: PassingMessage): void;
-  /** Implemented only by subscribers that store messages. Returns the trace event for a message on this subject. */
+  /**
+   * Implemented only by subscribers that store messages. Returns the trace event for a message on
+   * this subject.
+   */
   trace?(subject: string): KeptTrace;
   /** The subscriber's part in holding the messages of the stream with this key. */
   readonly holding?: { readonly role: HoldRole; readonly key: number };

@@ -1,4 +1,5 @@
-// Interprets the server's command line. It has no side effects. The flags are defined in config/flags.ts.
+// Interprets the server's command line. It has no side effects. The flags are defined in
+// config/flags.ts.
 
 import { nearestWord } from "../base/nearest-word.ts";
 import { type Flags, flagDefinitions } from "../config/flags.ts";
@@ -16,7 +17,10 @@ export type Request =
   /** An unrecognized command. */
   | { readonly kind: "refused"; readonly message: string }
   | { readonly kind: "signal"; readonly command: string }
-  /** `reloadTo` is a configuration file that a server with this configuration should be able to reload. */
+  /**
+   * `reloadTo` is a configuration file that a server with this configuration should be able to
+   * reload.
+   */
   | { readonly kind: "check"; readonly flags: Flags; readonly reloadTo?: string }
   | { readonly kind: "serve"; readonly flags: Flags };
 

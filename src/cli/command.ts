@@ -1,5 +1,5 @@
-// Defines what a command declares, and checks a command line against that declaration. The help and the shell completion are
-// derived from the same declaration.
+// Defines what a command declares, and checks a command line against that declaration. The help and
+// the shell completion are derived from the same declaration.
 
 import { nearestWord } from "../base/nearest-word.ts";
 import type { ConfigPorts } from "../config/load.ts";
@@ -42,7 +42,10 @@ export interface CommandLine extends Scan {
   readonly flags: FlagValues;
 }
 
-/** The last value of each flag, by the last of its names. A boolean flag is present only if it is true. */
+/**
+ * The last value of each flag, by the last of its names. A boolean flag is present only if it is
+ * true.
+ */
 export type FlagValues = ReadonlyMap<string, string>;
 
 export const helpFlag: Flag = { names: ["h", "help"], help: "show this help" };
@@ -89,7 +92,10 @@ export function requireUsage(isValid: boolean, message: string): asserts isValid
   }
 }
 
-/** Returns the words if they match `names`, where "[NAME]" is optional. The error repeats no word, because it may be a secret. */
+/**
+ * Returns the words if they match `names`, where "[NAME]" is optional. The error repeats no word,
+ * because it may be a secret.
+ */
 export function operands({ words }: Scan, ...names: readonly string[]): readonly string[] {
   const missing = names.find((name, at) => !name.startsWith("[") && !words[at]);
   requireUsage(missing === undefined, `missing argument ${missing}`);

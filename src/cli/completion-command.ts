@@ -1,4 +1,5 @@
-// Implements the `completion` command, which prints a shell script that completes the commands, their actions and all flags.
+// Implements the `completion` command, which prints a shell script that completes the commands,
+// their actions and all flags.
 
 import { flagDefinitions } from "../config/flags.ts";
 import { allFlagsOf, type Command, operands } from "./command.ts";

@@ -1,5 +1,5 @@
-// Implements the `config check`, `config show` and `config schema` commands, which inspect a configuration without starting a
-// server.
+// Implements the `config check`, `config show` and `config schema` commands, which inspect a
+// configuration without starting a server.
 
 import { maxOf } from "../base/lists.ts";
 import { messageOrRethrow } from "../base/server-error.ts";

@@ -1,4 +1,5 @@
-// Implements the `dead-letters` command, which lists, resends or discards the dead letters in a stream.
+// Implements the `dead-letters` command, which lists, resends or discards the dead letters in a
+// stream.
 
 import { protocolWord } from "../client/client-connection.ts";
 import { type DeadLetter, DeadLetterStream } from "../client/dead-letter-stream.ts";

@@ -1,4 +1,5 @@
-// Implements the `doctor` command, which reports problems and data loss in a store or a running server and suggests fixes.
+// Implements the `doctor` command, which reports problems and data loss in a store or a running
+// server and suggests fixes.
 
 import { atOnce } from "../base/gradual.ts";
 import { plural } from "../base/plural.ts";

@@ -1,5 +1,6 @@
-// Splits the arguments of the server and of every command into flags and words. The syntax and the errors are those of Go's flag
-// package, which nats-server uses: one or two dashes, and a value after `=` or in the next argument.
+// Splits the arguments of the server and of every command into flags and words. The syntax and the
+// errors are those of Go's flag package, which nats-server uses: one or two dashes, and a value
+// after `=` or in the next argument.
 
 import { parseArgs } from "node:util";
 import { nearestWord } from "../base/nearest-word.ts";
@@ -36,7 +37,10 @@ export function dashed(name: string): string {
   return /^(?:.|js|sd|sl|ms|[A-Z]+)$/.test(name) ? `-${name}` : `--${name}`;
 }
 
-/** Throws UsageError. Like nats-server, the server reads no flags after the first word, and its errors spell flags with one dash. */
+/**
+ * Throws UsageError. Like nats-server, the server reads no flags after the first word, and its
+ * errors spell flags with one dash.
+ */
 export function scanFlags(
   args: readonly string[],
   flags: readonly Flag[],
@@ -46,7 +50,8 @@ export function scanFlags(
   const spell = reader === "server" ? (name: string): string => `-${name}` : dashed;
   const valued = flags.flatMap(({ names, value }) => (value === undefined ? [] : names));
   const { tokens } = parseArgs({
-    // With one dash, `-js` would be read as `-j -s`. Values and words are therefore taken from the original arguments.
+    // With one dash, `-js` would be read as `-j -s`. Values and words are therefore taken from the
+    // original arguments.
     args: args.map((arg) => (/^-[^-]/.test(arg) ? `-${arg}` : arg)),
     options: Object.fromEntries(valued.map((name) => [name, { type: "string" } as const])),
     strict: false,

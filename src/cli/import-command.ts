@@ -1,4 +1,5 @@
-// Implements the `import` command, which checks a nats-server store, or imports it without starting a server.
+// Implements the `import` command, which checks a nats-server store, or imports it without starting
+// a server.
 
 import { plural } from "../base/plural.ts";
 import { ServerError } from "../base/server-error.ts";
@@ -56,7 +57,10 @@ the name or peer ID that its log shows. Also remove the lost server from the rou
   run,
 };
 
-/** Returns the exit code, which is 1 if the check found an error. Throws ServerError if the import fails. */
+/**
+ * Returns the exit code, which is 1 if the check found an error. Throws ServerError if the import
+ * fails.
+ */
 async function run(line: CommandLine, { host, ports, print }: CommandDeps): Promise<number> {
   const { flags } = line;
   const [target = ""] = operands(line, "DIR");

@@ -1,5 +1,5 @@
-// Collects the settings with which a command connects to a server. They come from the same places as those of the `nats` tool: a
-// flag, or else an environment variable, or else a context.
+// Collects the settings with which a command connects to a server. They come from the same places
+// as those of the `nats` tool: a flag, or else an environment variable, or else a context.
 
 import { ServerError } from "../base/server-error.ts";
 import { type JsonObject, parseJsonObject } from "../formats/json-fields.ts";
@@ -56,7 +56,10 @@ const identities: readonly string[] = ["user", "token", "creds", "nkey", "jwt"];
 const credentials: readonly string[] = [...identities, "password", "seed"];
 const unsupportedKeys: readonly string[] = ["socks_proxy", "nsc", "windows_cert_store"];
 
-/** Returns the settings that have a value, by flag name. Throws ServerError if the context cannot be used. */
+/**
+ * Returns the settings that have a value, by flag name. Throws ServerError if the context cannot be
+ * used.
+ */
 export function loginSettings(deps: SettingsDeps, flags: FlagValues): FlagValues {
   const settings = new Map<string, string>();
   for (const { name, variable } of loginFlags) {
@@ -107,7 +110,10 @@ function readContext({ disk, process }: SettingsDeps, settings: FlagValues): Jso
   return parsed.value;
 }
 
-/** A context may refer to a secret instead of containing it, and its paths may use `~` and environment variables. */
+/**
+ * A context may refer to a secret instead of containing it, and its paths may use `~` and
+ * environment variables.
+ */
 function contextValue({ disk, process }: SettingsDeps, flag: LoginFlag, text: string): string {
   const [prefix = ""] = /^(?:(?:file|env|op|nsc):\/\/|data:)/.exec(text) ?? [];
   const rest = text.slice(prefix.length);

@@ -1,5 +1,6 @@
 #!/usr/bin/env bun
-// This is the program. It parses the command line, runs the server or a subcommand, and sets the exit code.
+// This is the program. It parses the command line, runs the server or a subcommand, and sets the
+// exit code.
 
 import type { Gradual } from "../base/gradual.ts";
 import { messageOrRethrow, ServerError } from "../base/server-error.ts";
@@ -134,7 +135,9 @@ function check(flags: Flags, reloadTo: string | undefined): number {
   return 0;
 }
 
-/** Lists the changes that need a restart. Throws ServerError if the new configuration is invalid. */
+/**
+ * Lists the changes that need a restart. Throws ServerError if the new configuration is invalid.
+ */
 function reloadObstacles(server: Server, flags: Flags): readonly string[] {
   const next = readOptions(flags);
   makeServer(next, null);
@@ -146,7 +149,10 @@ function reloadObstacles(server: Server, flags: Flags): readonly string[] {
   return operators.ok ? [] : [operators.refusal];
 }
 
-/** Throws ServerError. Account errors are prefixed with the location of the accounts in the configuration file. */
+/**
+ * Throws ServerError. Account errors are prefixed with the location of the accounts in the
+ * configuration file.
+ */
 function makeServer(loaded: LoadedOptions, reread: (() => Gradual<Options>) | null): Server {
   try {
     return new Server(loaded.options, host, reread);

@@ -1,4 +1,5 @@
-// Implements the `migrate` command, which moves the streams of an account between two running servers or clusters.
+// Implements the `migrate` command, which moves the streams of an account between two running
+// servers or clusters.
 
 import { plural } from "../base/plural.ts";
 import { messageOf, messageOrRethrow } from "../base/server-error.ts";
@@ -41,7 +42,9 @@ import {
 import type { Flag } from "./flag-scanner.ts";
 import { loginFlags } from "./login-settings.ts";
 
-/** After a lost connection, the command tries to connect for this long, and then repeats its action. */
+/**
+ * After a lost connection, the command tries to connect for this long, and then repeats its action.
+ */
 const maxReconnectMillis = 60_000;
 const reconnectMillis = 500;
 const maxLostConnections = 10;
@@ -267,7 +270,10 @@ async function dryRun({ line, selection, report, print }: Run, deps: MoveDeps): 
   return hasErrors(plan) ? 1 : 0;
 }
 
-/** `loss` is the failure with which an earlier connection ended. Without one, there is only one attempt. */
+/**
+ * `loss` is the failure with which an earlier connection ended. Without one, there is only one
+ * attempt.
+ */
 async function connect(
   context: Run,
   role: Side["role"],

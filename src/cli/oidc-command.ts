@@ -1,5 +1,5 @@
-// Implements the `oidc explain` command, which shows what a configuration would grant to a token. It runs the same checks as the
-// server, including fetching the issuer's keys.
+// Implements the `oidc explain` command, which shows what a configuration would grant to a token.
+// It runs the same checks as the server, including fetching the issuer's keys.
 
 import type { Identity } from "../auth/identity.ts";
 import { OidcLogin } from "../auth/oidc/oidc-login.ts";
@@ -48,7 +48,10 @@ interface Explanation {
 
 type Grant = ReturnType<typeof grantOf>;
 
-/** Returns the exit code. Rejects with ServerError if the configuration or the token's file cannot be read. */
+/**
+ * Returns the exit code. Rejects with ServerError if the configuration or the token's file cannot
+ * be read.
+ */
 async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const { host } = deps;
   const [config = "", source = "-"] = operands(line, "CONFIG", "[TOKEN]");

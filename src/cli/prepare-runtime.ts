@@ -1,4 +1,5 @@
-// Applies the runtime settings of the executable. The entry point imports this file first, because it may restart the process.
+// Applies the runtime settings of the executable. The entry point imports this file first, because
+// it may restart the process.
 
 import { restartWithRuntimeSettings } from "../host/runtime-settings.ts";
 

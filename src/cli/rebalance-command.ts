@@ -1,4 +1,5 @@
-// Implements the `rebalance` command, which shows the moves that would even out the replicas in a cluster, and carries them out.
+// Implements the `rebalance` command, which shows the moves that would even out the replicas in a
+// cluster, and carries them out.
 
 import { plural } from "../base/plural.ts";
 import { type Result, refused } from "../base/result.ts";

@@ -9,7 +9,10 @@ import type { Log } from "../ports/log.ts";
 export interface SignalTarget {
   readonly isLameDuck: boolean;
   readonly reloads: {
-    /** Requests a reload. Rejects with ServerError if it fails, in which case the old configuration stays in effect. */
+    /**
+     * Requests a reload. Rejects with ServerError if it fails, in which case the old configuration
+     * stays in effect.
+     */
     add(): Promise<void>;
   };
   lameDuck(): void;
@@ -35,7 +38,8 @@ export interface SignalSource {
 export function handleSignals(source: SignalSource, server: SignalTarget, log: Log): void {
   const actions: Readonly<Record<Handled, () => void | Promise<void>>> = {
     SIGINT: () => server.stop(),
-    // Ignore SIGTERM in lame duck mode, so that a supervisor does not cut short the graceful shutdown it requested.
+    // Ignore SIGTERM in lame duck mode, so that a supervisor does not cut short the graceful
+    // shutdown it requested.
     SIGTERM: () => (server.isLameDuck ? undefined : server.stop()),
     SIGHUP: () => reload(server, log),
     SIGUSR1: () => server.reopenLog(),
@@ -82,7 +86,9 @@ export const noSignalsMessage =
 /** The operations on running processes that -sl needs. */
 export interface ProcessTable {
   readonly program: string;
-  /** Returns the IDs of other processes with this program's name, or null if they cannot be listed. */
+  /**
+   * Returns the IDs of other processes with this program's name, or null if they cannot be listed.
+   */
   others(): readonly number[] | null;
   /** Returns null if the signal was sent, and otherwise the reason for the failure. */
   send(pid: number, signal: string): string | null;
@@ -90,7 +96,10 @@ export interface ProcessTable {
   read(path: string): string | null;
 }
 
-/** Sends the signal requested by `-sl command[=pid]`. On failure, the refusal is the message to print. */
+/**
+ * Sends the signal requested by `-sl command[=pid]`. On failure, the refusal is the message to
+ * print.
+ */
 export function sendSignal(request: string, table: ProcessTable): Result<null, string> {
   const [command = "", target = "", ...rest] = request.split("=");
   if (rest.length > 0) {

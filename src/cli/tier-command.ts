@@ -1,5 +1,6 @@
-// Implements the `tier` command, which lists, uploads and restores the streams in the bucket of tiered storage, or releases a copy. A
-// running server does the work, for the account that the command logs in to.
+// Implements the `tier` command, which lists, uploads and restores the streams in the bucket of
+// tiered storage, or releases a copy. A running server does the work, for the account that the
+// command logs in to.
 
 import { plural } from "../base/plural.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -77,7 +78,10 @@ running stream at once.`,
 const maxReplicas = 9;
 /** The server repeats a request to a stalled bucket for about three minutes. */
 const timeoutMillis = 240_000;
-/** After this long without a reply, the command checks that the server knows the request at all, and waits as long for that. */
+/**
+ * After this long without a reply, the command checks that the server knows the request at all, and
+ * waits as long for that.
+ */
 const probeMillis = 6000;
 
 interface Task {
@@ -86,7 +90,10 @@ interface Task {
   readonly flags: ReadonlyMap<string, string>;
 }
 
-/** Sends a request below the API's prefix. Rejects with a Refusal, or with another error if the server is unreachable. */
+/**
+ * Sends a request below the API's prefix. Rejects with a Refusal, or with another error if the
+ * server is unreachable.
+ */
 type Ask = (subject: string, body: object) => Promise<Fields>;
 type Print = (text: string) => void;
 
@@ -237,7 +244,10 @@ async function restore(command: Task, ask: Ask, { print }: CommandOutput): Promi
   print("an original copy keeps its objects in the bucket until it is released\n");
 }
 
-/** A stream that fails does not stop the others, and one that is restored already is skipped, so the command can be repeated. */
+/**
+ * A stream that fails does not stop the others, and one that is restored already is skipped, so the
+ * command can be repeated.
+ */
 async function restoreAll({ flags }: Task, ask: Ask, print: Print): Promise<void> {
   const { byName, url } = await listCopies(ask);
   if (byName.size === 0) {
@@ -292,7 +302,10 @@ async function restoreMissing(
   }
 }
 
-/** Returns the ID of the copy that was updated last. An unreadable copy may be that one, so it takes precedence and fails the restore. */
+/**
+ * Returns the ID of the copy that was updated last. An unreadable copy may be that one, so it takes
+ * precedence and fails the restore.
+ */
 function latestOf(copies: readonly Fields[]): string | undefined {
   // The server omits the trailing zeros of a time's fraction.
   const order = (copy: Fields): string => copy.string("updated", "unknown").replace("Z", "");
@@ -308,7 +321,8 @@ async function restoreOne(
 ): Promise<void> {
   const name = flags.get("as") ?? stream;
   const subject = `STREAM.TIER.RESTORE.${name}`;
-  // An older server rejects the fields that it does not know, so they are sent only if they are used.
+  // An older server rejects the fields that it does not know, so they are sent only if they are
+  // used.
   let status = await ask(subject, {
     copy,
     from: name === stream ? undefined : stream,
@@ -354,7 +368,10 @@ async function restoreOne(
   }
 }
 
-/** A running original may have messages that are not uploaded yet. The restore is complete even if the original does not reply. */
+/**
+ * A running original may have messages that are not uploaded yet. The restore is complete even if
+ * the original does not reply.
+ */
 async function warnOfNewerMessages(
   original: string,
   restoredSequence: number,

@@ -55,7 +55,10 @@ function row(name: string, text: string): string {
   return `${name.padEnd(firstColumnWidth)} ${text}`;
 }
 
-/** Builds the output of --help_tls: an example tls block, and the cipher suites and curves that this runtime supports. */
+/**
+ * Builds the output of --help_tls: an example tls block, and the cipher suites and curves that this
+ * runtime supports.
+ */
 export function tlsHelp(): string {
   const suites = [...cipherSuites].filter(([, { openssl }]) => openssl !== null);
   const safe = suites.filter(([, { isSafe }]) => isSafe).map(([name]) => name);

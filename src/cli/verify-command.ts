@@ -1,4 +1,5 @@
-// Implements the `verify` command, which records the streams of a running server, or compares a running server with a record.
+// Implements the `verify` command, which records the streams of a running server, or compares a
+// running server with a record.
 
 import { plural } from "../base/plural.ts";
 import { messageOf, ServerError } from "../base/server-error.ts";

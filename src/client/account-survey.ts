@@ -1,5 +1,6 @@
-// Reads the streams, messages and consumers of one account from nats-server or Midge, in a form that does not depend on the
-// server's version. It only sends info and get requests: a consumer would remove messages from work queues and interest streams.
+// Reads the streams, messages and consumers of one account from nats-server or Midge, in a form
+// that does not depend on the server's version. It only sends info and get requests: a consumer
+// would remove messages from work queues and interest streams.
 
 import { utf8Text } from "../base/bytes.ts";
 import { pushAll } from "../base/lists.ts";
@@ -48,7 +49,10 @@ export interface SurveyedConsumer {
   readonly isInMemory: boolean;
 }
 
-/** The digest covers the subject, time, headers and payload. `expiresMillis` is 0 if the message does not expire. */
+/**
+ * The digest covers the subject, time, headers and payload. `expiresMillis` is 0 if the message
+ * does not expire.
+ */
 export type SurveyedMessage = readonly [sequence: number, digest: string, expiresMillis: number];
 
 export interface SurveyedCluster {
@@ -95,7 +99,10 @@ export class AccountSurvey {
     return replies.length === 0 ? null : { servers, accountsWithStreams: [...new Set(accounts)] };
   }
 
-  /** The account's streams, and the JetStream domain that has them. Returns null if the account has no JetStream. */
+  /**
+   * The account's streams, and the JetStream domain that has them. Returns null if the account has
+   * no JetStream.
+   */
   async streamNames(): Promise<{ streams: readonly string[]; domain: string } | null> {
     const tolerated = apiErrorCode.notEnabled;
     // nats-server does not respond in the system account if a leaf node extends its JetStream.
@@ -136,7 +143,8 @@ export class AccountSurvey {
     if (info.has("error")) {
       return null;
     }
-    // Servers differ in how far they move a position over deleted messages, so the message after it is compared instead.
+    // Servers differ in how far they move a position over deleted messages, so the message after it
+    // is compared instead.
     const [delivered, floor] = [fieldsIn(info, "delivered"), fieldsIn(info, "ack_floor")];
     const filters = [config.string("filter_subject", ""), ...config.strings("filter_subjects")];
     const next = await this.#firstAfter(stream, delivered, filters);
@@ -161,7 +169,10 @@ export class AccountSurvey {
     return { name, values, isTemporary, isInMemory: config.boolean("mem_storage", false) };
   }
 
-  /** The sequence of the first message after a consumer's position that matches one of its filters, or else infinity. */
+  /**
+   * The sequence of the first message after a consumer's position that matches one of its filters,
+   * or else infinity.
+   */
   async #firstAfter(stream: string, position: Fields, filters: readonly string[]): Promise<number> {
     const given = filters.filter((filter) => filter !== "");
     let first = Number.POSITIVE_INFINITY;
@@ -179,7 +190,9 @@ export class AccountSurvey {
     return fieldsIn(reply, "message");
   }
 
-  /** Yields the messages up to the stream's last sequence in order, in batches of a bounded size. */
+  /**
+   * Yields the messages up to the stream's last sequence in order, in batches of a bounded size.
+   */
   async *messages(stream: SurveyedStream): AsyncGenerator<readonly SurveyedMessage[], void> {
     const fitting = Math.floor(maxBytesInTransit / this.#client.maxPayload) || 1;
     const readers = Math.min(maxConcurrentReads, fitting);
@@ -235,7 +248,10 @@ export class AccountSurvey {
     }
   }
 
-  /** Repeats the request while there is no leader for it. An error with the code `tolerated` is returned like any reply. */
+  /**
+   * Repeats the request while there is no leader for it. An error with the code `tolerated` is
+   * returned like any reply.
+   */
   async #api(
     name: string,
     body: JsonObject | null,

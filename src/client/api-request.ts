@@ -1,4 +1,5 @@
-// Sends a request to the JetStream API, and separates the server's error from a successful response.
+// Sends a request to the JetStream API, and separates the server's error from a successful
+// response.
 
 import { utf8Text } from "../base/bytes.ts";
 import { type Result, refused } from "../base/result.ts";

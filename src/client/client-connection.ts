@@ -1,5 +1,6 @@
-// Implements a small NATS client for the dashboard's sessions and for commands. It connects like any other client, so
-// authentication, permissions, limits and accounts apply to it exactly as to the user's other connections.
+// Implements a small NATS client for the dashboard's sessions and for commands. It connects like
+// any other client, so authentication, permissions, limits and accounts apply to it exactly as to
+// the user's other connections.
 
 import { PendingTable } from "../base/pending-table.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -27,7 +28,10 @@ export const noRespondersError = "no responders for this subject";
 const closedError = "the server closed the connection";
 const inboxSid = "1";
 const noHeaders: Uint8Array = new Uint8Array(0);
-/** A subject or name must have no whitespace or control characters, so that it stays one protocol argument. */
+/**
+ * A subject or name must have no whitespace or control characters, so that it stays one protocol
+ * argument.
+ */
 export const protocolWord: RegExp = /^[^\s\p{Cc}]+$/u;
 
 export type ClientDeps = Pick<Host, "timers" | "random">;
@@ -50,7 +54,10 @@ export interface SubscriptionHandlers {
 
 /** Disposing unsubscribes, and drops the messages that are still in transit. */
 export interface Subscription extends Disposable {
-  /** Makes the server end the subscription after this many further messages, counting those in transit. */
+  /**
+   * Makes the server end the subscription after this many further messages, counting those in
+   * transit.
+   */
   limitTo(messages: number): void;
 }
 
@@ -127,7 +134,10 @@ export class ClientConnection {
     return String(this.#info?.["nonce"] ?? "");
   }
 
-  /** `credentials` are CONNECT fields, including the name of the client. The refusal is the server's error message. */
+  /**
+   * `credentials` are CONNECT fields, including the name of the client. The refusal is the server's
+   * error message.
+   */
   async join(credentials: JsonObject, inboxPrefix: string): Promise<Result<Joined, string>> {
     await this.#greeted.promise;
     const token = this.#deps.random.bytes(tokenBytes).toHex();
@@ -144,7 +154,8 @@ export class ClientConnection {
     };
     const { promise, resolve } = Promise.withResolvers<string | null>();
     this.#joining = resolve;
-    // The server reports the user's account in a second INFO after the first PONG, so wait for a second PONG.
+    // The server reports the user's account in a second INFO after the first PONG, so wait for a
+    // second PONG.
     this.#send(
       `CONNECT ${JSON.stringify(connect)}\r\nPING\r\nSUB ${this.#inbox}* ${inboxSid}\r\nPING\r\n`,
     );
@@ -328,7 +339,10 @@ export class ClientConnection {
     this.#joining = null;
   }
 
-  /** A permissions error names only the subject, so it is attributed to the latest request on that subject. */
+  /**
+   * A permissions error names only the subject, so it is attributed to the latest request on that
+   * subject.
+   */
   #fail(text: string): void {
     const subject = /^Permissions Violation for Publish to "(.*)"$/s.exec(text)?.[1];
     const [flush] = this.#flushes;

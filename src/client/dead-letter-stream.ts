@@ -54,8 +54,9 @@ export class DeadLetterStream {
   }
 
   /**
-   * Visits the dead letters on a subject ("" for all), oldest first. It stops at the stream's current end, because a resent message
-   * may fail again. Resolves with null, or with the error that ended the listing.
+   * Visits the dead letters on a subject ("" for all), oldest first. It stops at the stream's
+   * current end, because a resent message may fail again. Resolves with null, or with the error
+   * that ended the listing.
    */
   async each(
     subject: string,
@@ -79,7 +80,10 @@ export class DeadLetterStream {
     return null;
   }
 
-  /** Publishes the original message again, then deletes the dead letter. Resolves with null, or with the error. */
+  /**
+   * Publishes the original message again, then deletes the dead letter. Resolves with null, or with
+   * the error.
+   */
   async resend(sequence: number): Promise<string | null> {
     const found = await this.#find(sequence);
     if (!found.ok) {
@@ -92,7 +96,8 @@ export class DeadLetterStream {
     const own = withoutHeaders(Uint8Array.fromBase64(message.headers), (key) =>
       key.startsWith(headerPrefix),
     );
-    // The ID makes a retry harmless. It differs from the dead letter's, because one stream may contain both messages.
+    // The ID makes a retry harmless. It differs from the dead letter's, because one stream may
+    // contain both messages.
     const id = `resent.${this.#stream}.${sequence}.${message.time}`;
     const reason = await publishToStream(this.#client, {
       subject: letter.subject,

@@ -20,13 +20,18 @@ export interface DialTarget {
   readonly host: string;
   readonly port: number;
   readonly tls: TlsSettings;
-  /** "first" performs the handshake before INFO. "optional" uses TLS only if the server requires it. */
+  /**
+   * "first" performs the handshake before INFO. "optional" uses TLS only if the server requires it.
+   */
   readonly tlsMode: "optional" | "required" | "first";
 }
 
 type Deps = Pick<Host, "network" | "tls" | "timers" | "random">;
 
-/** Resolves when the server's INFO has arrived and any TLS handshake is complete. Rejects with the reason otherwise. */
+/**
+ * Resolves when the server's INFO has arrived and any TLS handshake is complete. Rejects with the
+ * reason otherwise.
+ */
 export function dialServer(deps: Deps, target: DialTarget): Promise<ClientConnection> {
   const { promise, resolve, reject } = Promise.withResolvers<ClientConnection>();
   const timer = deps.timers.after(2 * timeoutMillis, () =>

@@ -6,10 +6,16 @@ import type { ClientConnection, Publication } from "./client-connection.ts";
 import type { StoredMessage } from "./stored-messages.ts";
 
 const timeoutMillis = 5000;
-/** Other `Nats-` headers would make a stream discard or reject the copy, or repeat a rollup or schedule. */
+/**
+ * Other `Nats-` headers would make a stream discard or reject the copy, or repeat a rollup or
+ * schedule.
+ */
 const keptHeaders: readonly string[] = ["Nats-TTL", "Nats-Incr"];
 
-/** Any publisher can choose what a stored message contains. Publishing it again must not make an API request as the operator. */
+/**
+ * Any publisher can choose what a stored message contains. Publishing it again must not make an API
+ * request as the operator.
+ */
 export function isServerSubject(subject: string): boolean {
   return /^\$(?:JS|JSC|SYS|NRG|MQTT)\./.test(subject);
 }

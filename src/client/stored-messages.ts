@@ -1,5 +1,5 @@
-// Reads and searches a stream's messages through the JetStream API. The stream's leader does the searching if it can. Long messages
-// are truncated.
+// Reads and searches a stream's messages through the JetStream API. The stream's leader does the
+// searching if it can. Long messages are truncated.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -15,7 +15,10 @@ import { type ClientConnection, timeoutError } from "./client-connection.ts";
 /** Limits on the number of reads, and on the time spent, for one response. */
 const maxReads = 1000;
 const readingMillis = 6000;
-/** A search by header or text responds after this long, so that its caller can show progress and cancel it. */
+/**
+ * A search by header or text responds after this long, so that its caller can show progress and
+ * cancel it.
+ */
 const searchStepMillis = 500;
 const replyTimeoutMillis = 1000;
 /** The leader may wait four seconds for a download. */
@@ -38,7 +41,10 @@ export interface MessagesQuery {
   readonly since: string;
   /** A forward listing ends at the first message after this RFC 3339 time; "" if unset. */
   readonly until: string;
-  /** "Name" requires that header, and "Name: text" also that its value contains the text. Case is ignored. "" matches all. */
+  /**
+   * "Name" requires that header, and "Name: text" also that its value contains the text. Case is
+   * ignored. "" matches all.
+   */
   readonly header: string;
   /** The payload must contain this text, ignoring case. "" matches all. */
   readonly text: string;
@@ -120,13 +126,19 @@ export class StoredMessages {
     return searched ?? (before > 0 ? this.#before(before) : this.#forward(first));
   }
 
-  /** After `read`: whether a listing with fewer messages than requested may have ended before the stream did. */
+  /**
+   * After `read`: whether a listing with fewer messages than requested may have ended before the
+   * stream did.
+   */
   get hasReachedLimit(): boolean {
     const isStepOver = this.#searched > 0 && this.#clock.monotonicMillis() >= this.#stepEnd;
     return this.#leaderHasMore ?? (this.#isOver || isStepOver || this.#bytes >= maxListingBytes);
   }
 
-  /** After `read`: how many messages were examined, and the sequence of the last one, after which the caller can continue. */
+  /**
+   * After `read`: how many messages were examined, and the sequence of the last one, after which
+   * the caller can continue.
+   */
   get progress(): { readonly searched: number; readonly lastSearched: number } {
     return { searched: this.#searched, lastSearched: this.#lastSearched };
   }
@@ -139,7 +151,10 @@ export class StoredMessages {
     return this.#reads >= maxReads || this.#clock.monotonicMillis() >= this.#end;
   }
 
-  /** Returns null if the leader did not search, such as one of an earlier release. Reading each message then reveals any error. */
+  /**
+   * Returns null if the leader did not search, such as one of an earlier release. Reading each
+   * message then reveals any error.
+   */
   async #searchAtLeader(start: JsonObject): Promise<Messages | null> {
     const { prefix, stream, subject, header, text, until, before } = this.#wanted;
     const range = before > 0 ? { backward: true } : { until: until || undefined };
@@ -196,8 +211,9 @@ export class StoredMessages {
   }
 
   /**
-   * The API can only search forward. So this probes ranges of doubling size below the sequence until one contains a message, then
-   * binary-searches from that message for the last one. If messages are dense, the first request is enough.
+   * The API can only search forward. So this probes ranges of doubling size below the sequence
+   * until one contains a message, then binary-searches from that message for the last one. If
+   * messages are dense, the first request is enough.
    */
   async #lastBelow(below: number): Promise<Found> {
     /** There is no matching message between this sequence and `below`. */
@@ -214,7 +230,8 @@ export class StoredMessages {
   }
 
   /**
-   * Finds the last message before `below`, given that `first` is before it. Returns null if the read or time limit is reached.
+   * Finds the last message before `below`, given that `first` is before it. Returns null if the
+   * read or time limit is reached.
    */
   async #lastFrom(first: StoredMessage, below: number): Promise<Found> {
     let last = first;

@@ -1,5 +1,6 @@
-// Writes a record of the streams of a running server to a file, and compares a running server with such a record. The file has one
-// JSON object per line and is processed line by line, so memory does not grow with the number of messages.
+// Writes a record of the streams of a running server to a file, and compares a running server with
+// such a record. The file has one JSON object per line and is processed line by line, so memory
+// does not grow with the number of messages.
 
 import { concatBytes, utf8Text } from "../base/bytes.ts";
 import { plural } from "../base/plural.ts";
@@ -22,7 +23,9 @@ const lineFeed = 0x0a;
 /** Further ranges of sequences with the same kind of difference are only counted. */
 const maxListedRanges = 20;
 
-/** An account is followed by its streams, and each stream by its messages and then its consumers. */
+/**
+ * An account is followed by its streams, and each stream by its messages and then its consumers.
+ */
 type Line =
   | { readonly kind: "account"; readonly name: string }
   | ({ readonly kind: "stream" } & SurveyedStream)
@@ -31,7 +34,10 @@ type Line =
   | { readonly kind: "end"; readonly checksum: string };
 
 export interface RecordDeps extends Pick<Host, "disk" | "crypto" | "clock"> {
-  /** An "expected" change also happens when nats-server restarts. A "problem" makes the command fail. */
+  /**
+   * An "expected" change also happens when nats-server restarts. A "problem" makes the command
+   * fail.
+   */
   readonly report: (kind: "info" | "expected" | "problem", text: string) => void;
 }
 
@@ -169,7 +175,10 @@ export class RecordReader implements Disposable {
   readonly #lines: Generator<string, void>;
   #next: Line | null = null;
 
-  /** Checks the whole file, so that a damaged record is never mistaken for a difference or for a shorter one. */
+  /**
+   * Checks the whole file, so that a damaged record is never mistaken for a difference or for a
+   * shorter one.
+   */
   constructor(deps: RecordDeps, path: string) {
     let checksum = "";
     let isComplete = false;
@@ -306,7 +315,10 @@ export class RecordComparison {
     this.totals.streams++;
   }
 
-  /** Merges the two ordered lists. Returns the number of messages that have expired since the record. */
+  /**
+   * Merges the two ordered lists. Returns the number of messages that have expired since the
+   * record.
+   */
   async #messages(
     batches: AsyncIterable<readonly SurveyedMessage[]>,
     differs: (text: string) => void,

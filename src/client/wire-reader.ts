@@ -1,4 +1,5 @@
-// Parses the server-to-client side of the NATS protocol into lines and messages, from chunks of any size.
+// Parses the server-to-client side of the NATS protocol into lines and messages, from chunks of any
+// size.
 
 import { concatBytes, freeBuffer } from "../base/bytes.ts";
 import { textAt } from "../base/text.ts";
@@ -31,7 +32,10 @@ export class WireReader {
   /** Parsing cannot make progress until this many bytes are buffered. */
   #neededBytes = 1;
 
-  /** Messages longer than `maxBytes` are refused. With `freesChunks`, each chunk must have a buffer that nothing else uses. */
+  /**
+   * Messages longer than `maxBytes` are refused. With `freesChunks`, each chunk must have a buffer
+   * that nothing else uses.
+   */
   constructor(maxBytes: number, freesChunks = false) {
     this.#freesChunks = freesChunks;
     this.#maxBytes = maxBytes;

@@ -1,5 +1,6 @@
-// Replaces `{{account-hash()}}` and its variants with the hash of an account's name. Unlike other mapping functions they are
-// resolved once, so they also work in exports, imports and the deny lists of a leaf node remote.
+// Replaces `{{account-hash()}}` and its variants with the hash of an account's name. Unlike other
+// mapping functions they are resolved once, so they also work in exports, imports and the deny
+// lists of a leaf node remote.
 
 import { digestToken } from "../base/ids.ts";
 import { utf8Bytes } from "../base/text.ts";

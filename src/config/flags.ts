@@ -1,4 +1,5 @@
-// Defines the command-line flags and applies them on top of the options from the file. Arguments are parsed in cli/arguments.ts.
+// Defines the command-line flags and applies them on top of the options from the file. Arguments
+// are parsed in cli/arguments.ts.
 
 import { trimEnd } from "../base/trim.ts";
 import { parseSyslogAddress, syslogForm } from "../formats/syslog-address.ts";
@@ -16,7 +17,10 @@ import { defaultOptions, type LogOptions, type Options } from "./options/options
 import { defaultTlsOptions, type TlsOptions } from "./options/tls-options.ts";
 import { noProfiler } from "./sections/limits.ts";
 
-/** Only what was given on the command line is present. Combined flags (-DV, -VV, -DVV) are given as their parts. */
+/**
+ * Only what was given on the command line is present. Combined flags (-DV, -VV, -DVV) are given as
+ * their parts.
+ */
 export interface Flags extends ClusterFlags {
   readonly config?: string;
   /** -a, --addr, --net */
@@ -73,7 +77,10 @@ export interface Flags extends ClusterFlags {
 /** Defines one command-line flag. A flag that sets no field is handled by the CLI itself. */
 export interface FlagDefinition {
   readonly names: readonly string[];
-  /** Stands for the value in the help. PORT and NUMBER are integers, and a flag without a value is boolean. */
+  /**
+   * Stands for the value in the help. PORT and NUMBER are integers, and a flag without a value is
+   * boolean.
+   */
   readonly value?: string;
   readonly help: string;
   /** A word that a boolean flag accepts besides true and false. */
@@ -83,7 +90,10 @@ export interface FlagDefinition {
 }
 
 interface ClusterFlags {
-  /** --cluster or --cluster_listen: a URL. An empty value disables the cluster configured in the file. */
+  /**
+   * --cluster or --cluster_listen: a URL. An empty value disables the cluster configured in the
+   * file.
+   */
   readonly clusterListen?: string;
   /** Comma-separated URLs. An empty value removes the routes configured in the file. */
   readonly routes?: string;
@@ -237,7 +247,10 @@ export function applyFlags(options: Options, flags: Flags): Options {
   };
 }
 
-/** Returns log lines about flags that may not do what the operator expects. `fromFile` is the options before `applyFlags`. */
+/**
+ * Returns log lines about flags that may not do what the operator expects. `fromFile` is the
+ * options before `applyFlags`.
+ */
 export function notesOnFlags(fromFile: Options, { storeDir, profilePort }: Flags): string[] {
   const notes: string[] = [];
   const configured = fromFile.jetStream.storeDir;
@@ -276,7 +289,10 @@ function logOf(fromFile: LogOptions, flags: Flags): LogOptions {
   };
 }
 
-/** TLS flags replace the certificates and verification, and reset ciphers, curves and minimum version. The rest is kept. */
+/**
+ * TLS flags replace the certificates and verification, and reset ciphers, curves and minimum
+ * version. The rest is kept.
+ */
 function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   const { tls, tlsVerify, tlsCertificate, tlsKey, tlsAuthority } = flags;
   const isGiven = [tls, tlsVerify, tlsCertificate, tlsKey, tlsAuthority].some(
@@ -308,7 +324,10 @@ function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   };
 }
 
-/** Returns the flag's value if given, and otherwise the file's. An empty flag value clears the file's setting. */
+/**
+ * Returns the flag's value if given, and otherwise the file's. An empty flag value clears the
+ * file's setting.
+ */
 function given(flag: string | undefined, fromFile: string | null): string | null {
   if (flag === undefined) {
     return fromFile;
@@ -323,7 +342,10 @@ function clientListen(options: Options, flags: Flags): ListenOptions {
   };
 }
 
-/** Converts a port from a file or flag: 0 means the default port, and -1 means any free port, which Options stores as 0. */
+/**
+ * Converts a port from a file or flag: 0 means the default port, and -1 means any free port, which
+ * Options stores as 0.
+ */
 export function clientPort(port: number): number {
   if (port === 0) {
     return defaultOptions.client.port;
@@ -360,8 +382,8 @@ function option(form: string, help: string, ...fields: (keyof Flags)[]): FlagDef
 }
 
 /**
- * Applies the cluster flags of the command line on top of the configuration file's cluster block. Returns null if there is no
- * cluster port, in which case routes are neither accepted nor dialled.
+ * Applies the cluster flags of the command line on top of the configuration file's cluster block.
+ * Returns null if there is no cluster port, in which case routes are neither accepted nor dialled.
  */
 function clusterOf(fromFile: ClusterOptions | null, flags: ClusterFlags): ClusterOptions | null {
   const { clusterListen, routes, clusterAdvertise, noAdvertise, connectRetries } = flags;

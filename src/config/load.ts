@@ -1,4 +1,5 @@
-// Loads Options from a configuration file or text. `configure` also applies the command-line flags and validates the result.
+// Loads Options from a configuration file or text. `configure` also applies the command-line flags
+// and validates the result.
 
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
@@ -30,25 +31,36 @@ export interface LoadedOptions {
   readonly warnings: readonly string[];
   /** Whole lines about keys and flags that are accepted but have no effect. */
   readonly notes: readonly string[];
-  /** file:line:column of the accounts block, for errors that are only detected when the accounts are built. */
+  /**
+   * file:line:column of the accounts block, for errors that are only detected when the accounts are
+   * built.
+   */
   readonly accountsLocation: string | null;
   /** Whether the configuration sets the client listen address, rather than leaving the default. */
   readonly namesClientAddress: boolean;
   readonly hostlessListeners: Draft["hostlessListeners"];
 }
 
-/** Throws ConfigError with one line per problem, warnings first. Included files are resolved relative to `path`. */
+/**
+ * Throws ConfigError with one line per problem, warnings first. Included files are resolved
+ * relative to `path`.
+ */
 export function loadOptionsFromText(text: string, path: string, ports: ConfigPorts): LoadedOptions {
   const parsing = parseText({ path, text }, new ConfigSources(ports.disk, ports.environment));
   return atOnce(decoded(path, parsing, ports));
 }
 
-/** Returns the validated options for a server: those of its file, if it has one, overridden by the flags. */
+/**
+ * Returns the validated options for a server: those of its file, if it has one, overridden by the
+ * flags.
+ */
 export function configure(flags: Flags, ports: ConfigPorts): LoadedOptions {
   return atOnce(configureGradually(flags, ports));
 }
 
-/** The incremental version of `configure`, which lets a running server keep serving during a reload. */
+/**
+ * The incremental version of `configure`, which lets a running server keep serving during a reload.
+ */
 export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<LoadedOptions> {
   const loaded = yield* loadOptionsFromFile(flags.config, ports);
   yield;
@@ -57,7 +69,10 @@ export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<L
   return { ...loaded, options, notes: [...loaded.notes, ...notesOnFlags(loaded.options, flags)] };
 }
 
-/** Without a path, returns the defaults. The caller applies its overrides and then validates the options. */
+/**
+ * Without a path, returns the defaults. The caller applies its overrides and then validates the
+ * options.
+ */
 export function* loadOptionsFromFile(
   path: string | undefined,
   ports: ConfigPorts,
@@ -115,7 +130,10 @@ export function* draftOf(
   return draft;
 }
 
-/** A remote's deny lists are only checked here, because the hub names its account when it is connected. */
+/**
+ * A remote's deny lists are only checked here, because the hub names its account when it is
+ * connected.
+ */
 function* resolveAccountHashes(
   entries: ConfigEntries,
   draft: Draft,

@@ -1,4 +1,5 @@
-// Validates the cluster, gateway and leaf node options, whether they came from a file, flags or the embedding API.
+// Validates the cluster, gateway and leaf node options, whether they came from a file, flags or the
+// embedding API.
 
 import { goQuote, goQuoteAll } from "../formats/go-quote.ts";
 import { isNkeyId } from "../formats/ml-dsa-nkey.ts";
@@ -107,7 +108,10 @@ function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | 
     : "operator mode and non account nkeys are incompatible";
 }
 
-/** Validates default_js_domain. Only an account without local JetStream may default to another domain. */
+/**
+ * Validates default_js_domain. Only an account without local JetStream may default to another
+ * domain.
+ */
 export function defaultDomainsError(options: Options): string | null {
   const { defaultJetStreamDomains: domains, operatorMode, accounts } = options;
   const system = options.systemAccount ?? "$SYS";

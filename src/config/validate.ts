@@ -1,4 +1,5 @@
-// Validates the rules that involve several sections or the command line. They apply to Options from any source.
+// Validates the rules that involve several sections or the command line. They apply to Options from
+// any source.
 
 import type { Gradual } from "../base/gradual.ts";
 import { goQuote } from "../formats/go-quote.ts";
@@ -29,7 +30,10 @@ import {
   leafnodesError,
 } from "./validate-links.ts";
 
-/** Checks that the accounts named in imports and exports exist. Called after all sections have been decoded without errors. */
+/**
+ * Checks that the accounts named in imports and exports exist. Called after all sections have been
+ * decoded without errors.
+ */
 export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics): Gradual<void> {
   const node = draft.accountsNode;
   if (node === null) {
@@ -60,7 +64,10 @@ export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics):
   }
 }
 
-/** A rule: the keys that it depends on, starting with the one that it reports on, and a check that returns an error or null. */
+/**
+ * A rule: the keys that it depends on, starting with the one that it reports on, and a check that
+ * returns an error or null.
+ */
 type Rule = readonly [keys: string, errorOf: (options: Options) => string | null];
 
 const rules: readonly Rule[] = [
@@ -96,7 +103,8 @@ export interface RuleViolation {
 }
 
 /**
- * Yields the violations of all rules except those that depend on a key in `unread`. Call it after the flags have been applied.
+ * Yields the violations of all rules except those that depend on a key in `unread`. Call it after
+ * the flags have been applied.
  */
 export function* errorsIn(
   options: Options,
@@ -176,7 +184,9 @@ function allUsers(options: Options): readonly UserOptions[] {
   return [...options.authorization.users, ...options.accounts.flatMap((account) => account.users)];
 }
 
-/** Validates permissions again, because options built in code have not been through the decoders. */
+/**
+ * Validates permissions again, because options built in code have not been through the decoders.
+ */
 function usersError(options: Options): string | null {
   for (const user of allUsers(options)) {
     const error = permissionsError(user.permissions);
@@ -257,7 +267,10 @@ function operatorModeError(options: Options): string | null {
     : null;
 }
 
-/** The callout's accounts must exist, and so must its `auth_users`, which connect without the callout. */
+/**
+ * The callout's accounts must exist, and so must its `auth_users`, which connect without the
+ * callout.
+ */
 function calloutError(options: Options): string | null {
   const { callout, user } = options.authorization;
   if (callout === null || options.operatorMode !== null) {

@@ -1,4 +1,5 @@
-// Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null for any other request.
+// Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null
+// for any other request.
 
 import builtPage from "../../frontend-bundle/dashboard.txt" with { type: "text" };
 import { FirstInOrder } from "../base/first-in-order.ts";
@@ -155,7 +156,10 @@ export class Dashboard implements Disposable {
   }
 }
 
-/** Returns the account to which a login narrows the view, or "" for a visitor and for a user of the system account. */
+/**
+ * Returns the account to which a login narrows the view, or "" for a visitor and for a user of the
+ * system account.
+ */
 function onlyAccountOf(user: Joined | null): string {
   return user === null || user.isSystem ? "" : user.account;
 }
@@ -180,7 +184,10 @@ function windowOf(query: URLSearchParams): { readonly offset: number; readonly l
   return { offset: numberOf(query, "offset", 0), limit: numberOf(query, "limit", usualRows) };
 }
 
-/** Lists accounts for the dashboard, paginated and sorted by connection count. There may be very many, most of them idle. */
+/**
+ * Lists accounts for the dashboard, paginated and sorted by connection count. There may be very
+ * many, most of them idle.
+ */
 function accountsPage(view: ServerView, wanted: AccountsQuery): object {
   return new GradualValue(() => pageOf(view, wanted));
 }

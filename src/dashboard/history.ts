@@ -1,5 +1,5 @@
-// Records the last hour of server activity as a fixed number of samples. Its memory and CPU cost do not depend on the load or on
-// whether the dashboard is open.
+// Records the last hour of server activity as a fixed number of samples. Its memory and CPU cost do
+// not depend on the load or on whether the dashboard is open.
 
 import { Ring } from "../base/ring.ts";
 import type { JetStreamView, ServerView } from "../monitor/server-view.ts";
@@ -13,8 +13,8 @@ const tickMillis = 1000;
 const ticksPerSample: number = sampleMillis / tickMillis;
 
 /**
- * Messages, bytes, requests and syncs are totals since startup; the rest are values at the time of the sample. Times are in
- * milliseconds.
+ * Messages, bytes, requests and syncs are totals since startup; the rest are values at the time of
+ * the sample. Times are in milliseconds.
  */
 const measures: readonly string[] = [
   "in_msgs",
@@ -39,7 +39,10 @@ interface Sample {
 
 export interface HistoryBody {
   readonly measures: readonly string[];
-  /** Oldest first. Each sample is a time in milliseconds since the Unix epoch, then one number per measure. */
+  /**
+   * Oldest first. Each sample is a time in milliseconds since the Unix epoch, then one number per
+   * measure.
+   */
   readonly samples: readonly (readonly number[])[];
 }
 
@@ -48,7 +51,10 @@ export class History implements Disposable {
   readonly #clock: Clock;
   readonly #samples: Ring<Sample> = new Ring(maxSamples);
   readonly #timer: Disposable;
-  /** The time of the last tick. Unset until the first tick, so that startup time does not count as delay. */
+  /**
+   * The time of the last tick. Unset until the first tick, so that startup time does not count as
+   * delay.
+   */
   #tickedMillis: number = Number.POSITIVE_INFINITY;
   /** The longest event loop delay since the last sample. */
   #delayMillis = 0;

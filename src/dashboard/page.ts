@@ -1,5 +1,6 @@
-// Serves the dashboard's self-contained HTML page, with a content security policy that allows no external resources and only the
-// page's own scripts and styles, and builds the JSON responses that the page fetches.
+// Serves the dashboard's self-contained HTML page, with a content security policy that allows no
+// external resources and only the page's own scripts and styles, and builds the JSON responses that
+// the page fetches.
 
 import { utf8Bytes } from "../base/text.ts";
 import { goJson } from "../formats/go-json.ts";
@@ -47,8 +48,8 @@ export class DashboardPage {
 }
 
 /**
- * Whether a request comes from a browser that wants a page: it lists text/html and prefers no other type. Tools list other types
- * or accept any.
+ * Whether a request comes from a browser that wants a page: it lists text/html and prefers no other
+ * type. Tools list other types or accept any.
  */
 export function prefersHtml(accept: string): boolean {
   const types = preferencesIn(accept);
@@ -64,7 +65,10 @@ function contentsOf(page: string, tag: string): readonly string[] {
     .map((part) => part.slice(part.indexOf(">", part.indexOf(`<${tag}`)) + 1));
 }
 
-/** Scripts and styles are allowed by hash, not by origin, because the port's JSONP endpoints could be loaded as scripts. */
+/**
+ * Scripts and styles are allowed by hash, not by origin, because the port's JSONP endpoints could
+ * be loaded as scripts.
+ */
 function policyOf(page: string, crypto: Crypto): string {
   const digestsOf = (tag: string): string =>
     contentsOf(page, tag)
@@ -82,7 +86,10 @@ function policyOf(page: string, crypto: Crypto): string {
   ].join("; ");
 }
 
-/** Builds JSON responses for the dashboard page only: they are not readable cross-origin and are not cached. */
+/**
+ * Builds JSON responses for the dashboard page only: they are not readable cross-origin and are not
+ * cached.
+ */
 export function jsonResponse(body: object, status = 200): HttpResponse {
   return {
     status,

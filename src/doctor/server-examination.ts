@@ -1,5 +1,6 @@
-// Diagnoses a running server through its monitoring port. Midge runs the checks itself, for its whole cluster. For nats-server and
-// earlier releases, the same checks run here on the responses of the standard endpoints.
+// Diagnoses a running server through its monitoring port. Midge runs the checks itself, for its
+// whole cluster. For nats-server and earlier releases, the same checks run here on the responses of
+// the standard endpoints.
 
 import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";

@@ -1,5 +1,6 @@
-// Opens a store directory as the server would at startup, and reports what is unreadable or lost and what to do about it. It uses
-// a disk wrapper that discards writes, so the files are not modified.
+// Opens a store directory as the server would at startup, and reports what is unreadable or lost
+// and what to do about it. It uses a disk wrapper that discards writes, so the files are not
+// modified.
 
 import { atOnce } from "../base/gradual.ts";
 import { plural } from "../base/plural.ts";
@@ -75,7 +76,8 @@ export async function* examineStore(
   for (const found of stores.find()) {
     const own = await Array.fromAsync(examineStream(stores, found, isThorough));
     yield* own;
-    // If the stream already has an error, the lines logged while opening it are only details of that error.
+    // If the stream already has an error, the lines logged while opening it are only details of
+    // that error.
     const isReported = own.some(({ severity }) => severity === "error");
     const { account, stream } = found.location;
     for (const line of logged.splice(0)) {

@@ -1,4 +1,5 @@
-// Runs a complete server inside a Bun program. Servers are independent of each other, and a program may run several.
+// Runs a complete server inside a Bun program. Servers are independent of each other, and a program
+// may run several.
 
 import type {
   CreateServerOptions,
@@ -31,7 +32,8 @@ export interface StartedServer {
 }
 
 /**
- * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid.
+ * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or
+ * the configuration is invalid.
  */
 export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
   return (await startEmbedded(wanted, (options) => options)).embedded;
@@ -47,7 +49,8 @@ export async function startEmbedded(
   const read = (): Gradual<Options> =>
     readOptions(wanted, host, (given) => withStore(adjust(given), store.path));
   const options = atOnce(read());
-  // The log still writes to stderr here, so the warnings also reach the author of a program with a silent server.
+  // The log still writes to stderr here, so the warnings also reach the author of a program with a
+  // silent server.
   for (const warning of warningsAbout(wanted, options)) {
     host.log.warn(warning);
   }
@@ -162,8 +165,8 @@ function* warningsAbout(wanted: CreateServerOptions, { authorization }: Options)
 }
 
 /**
- * Address space reserved for each embedded fabric. A process has space for about 60 of these. A server in its own process
- * reserves four times as much.
+ * Address space reserved for each embedded fabric. A process has space for about 60 of these. A
+ * server in its own process reserves four times as much.
  */
 const embeddedFabricBytes = 2 ** 30;
 

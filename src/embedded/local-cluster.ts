@@ -1,4 +1,5 @@
-// Runs a cluster of embedded servers. Each member keeps its ports and its store when it is stopped and started again.
+// Runs a cluster of embedded servers. Each member keeps its ports and its store when it is stopped
+// and started again.
 
 import type {
   ClusterMember,
@@ -36,7 +37,10 @@ interface MemberPorts {
   readonly httpGatewayPort: number;
 }
 
-/** Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing running. */
+/**
+ * Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing
+ * running.
+ */
 export async function createCluster(wanted: CreateClusterOptions = {}): Promise<LocalCluster> {
   const { size = defaultSize, ...shared } = wanted;
   if (!Number.isInteger(size) || size < 2 || size > maxClusterSize) {
@@ -64,7 +68,10 @@ export async function createCluster(wanted: CreateClusterOptions = {}): Promise<
 class Members {
   readonly #host: Host = new BunHost("midge");
   readonly #store: ReturnType<typeof temporaryStore> = temporaryStore(this.#host);
-  /** The password of the routes. It keeps two clusters apart if one takes over a stopped member's port. */
+  /**
+   * The password of the routes. It keeps two clusters apart if one takes over a stopped member's
+   * port.
+   */
   readonly #secret: string = this.#host.random.bytes(secretBytes).toHex();
   readonly #systemLogin: SystemUser = {
     user: "system",
@@ -215,7 +222,10 @@ class Members {
     }
   }
 
-  /** Expects only what the running members can achieve: a meta leader needs a quorum, and a stream may need any member. */
+  /**
+   * Expects only what the running members can achieve: a meta leader needs a quorum, and a stream
+   * may need any member.
+   */
   #problemOf({ server }: StartedServer): string | null {
     const [running, size] = [this.#running.size, this.#ports.length];
     if ([...server.cluster.mesh.servers].length !== running - 1) {
@@ -256,7 +266,10 @@ function consecutivePort(first: number, at: number): number {
   return first > 0 ? first + at : 0;
 }
 
-/** All ports are bound at once, so that they differ, and so that a port in use is reported before any server starts. */
+/**
+ * All ports are bound at once, so that they differ, and so that a port in use is reported before
+ * any server starts.
+ */
 function choosePorts(
   { network }: Host,
   size: number,

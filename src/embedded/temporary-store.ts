@@ -1,4 +1,5 @@
-// Provides a store directory for embedded servers that replicate but were given none, because Raft keeps its state on disk.
+// Provides a store directory for embedded servers that replicate but were given none, because Raft
+// keeps its state on disk.
 
 import type { Host } from "../ports/host.ts";
 

@@ -1,5 +1,5 @@
-// Parses and matches IP addresses and CIDR ranges such as `10.1.0.0/16` or `fd00::/8`. An IPv4-mapped IPv6 address is treated as
-// the IPv4 address.
+// Parses and matches IP addresses and CIDR ranges such as `10.1.0.0/16` or `fd00::/8`. An
+// IPv4-mapped IPv6 address is treated as the IPv4 address.
 
 const ipv4Bytes = 4;
 const ipv6Groups = 8;
@@ -42,7 +42,10 @@ export function isInRange(address: string, range: AddressRange): boolean {
   });
 }
 
-/** Returns 4 or 16 bytes, or null if the text is not an IP address. An IPv6 zone (after %) is ignored. */
+/**
+ * Returns 4 or 16 bytes, or null if the text is not an IP address. An IPv6 zone (after %) is
+ * ignored.
+ */
 export function parseAddress(text: string): readonly number[] | null {
   if (!text.includes(":")) {
     return parseIpv4(text);

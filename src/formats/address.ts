@@ -1,4 +1,5 @@
-// Formats, splits and classifies the `host:port` addresses that a server listens on, dials and advertises.
+// Formats, splits and classifies the `host:port` addresses that a server listens on, dials and
+// advertises.
 
 /** Loopback, link-local and multicast addresses. */
 const unreachable = /^(127\.|169\.254\.|22[4-9]\.|23\d\.|::1$|fe[89ab]|ff)/i;

@@ -1,5 +1,5 @@
-// Encodes the archive format of version 2 backups: a sequence of entries, each with a name, a time, a sequence number
-// and content. Which entries a backup contains is decided by the caller.
+// Encodes the archive format of version 2 backups: a sequence of entries, each with a name, a time,
+// a sequence number and content. Which entries a backup contains is decided by the caller.
 //
 //   entry  name length | time, zigzag | sequence | header length | body length | name | headers |
 //          body
@@ -17,7 +17,10 @@ export interface ArchiveHead {
   readonly bodyLength: number;
 }
 
-/** A stored message also has its time as two numbers, from which it is encoded without creating a bigint. */
+/**
+ * A stored message also has its time as two numbers, from which it is encoded without creating a
+ * bigint.
+ */
 interface MessageHead extends ArchiveHead {
   readonly timeMicros?: number;
   readonly restNanos?: number;

@@ -34,7 +34,10 @@ export class ArchiveReader {
     this.#onEntry = onEntry;
   }
 
-  /** Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied. Throws ArchiveError. */
+  /**
+   * Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied.
+   * Throws ArchiveError.
+   */
   write(bytes: Uint8Array): void {
     this.#queue.add(bytes);
     if (!this.#hasMagic) {

@@ -1,5 +1,5 @@
-// Decodes a text file saved as UTF-8 or UTF-16 (either byte order), with or without a byte-order mark. Invalid bytes become
-// U+FFFD.
+// Decodes a text file saved as UTF-8 or UTF-16 (either byte order), with or without a byte-order
+// mark. Invalid bytes become U+FFFD.
 
 const utf8: TextDecoder = new TextDecoder("utf-8");
 const littleEndian: TextDecoder = new TextDecoder("utf-16le");
@@ -9,7 +9,10 @@ export function decodeText(bytes: Uint8Array): string {
   return decoderOf(bytes[0], bytes[1]).decode(bytes);
 }
 
-/** Without a byte-order mark, UTF-16 is recognized by the zero byte before or after a leading ASCII character. */
+/**
+ * Without a byte-order mark, UTF-16 is recognized by the zero byte before or after a leading ASCII
+ * character.
+ */
 function decoderOf(first: number | undefined, second: number | undefined): TextDecoder {
   if (first === undefined || second === undefined) {
     return utf8;

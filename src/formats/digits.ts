@@ -1,5 +1,5 @@
-// Writes decimal digits into byte buffers on the per-message path. There are no bounds checks: the caller counts the digits
-// first.
+// Writes decimal digits into byte buffers on the per-message path. There are no bounds checks: the
+// caller counts the digits first.
 
 const zero = 0x30;
 const maxInt32 = 0x7fffffff;
@@ -30,7 +30,8 @@ export function writeDigits(bytes: Uint8Array, start: number, count: number, val
     bytes[at] = zero + rest;
     left = (left - rest) / 10;
   }
-  // The remaining digits use 32-bit integer arithmetic, because each floating-point remainder costs a function call.
+  // The remaining digits use 32-bit integer arithmetic, because each floating-point remainder costs
+  // a function call.
   for (let whole = left | 0; at >= start; at--) {
     const tens = (whole / 10) | 0;
     bytes[at] = zero + whole - tens * 10;

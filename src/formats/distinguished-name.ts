@@ -52,14 +52,20 @@ export function standardText(subject: readonly string[]): string {
     .join(",");
 }
 
-/** Reorders a `standardText` as earlier releases wrote it, so that user names in that order keep working. */
+/**
+ * Reorders a `standardText` as earlier releases wrote it, so that user names in that order keep
+ * working.
+ */
 export function formerText(text: string): string {
   const order = ["SERIALNUMBER", "CN", "POSTALCODE", "STREET", "ST", "L", "OU", "O", "C"];
   const parts = split(text, ",");
   return order.flatMap((type) => parts.filter((part) => part.startsWith(`${type}=`))).join(",");
 }
 
-/** Formats the domain components, "DC=example,DC=com", which some user names append to the subject. "" if there are none. */
+/**
+ * Formats the domain components, "DC=example,DC=com", which some user names append to the subject.
+ * "" if there are none.
+ */
 export function domainText(subject: readonly string[]): string {
   return subject
     .flatMap(partOf)
@@ -98,7 +104,10 @@ function standingOf(type: string): string | undefined {
   return standing.find((names) => names.includes(type))?.[0];
 }
 
-/** Parses "type=value", or several of them joined by "+". Returns an empty list if the text is invalid. */
+/**
+ * Parses "type=value", or several of them joined by "+". Returns an empty list if the text is
+ * invalid.
+ */
 function partOf(text: string): Part {
   const attributes = split(text, "+").map((one): Attribute | null => {
     const separatorAt = one.indexOf("=");
@@ -141,7 +150,10 @@ function escaped(value: string): string {
   return value.replace(/[,+"\\<>;]|^[ #]| $/g, (sign) => `\\${sign}`);
 }
 
-/** Returns the value as a DER string in hex. Supports only lengths up to 255 bytes, which is enough for names. */
+/**
+ * Returns the value as a DER string in hex. Supports only lengths up to 255 bytes, which is enough
+ * for names.
+ */
 function derOf(value: string): string {
   const bytes = utf8Bytes(value);
   const tag = printable.test(value) ? printableTag : utf8Tag;

@@ -1,10 +1,14 @@
-// Parses and prints JSON without losing digits of large integers. Key order is preserved, and syntax errors use the wording of
-// Go's decoder, which tools show to their users. formats/json-kinds.ts turns the values into typed fields.
+// Parses and prints JSON without losing digits of large integers. Key order is preserved, and
+// syntax errors use the wording of Go's decoder, which tools show to their users.
+// formats/json-kinds.ts turns the values into typed fields.
 
 import { utf8Bytes } from "../base/text.ts";
 import { goQuote, goQuoteCharacter } from "./go-quote.ts";
 
-/** An integer is a number if a double represents it exactly, otherwise a bigint. Keys keep their order from the text. */
+/**
+ * An integer is a number if a double represents it exactly, otherwise a bigint. Keys keep their
+ * order from the text.
+ */
 export type JsonValue =
   | string
   | number
@@ -17,7 +21,10 @@ export type JsonValue =
 
 export type JsonMap = ReadonlyMap<string, JsonValue>;
 
-/** The source text of a number that has a fraction or an exponent, or is too long for a 64-bit integer. */
+/**
+ * The source text of a number that has a fraction or an exponent, or is too long for a 64-bit
+ * integer.
+ */
 export class JsonDecimal {
   readonly text: string;
 
@@ -39,10 +46,16 @@ export interface JsonTexts {
   readonly error: JsonProblem | null;
 }
 
-/** Matches texts for which JSON.parse could lose a number's notation, its digits, or the order of keys. */
+/**
+ * Matches texts for which JSON.parse could lose a number's notation, its digits, or the order of
+ * keys.
+ */
 const needsExactParser = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
 
-/** The fast path, using JSON.parse. Returns undefined if the text is invalid or matches `needsExactParser`. */
+/**
+ * The fast path, using JSON.parse. Returns undefined if the text is invalid or matches
+ * `needsExactParser`.
+ */
 function plainValue(text: string): JsonValue | undefined {
   if (needsExactParser.test(text)) {
     return undefined;
@@ -138,7 +151,10 @@ declare global {
 
 const smallestSafe = BigInt(Number.MIN_SAFE_INTEGER);
 const largestSafe = BigInt(Number.MAX_SAFE_INTEGER);
-/** Far deeper than any document of the protocol, and shallow enough for recursive code such as JSON.stringify. */
+/**
+ * Far deeper than any document of the protocol, and shallow enough for recursive code such as
+ * JSON.stringify.
+ */
 export const maxJsonDepth = 1000;
 /** No 64-bit integer has more characters, so longer numbers are not converted. */
 const maxIntegerLength = 20;

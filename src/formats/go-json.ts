@@ -10,14 +10,18 @@ const maxInt64 = 2n ** 63n - 1n;
 /** Keys whose value is undefined are left out. With an indent, one member per line. */
 export function goJson(value: unknown, indent = ""): string {
   const plain = JSON.stringify(value, null, indent);
-  // JSON.stringify may have rounded a large integer. One expression for both forms would take six times as long.
+  // JSON.stringify may have rounded a large integer. One expression for both forms would take six
+  // times as long.
   const mayBeRounded = longNumber.test(plain) || plain.includes("e+");
   const text = mayBeRounded ? JSON.stringify(value, asInt64, indent) : plain;
   // In JSON these characters can only occur inside strings, so replacing them everywhere is safe.
   return withoutLoneSurrogates(text).replace(escaped, escapeOf);
 }
 
-/** The double that is nearest to the largest int64 is 2^63, and clients reject a whole response that contains it. */
+/**
+ * The double that is nearest to the largest int64 is 2^63, and clients reject a whole response that
+ * contains it.
+ */
 function asInt64(_key: string, value: unknown): unknown {
   if (typeof value !== "number" || !Number.isInteger(value) || Number.isSafeInteger(value)) {
     return value;

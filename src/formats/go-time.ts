@@ -1,4 +1,5 @@
-// Formats and parses times and durations in Go's notation, which the configuration and the JSON of nats-server use.
+// Formats and parses times and durations in Go's notation, which the configuration and the JSON of
+// nats-server use.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { textAt, utf8Bytes } from "../base/text.ts";
@@ -8,7 +9,9 @@ import { goQuote } from "./go-quote.ts";
 
 const secondsPerDay = 86_400;
 const minutesPerDay = 1440;
-/** The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970. */
+/**
+ * The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970.
+ */
 const daysPerCycle = 146_097;
 const daysBeforeEpoch = 719_468;
 
@@ -35,7 +38,10 @@ export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
 export const minTimeNanos: bigint = -62_167_219_200_000_000_000n;
 export const maxTimeNanos: bigint = 253_402_300_799_999_999_999n;
 
-/** The time that was formatted last. Those in one response are often in the same minute, whose text is then kept. */
+/**
+ * The time that was formatted last. Those in one response are often in the same minute, whose text
+ * is then kept.
+ */
 const lastTime = { minutes: Number.NaN, bytes: new Uint8Array(48), secondsAt: 0 };
 const [point, zero, utcZone] = [0x2e, 0x30, 0x5a];
 
@@ -55,7 +61,8 @@ export function goTime(nanos: bigint): string {
     lastTime.minutes = minutes;
     lastTime.secondsAt = text.length;
   }
-  // Joining strings would allocate each part, and the encoder of a response would have to flatten the result.
+  // Joining strings would allocate each part, and the encoder of a response would have to flatten
+  // the result.
   const pointAt = lastTime.secondsAt + 2;
   writeDigits(bytes, lastTime.secondsAt, 2, seconds - minutes * 60);
   bytes[pointAt] = point;
@@ -76,7 +83,10 @@ function minuteText(sinceEpoch: number): string {
   return `${pad(year, 4)}-${pad(month, 2)}-${pad(day, 2)}T${clock}:`;
 }
 
-/** Rewrites an RFC 3339 time as Go prints it, in its own zone. Returns null for UTC, and for a text that Go cannot print. */
+/**
+ * Rewrites an RFC 3339 time as Go prints it, in its own zone. Returns null for UTC, and for a text
+ * that Go cannot print.
+ */
 export function zonedGoTime(text: string): string | null {
   const [local, zone] = [text.slice(0, -6), text.slice(-6)];
   const nanos = /^[+-](?!00:00|24)\d\d:\d\d$/.test(zone) ? parseGoTime(`${local}Z`) : null;
@@ -129,7 +139,10 @@ export function goUptime(nanos: bigint): string {
   return `${text}${seconds % 60}s`;
 }
 
-/** Returns "." and the digits without trailing zeros, or "" if the value is 0. It has at most nine digits. */
+/**
+ * Returns "." and the digits without trailing zeros, or "" if the value is 0. It has at most nine
+ * digits.
+ */
 function decimals(value: number, width: number): string {
   let significant = value | 0;
   if (significant === 0) {
@@ -165,7 +178,10 @@ export function civilDate(day: number): { year: number; month: number; day: numb
   return { year, month, day: dayOfMonth };
 }
 
-/** Parses RFC 3339 into nanoseconds since 1970 (negative for earlier times). Returns null if the text is invalid. */
+/**
+ * Parses RFC 3339 into nanoseconds since 1970 (negative for earlier times). Returns null if the
+ * text is invalid.
+ */
 export function parseGoTime(text: string): bigint | null {
   const found = timeForm.exec(text);
   if (found === null) {
@@ -187,7 +203,10 @@ export function parseGoTime(text: string): bigint | null {
   return BigInt(seconds) * bigNanosPerSecond + BigInt(fraction);
 }
 
-/** Parses "1h2m3.5s", "-2ms" or "0" into nanoseconds. Returns null if the text is invalid or the value exceeds 63 bits. */
+/**
+ * Parses "1h2m3.5s", "-2ms" or "0" into nanoseconds. Returns null if the text is invalid or the
+ * value exceeds 63 bits.
+ */
 export function parseGoDuration(text: string): bigint | null {
   const duration = readGoDuration(text);
   return duration.ok ? duration.value : null;
@@ -224,7 +243,10 @@ export function daysOfMonth(year: number, month: number): number {
   return next - daysSinceEpoch(year, month, 1);
 }
 
-/** Converts a Gregorian date to days since 1970. Years are counted from March so that the leap day comes last. */
+/**
+ * Converts a Gregorian date to days since 1970. Years are counted from March so that the leap day
+ * comes last.
+ */
 export function daysSinceEpoch(year: number, month: number, day: number): number {
   const fromMarch = month > 2 ? year : year - 1;
   const cycle = Math.floor(fromMarch / 400);

@@ -1,5 +1,5 @@
-// Serializes JSON that is too large to build in one turn. Lists and values are computed lazily while they are written, and the
-// text is produced in pieces.
+// Serializes JSON that is too large to build in one turn. Lists and values are computed lazily
+// while they are written, and the text is produced in pieces.
 
 import { required, unreachable } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
@@ -10,8 +10,8 @@ export class GradualList<Item> {
   readonly #make: (item: Item) => unknown;
 
   /**
-   * `make` is called once per item, possibly in a later turn, so it sees the state at that time. It returns undefined to omit the
-   * item.
+   * `make` is called once per item, possibly in a later turn, so it sees the state at that time. It
+   * returns undefined to omit the item.
    */
   constructor(items: Iterable<Item>, make: (item: Item) => unknown) {
     this.#items = items;
@@ -78,7 +78,10 @@ function isMadeLater(value: unknown): boolean {
   );
 }
 
-/** Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value is being computed. */
+/**
+ * Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value
+ * is being computed.
+ */
 export function* jsonPieces(value: unknown, indent = ""): Generator<string> {
   const writer = new JsonWriter(indent);
   yield writer.begin(value);
@@ -219,7 +222,10 @@ class JsonWriter {
     return this.#unwrap(goJson(wrapped, this.#indent), 0, depth);
   }
 
-  /** Removes `levels` pairs of brackets, with their white space, from the text of a value at `depth`. */
+  /**
+   * Removes `levels` pairs of brackets, with their white space, from the text of a value at
+   * `depth`.
+   */
   #unwrap(text: string, depth: number, levels: number): string {
     let start = 0;
     let end = text.length;

@@ -1,5 +1,5 @@
-// Parses web origins (scheme, host and port) as they appear in the Origin header and in configured lists of allowed origins.
-// It also decides whether a request has reached the server directly.
+// Parses web origins (scheme, host and port) as they appear in the Origin header and in configured
+// lists of allowed origins. It also decides whether a request has reached the server directly.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { HttpRequest } from "../ports/http.ts";
@@ -74,9 +74,9 @@ export function splitHostPort(
 }
 
 /**
- * Whether a request may log in without credentials. On a server without authentication, access depends on reaching the client port,
- * and HTTP must not widen that: not for remote users of a server that listens on loopback, not through a proxy, and not through DNS
- * rebinding.
+ * Whether a request may log in without credentials. On a server without authentication, access
+ * depends on reaching the client port, and HTTP must not widen that: not for remote users of a
+ * server that listens on loopback, not through a proxy, and not through DNS rebinding.
  */
 export function isDirectRequest(
   request: Pick<HttpRequest, "header" | "remoteAddress" | "mayBeHttp10">,

@@ -1,5 +1,5 @@
-// Parses JSON from outside and checks its shape. A reader names the fields it wants and their defaults; a field of the wrong
-// type is reported, never cast or converted.
+// Parses JSON from outside and checks its shape. A reader names the fields it wants and their
+// defaults; a field of the wrong type is reported, never cast or converted.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { maxJsonDepth, parseJsonText, syntaxErrorText } from "./exact-json.ts";
@@ -7,7 +7,10 @@ import { withoutLoneSurrogates } from "./json-surrogates.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** Parses any JSON text into plain values, with numbers as doubles. A refusal is the syntax error in the wording of Go. */
+/**
+ * Parses any JSON text into plain values, with numbers as doubles. A refusal is the syntax error in
+ * the wording of Go.
+ */
 export function parseJson(text: string): Result<unknown, string> {
   if (text.length > 2 * maxJsonDepth && hasManyBrackets(text) && isNestedTooDeeply(text)) {
     return refused("exceeded max depth");
@@ -20,7 +23,10 @@ export function parseJson(text: string): Result<unknown, string> {
   }
 }
 
-/** Much faster than `isNestedTooDeeply` for a long text with few objects, such as a list of subjects. */
+/**
+ * Much faster than `isNestedTooDeeply` for a long text with few objects, such as a list of
+ * subjects.
+ */
 function hasManyBrackets(text: string): boolean {
   let count = 0;
   for (const bracket of "[{") {
@@ -60,7 +66,10 @@ export function parseJsonObject(text: string): Result<JsonObject, string> {
     : refused(`expected an object but found ${typeNameOf(parsed.value)}`);
 }
 
-/** Like `parseJsonObject`, for JSON that is encoded again: an integer that a double would round is kept as its source text. */
+/**
+ * Like `parseJsonObject`, for JSON that is encoded again: an integer that a double would round is
+ * kept as its source text.
+ */
 export function parseRelayedObject(text: string): Result<JsonObject, string> {
   const parsed = parseJsonObject(text);
   const keepExact = (_key: string, value: unknown, context?: { source: string }): unknown =>
@@ -77,8 +86,9 @@ export function isJsonObject(value: unknown): value is JsonObject {
 }
 
 /**
- * The fields of one object. An absent or null field gives the default. So does a field of the wrong type, which is recorded
- * in `problem`: check it after reading the last field. As in Go, names are case-insensitive and the last match wins.
+ * The fields of one object. An absent or null field gives the default. So does a field of the wrong
+ * type, which is recorded in `problem`: check it after reading the last field. As in Go, names are
+ * case-insensitive and the last match wins.
  */
 export class Fields {
   /** The fields that are not null, by their names in lower case. */

@@ -1,5 +1,6 @@
-// Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's decoder. Kinds combine into the
-// shapes of whole messages. The first error in text order is the one reported. A `record` also encodes, from the same table.
+// Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's
+// decoder. Kinds combine into the shapes of whole messages. The first error in text order is the
+// one reported. A `record` also encodes, from the same table.
 
 import { guardedRead } from "../base/input-guard.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -27,7 +28,10 @@ export interface Kind<T> {
   read(value: JsonValue, state: DecodeState): T;
   /** Converts a value for goJson. If this is absent, the value needs no conversion. */
   write?(value: T): unknown;
-  /** The form in which a `record` writes this source back, if `read` drops a part of it. Otherwise null. */
+  /**
+   * The form in which a `record` writes this source back, if `read` drops a part of it. Otherwise
+   * null.
+   */
   original?(source: JsonValue): bigint | string | null;
 }
 
@@ -96,8 +100,8 @@ export interface Strictness {
 }
 
 /**
- * Decodes an API request. An empty text yields zero values. In strict mode the text is read as a sequence of values and unknown
- * fields are rejected. A refusal is the error text.
+ * Decodes an API request. An empty text yields zero values. In strict mode the text is read as a
+ * sequence of values and unknown fields are rejected. A refusal is the error text.
  */
 export function decodeRequest<T>(
   text: string,
@@ -110,7 +114,10 @@ export function decodeRequest<T>(
   });
 }
 
-/** Decodes one value and ignores unknown fields, for texts that even a strict server reads leniently. */
+/**
+ * Decodes one value and ignores unknown fields, for texts that even a strict server reads
+ * leniently.
+ */
 export function decodeText<T>(text: string, kind: Kind<T>): Result<T, string> {
   return guardedRead(() => decoded(parseJsonText(text), kind, false, syntaxErrorText));
 }
@@ -158,7 +165,10 @@ export const flag: Kind<boolean> = {
   },
 };
 
-/** A signed 64-bit integer. Values outside the safe range of a double are clamped to it, but a `record` writes them back exactly. */
+/**
+ * A signed 64-bit integer. Values outside the safe range of a double are clamped to it, but a
+ * `record` writes them back exactly.
+ */
 export const count: Kind<number> = integerKind("int64");
 export const integer: Kind<number> = integerKind("int");
 export const smallCount: Kind<number> = numberKind("int32", -(1n << 31n), (1n << 31n) - 1n);
@@ -171,7 +181,10 @@ export const durationNanos: Kind<bigint> = bigintKind(
   (1n << 63n) - 1n,
 );
 
-/** An RFC 3339 time, as nanoseconds since 1970; null if absent. A `record` writes it back in the zone that it was given in. */
+/**
+ * An RFC 3339 time, as nanoseconds since 1970; null if absent. A `record` writes it back in the
+ * zone that it was given in.
+ */
 export const timeNanos: Kind<bigint | null> = {
   zero: null,
   typeName: "time.Time",
@@ -285,7 +298,9 @@ export function field<T>(name: string, kind: Kind<T>): Field<T> {
   return { name, kind, omitsEmpty: false };
 }
 
-/** A field that is not written if it has its zero value or is an empty list, like Go's `omitempty`. */
+/**
+ * A field that is not written if it has its zero value or is an empty list, like Go's `omitempty`.
+ */
 export function optional<T>(name: string, kind: Kind<T>): Field<T> {
   return { name, kind, omitsEmpty: true };
 }
@@ -302,8 +317,9 @@ export function shape<Fields extends KindsOf>(
 const originals: unique symbol = Symbol("original values");
 
 /**
- * A decoded record keeps the original form of its clamped integers and zoned times, by property. They are copied with the record
- * when it is spread, and each applies for as long as the property has the value that was read.
+ * A decoded record keeps the original form of its clamped integers and zoned times, by property.
+ * They are copied with the record when it is spread, and each applies for as long as the property
+ * has the value that was read.
  */
 interface WithOriginals {
   [originals]?: Readonly<
@@ -311,7 +327,10 @@ interface WithOriginals {
   >;
 }
 
-/** Returns a copy of a record that writes its own times in UTC, for comparing instants. Nested records are not changed. */
+/**
+ * Returns a copy of a record that writes its own times in UTC, for comparing instants. Nested
+ * records are not changed.
+ */
 export function inUtc<T extends object>(value: T): T {
   const kept = Object.entries((value as WithOriginals)[originals] ?? {});
   const integers = kept.filter(([, { form }]) => typeof form === "bigint");

@@ -1,5 +1,6 @@
-// Encodes and decodes post-quantum nkeys. Their text starts with the role, "PQ" and a digit for the ML-DSA parameter set. A public
-// key has thousands of characters, so JWTs refer to it by its ID, which is a hash. The ID of an Ed25519 key is the key itself.
+// Encodes and decodes post-quantum nkeys. Their text starts with the role, "PQ" and a digit for the
+// ML-DSA parameter set. A public key has thousands of characters, so JWTs refer to it by its ID,
+// which is a hash. The ID of an Ed25519 key is the key itself.
 
 import type { MlDsa, MlDsaAlgorithm, MlDsaKey } from "../ports/crypto.ts";
 import {
@@ -24,7 +25,9 @@ export interface MlDsaSeed {
 
 type Form = "key" | "id" | "seed";
 
-/** `digit` is the base32 value of the character after "PQ". The other fields are lengths in bytes. */
+/**
+ * `digit` is the base32 value of the character after "PQ". The other fields are lengths in bytes.
+ */
 const parameters = {
   "ML-DSA-44": { digit: 26, key: 1312, id: 32, seed: 32 },
   "ML-DSA-65": { digit: 27, key: 1952, id: 48, seed: 32 },
@@ -113,7 +116,10 @@ export function nkeyIdOf(text: string, mlDsa: MlDsa): string {
   return encode("id", role, algorithm, mlDsa.digest(algorithm, hashed));
 }
 
-/** A post-quantum xkey: an X-Wing key to encrypt to, and an ML-DSA-44 key that authenticates the sender. */
+/**
+ * A post-quantum xkey: an X-Wing key to encrypt to, and an ML-DSA-44 key that authenticates the
+ * sender.
+ */
 export interface XWingNkey {
   /** The header and both keys. */
   readonly whole: Uint8Array;

@@ -1,5 +1,5 @@
-// Encodes and decodes nkeys: ed25519 and x25519 keys as text whose first letter gives the role. The text is base32 over a prefix
-// byte, the key and a checksum.
+// Encodes and decodes nkeys: ed25519 and x25519 keys as text whose first letter gives the role. The
+// text is base32 over a prefix byte, the key and a checksum.
 
 export type NkeyRole = "account" | "cluster" | "curve" | "operator" | "server" | "user";
 
@@ -53,12 +53,18 @@ export function isPublicNkey(text: string, role: NkeyRole): boolean {
   return decodePublicNkey(text)?.role === role;
 }
 
-/** Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix. It does not validate them. */
+/**
+ * Recognizes the public keys, key IDs and seeds of ML-DSA and X-Wing by their prefix. It does not
+ * validate them.
+ */
 export function isPostQuantumNkey(text: string): boolean {
   return /^S?[ACNOUX]PQ[235W][A-Z2-7]{50}/.test(text);
 }
 
-/** Returns null if the text is not a seed. The seed's own prefix takes five bits, and its role's prefix the next eight. */
+/**
+ * Returns null if the text is not a seed. The seed's own prefix takes five bits, and its role's
+ * prefix the next eight.
+ */
 export function decodeNkeySeed(text: string): NkeySeed | null {
   const raw = decodeNkeyPayload(text);
   const [first = 0, second = 0] = raw ?? [];
@@ -80,7 +86,9 @@ export function encodeNkeyPayload(payload: Uint8Array): string {
   return base32(Uint8Array.of(...payload, checksum & 255, checksum >> 8));
 }
 
-/** Returns the prefix and key without the checksum, or null if the encoding or checksum is invalid. */
+/**
+ * Returns the prefix and key without the checksum, or null if the encoding or checksum is invalid.
+ */
 export function decodeNkeyPayload(text: string): Uint8Array | null {
   const raw = bytesOfBase32(text);
   if (raw === null || raw.length < 2 + checksumLength) {

@@ -1,5 +1,5 @@
-// Signs and verifies the nonce of a login with an Ed25519 or ML-DSA nkey. An ML-DSA signature is bound to the kind of connection,
-// and its result is a promise.
+// Signs and verifies the nonce of a login with an Ed25519 or ML-DSA nkey. An ML-DSA signature is
+// bound to the kind of connection, and its result is a promise.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -21,7 +21,10 @@ function contextOf(signer: NonceSigner): string {
   return `NATS ${signer} auth nonce v1`;
 }
 
-/** Verifies a signature over the nonce with the algorithm of the key. Returns the reason for failure, or null if it is valid. */
+/**
+ * Verifies a signature over the nonce with the algorithm of the key. Returns the reason for
+ * failure, or null if it is valid.
+ */
 export function loginSignatureError(
   crypto: Crypto,
   signer: NonceSigner,
@@ -65,8 +68,8 @@ function readSignature(signature: string, nonce: string): Result<Uint8Array, str
   if (signature === "") {
     return refused("Signature missing");
   }
-  // The client received INFO before any nkeys were configured. A signature over an empty nonce could be replayed, so it proves
-  // nothing.
+  // The client received INFO before any nkeys were configured. A signature over an empty nonce
+  // could be replayed, so it proves nothing.
   if (nonce === "") {
     return refused("Nonce missing");
   }

@@ -1,7 +1,10 @@
-// Lists what a peer of an older release may lack, and how a peer announces what it has. Other files ask for a feature by its name, and
-// compare no version numbers. docs/internals/older-peers.md describes the fallbacks.
+// Lists what a peer of an older release may lack, and how a peer announces what it has. Other files
+// ask for a feature by its name, and compare no version numbers. docs/internals/older-peers.md
+// describes the fallbacks.
 
-/** JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0. */
+/**
+ * JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0.
+ */
 export const protocolLevel = 13;
 
 /** The protocol level from which a server has each feature. */
@@ -22,11 +25,17 @@ export const featureLevels = {
   pacing: 5,
   /** Keeps the waiting pull requests that its leader reports, and continues them. */
   handover: 6,
-  /** Honours the metadata key `midge.write_caching`, and decodes `hasPartialCopy` in a pre-vote request. */
+  /**
+   * Honours the metadata key `midge.write_caching`, and decodes `hasPartialCopy` in a pre-vote
+   * request.
+   */
   caching: 7,
   /** Decodes the continued reply subjects in its leader's reports. */
   continuedReplies: 8,
-  /** Decodes the origins of reported pull requests, and sends its copy of the reports to a new leader that requests it. */
+  /**
+   * Decodes the origins of reported pull requests, and sends its copy of the reports to a new
+   * leader that requests it.
+   */
   pullOrigins: 9,
   /** Keeps the receipts that its leader reports. */
   receipts: 10,
@@ -34,11 +43,17 @@ export const featureLevels = {
   consumerNames: 11,
   /** Responds to requests for the digest of a replica's state. */
   stateDigests: 12,
-  /** Decodes the senders in a report of receipts, and the repeated publishes that have `uniqueAfter`. */
+  /**
+   * Decodes the senders in a report of receipts, and the repeated publishes that have
+   * `uniqueAfter`.
+   */
   receiptSenders: 12,
   /** Applies meta entries of kind `reclaimed`. */
   reclaims: 12,
-  /** Gives the copy of a migration the creation time, source positions and consumer states of its origin. */
+  /**
+   * Gives the copy of a migration the creation time, source positions and consumer states of its
+   * origin.
+   */
   migratedState: 12,
   /** Responds to a request for the infos of several streams. */
   listBatches: 13,
@@ -62,7 +77,10 @@ export const meshVersion = 2;
 const meshFeatureVersions = {
   /** Exchanges lists of the servers that it has routes to. */
   peerLists: 1,
-  /** Requests a pool index for each route that it dials, and resolves simultaneous dials by comparing server ids. */
+  /**
+   * Requests a pool index for each route that it dials, and resolves simultaneous dials by
+   * comparing server ids.
+   */
   orderedDials: 1,
   /** Knows the standby queue groups of stopping servers. */
   standbyGroups: 2,
@@ -75,7 +93,10 @@ export function hasMeshFeature(
   return info.meshVersion >= meshFeatureVersions[feature];
 }
 
-/** The fields that Midge adds to the INFO and CONNECT of links, each with the value that applies to a peer that omits it. */
+/**
+ * The fields that Midge adds to the INFO and CONNECT of links, each with the value that applies to
+ * a peer that omits it.
+ */
 export const linkFields = {
   replicas: ["midge_replicas", false],
   peer: ["midge_peer", ""],

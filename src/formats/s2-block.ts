@@ -1,5 +1,6 @@
-// Implements the S2 block format, which extends Snappy with repeat offsets. The decoder accepts the whole format, and the encoder
-// emits only the Snappy-compatible subset. Framing and checksums are in formats/s2-stream.ts.
+// Implements the S2 block format, which extends Snappy with repeat offsets. The decoder accepts the
+// whole format, and the encoder emits only the Snappy-compatible subset. Framing and checksums are
+// in formats/s2-stream.ts.
 
 const literalTag = 0;
 const nearTag = 1;
@@ -13,7 +14,10 @@ const hashBits = 14;
 const hashFactor = 0x1e35a7bd;
 /** No match starts in this many final bytes, so that the search can read whole words. */
 const margin = 15;
-/** The search step grows by one for every 2^`skipShift` bytes without a match, which makes incompressible data cheap. */
+/**
+ * The search step grows by one for every 2^`skipShift` bytes without a match, which makes
+ * incompressible data cheap.
+ */
 const skipShift = 5;
 const longestHeader = 5;
 const maxLength = 2 ** 32 - 1;
@@ -41,7 +45,9 @@ export class S2Encoder {
     return this.#target.subarray(0, this.#end);
   }
 
-  /** Writes all matches and the literals between them. Returns the offset of the trailing literals. */
+  /**
+   * Writes all matches and the literals between them. Returns the offset of the trailing literals.
+   */
   #search(source: Uint8Array): number {
     const table = this.#table.fill(-1);
     const limit = source.length - margin;

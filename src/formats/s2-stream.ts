@@ -1,5 +1,5 @@
-// Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The reader and writer work
-// incrementally and perform no I/O.
+// Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The
+// reader and writer work incrementally and perform no I/O.
 
 import { concatBytes, copyBytes, utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -18,7 +18,9 @@ export interface ChunkDecoder {
 
 /** Encodes data chunks. */
 export interface ChunkEncoder {
-  /** Returns the whole chunk for bytes[offset, offset + length), which is valid until the next call. */
+  /**
+   * Returns the whole chunk for bytes[offset, offset + length), which is valid until the next call.
+   */
   make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array;
 }
 
@@ -77,7 +79,10 @@ export class S2StreamWriter {
     }
   }
 
-  /** Writes the buffered data. The first call also writes the identifier, so that even an empty stream has one. */
+  /**
+   * Writes the buffered data. The first call also writes the identifier, so that even an empty
+   * stream has one.
+   */
   flush(): void {
     if (!this.#hasBegun) {
       this.#hasBegun = true;
@@ -109,8 +114,8 @@ class PortableChunks implements ChunkEncoder {
 }
 
 /**
- * Decodes an S2 stream incrementally: it accepts stream identifiers at any position, returns chunks as they become complete, and
- * ignores skippable chunks. A corrupt stream yields no further output.
+ * Decodes an S2 stream incrementally: it accepts stream identifiers at any position, returns chunks
+ * as they become complete, and ignores skippable chunks. A corrupt stream yields no further output.
  */
 export class S2ChunkReader {
   readonly #chunks: ChunkDecoder;
@@ -148,7 +153,10 @@ export class S2ChunkReader {
     this.#rest = this.#rest.length === 0 ? bytes : concatBytes([this.#rest, bytes]);
   }
 
-  /** Returns the next chunk's data, as the decoder returns it. Null if more input is needed or the stream is corrupt. */
+  /**
+   * Returns the next chunk's data, as the decoder returns it. Null if more input is needed or the
+   * stream is corrupt.
+   */
   next(): Uint8Array | null {
     while (!this.isDamaged) {
       const body = this.#nextBody();
@@ -257,7 +265,10 @@ export class S2StreamReader {
     this.#emit = emit;
   }
 
-  /** Emits every chunk that these bytes complete. Throws S2Error, after which the reader must not be used. */
+  /**
+   * Emits every chunk that these bytes complete. Throws S2Error, after which the reader must not be
+   * used.
+   */
   write(bytes: Uint8Array): void {
     const reader = this.#reader;
     reader.push(bytes);
@@ -320,7 +331,10 @@ export function crc32c(bytes: Uint8Array): number {
   return ~sum >>> 0;
 }
 
-/** Builds the slicing-by-4 tables: table n contains the effect of a byte that is followed by n more bytes. */
+/**
+ * Builds the slicing-by-4 tables: table n contains the effect of a byte that is followed by n more
+ * bytes.
+ */
 function makeTables(): readonly Uint32Array[] {
   const first = Uint32Array.from({ length: 256 }, (_, byte) => {
     let sum = byte;

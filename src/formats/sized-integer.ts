@@ -1,4 +1,5 @@
-// Parses an integer with a size suffix, such as 512MiB, as a configuration file or stream metadata may have it.
+// Parses an integer with a size suffix, such as 512MiB, as a configuration file or stream metadata
+// may have it.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 
@@ -23,7 +24,9 @@ function powers(letter: string, power: number): readonly [string, bigint][] {
   ];
 }
 
-/** Parses an integer with an optional size suffix. The result must fit in a signed 64-bit integer. */
+/**
+ * Parses an integer with an optional size suffix. The result must fit in a signed 64-bit integer.
+ */
 export function parseInteger(text: string): Result<bigint, string> {
   const parts = /^(-?[0-9]+)\s*([a-z]*)$/i.exec(text);
   if (parts?.[1] === undefined) {

@@ -10,7 +10,9 @@ const longestNumber = 8;
 export class VarintReader {
   #bytes: Uint8Array;
   #at = 0;
-  /** Set when the input is truncated or contains an invalid number. Numbers read after that are 0. */
+  /**
+   * Set when the input is truncated or contains an invalid number. Numbers read after that are 0.
+   */
   isBroken = false;
 
   constructor(bytes: Uint8Array) {
@@ -47,8 +49,9 @@ export class VarintReader {
   }
 
   /**
-   * Reads a length, an offset or a count, which must be below 2^31. `number` also reads timestamps, so its compiled code returns
-   * floating-point values, and a DataView access at such an offset is deoptimized every time.
+   * Reads a length, an offset or a count, which must be below 2^31. `number` also reads timestamps,
+   * so its compiled code returns floating-point values, and a DataView access at such an offset is
+   * deoptimized every time.
    */
   size(): number {
     const bytes = this.#bytes;
@@ -116,7 +119,9 @@ export class VarintReader {
     return start;
   }
 
-  /** Skips up to `max` copies of the input that was read from `start` on, and returns their number. */
+  /**
+   * Skips up to `max` copies of the input that was read from `start` on, and returns their number.
+   */
   skipRepeats(start: number, max: number): number {
     const bytes = this.#bytes;
     const length = this.#at - start;

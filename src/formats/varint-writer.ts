@@ -1,4 +1,5 @@
-// Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
+// Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a
+// growing buffer.
 
 import type { BufferPool } from "../base/buffer-pool.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
@@ -17,7 +18,9 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export class VarintWriter {
   #bytes: Uint8Array = noBytes;
   #length = 0;
-  /** The last result of `bytes`, which is used again while the buffer and the length are the same. */
+  /**
+   * The last result of `bytes`, which is used again while the buffer and the length are the same.
+   */
   #output: Uint8Array = noBytes;
   /** Likewise, the last result of `parts` without borrowed arrays. */
   #whole: readonly Uint8Array[] | null = null;
@@ -26,7 +29,10 @@ export class VarintWriter {
   /** The arrays that the buffer omits, each with the offset at which it belongs. */
   #borrowed: { readonly at: number; readonly bytes: Uint8Array }[] | null = null;
 
-  /** `range` does not copy a whole array of `minBorrowedBytes` or more. `length` and `bytes` then omit it, and only `parts` is complete. */
+  /**
+   * `range` does not copy a whole array of `minBorrowedBytes` or more. `length` and `bytes` then
+   * omit it, and only `parts` is complete.
+   */
   constructor(copy: CopyBytes = copyBytes, minBorrowedBytes: number = maxInt32) {
     this.#copy = copy;
     this.#minBorrowedBytes = minBorrowedBytes;
@@ -36,7 +42,10 @@ export class VarintWriter {
     return this.#borrowed !== null;
   }
 
-  /** The output as consecutive parts. They are valid until the next write, or until a borrowed array changes. */
+  /**
+   * The output as consecutive parts. They are valid until the next write, or until a borrowed array
+   * changes.
+   */
   get parts(): readonly Uint8Array[] {
     if (this.#borrowed === null) {
       const { bytes } = this;
@@ -75,7 +84,10 @@ export class VarintWriter {
     this.#copy(this.#bytes, 0, this.#length, into, offset);
   }
 
-  /** Whether the output is in this array, which `moveTo` was given. A writer leaves an array that is too short. */
+  /**
+   * Whether the output is in this array, which `moveTo` was given. A writer leaves an array that is
+   * too short.
+   */
   isIn(buffer: Uint8Array): boolean {
     return this.#bytes === buffer;
   }
@@ -152,7 +164,10 @@ export class VarintWriter {
     this.#length = at + 1;
   }
 
-  /** Writes a signed integer with zigzag encoding. The first byte is written separately, because twice the value may be inexact. */
+  /**
+   * Writes a signed integer with zigzag encoding. The first byte is written separately, because
+   * twice the value may be inexact.
+   */
   signed(value: number): void {
     const magnitude = value < 0 ? -value - 1 : value;
     const low = ((magnitude & 0x3f) << 1) | (value < 0 ? 1 : 0);
@@ -179,7 +194,10 @@ export class VarintWriter {
     this.#length += length;
   }
 
-  /** Starts a range whose length is not known yet. Returns the value to pass to `endRange` after its content is written. */
+  /**
+   * Starts a range whose length is not known yet. Returns the value to pass to `endRange` after its
+   * content is written.
+   */
   beginRange(): number {
     this.reserve(paddedBytes);
     this.#length += paddedBytes;

@@ -1,15 +1,21 @@
-// Requests full garbage collections that run beside the program. The runtime has no call for that, but WebKit starts one whenever a new
-// WASM memory brings their number to half of its limit. This class therefore keeps empty memories, which take only address space.
+// Requests full garbage collections that run beside the program. The runtime has no call for that,
+// but WebKit starts one whenever a new WASM memory brings their number to half of its limit. This
+// class therefore keeps empty memories, which take only address space.
 
 import { isAheadOfTime } from "./build-kind.ts";
 import { kernelText } from "./system/kernel-files.ts";
 
 /** WebKit's limit on WASM memories with guard pages. Each reserves 4 GiB of address space. */
 const maxFastMemories: number = isAheadOfTime ? 4096 : 8;
-/** The kept memories, the fabric's memory and one new memory add up to half of the limit, which starts a collection. */
+/**
+ * The kept memories, the fabric's memory and one new memory add up to half of the limit, which
+ * starts a collection.
+ */
 const keptMemories: number = maxFastMemories / 2 - 2;
 const maxNewMemoriesPerTurn = 64;
-/** Thousands of memories are reserved only after a blocking collection has taken longer than this. */
+/**
+ * Thousands of memories are reserved only after a blocking collection has taken longer than this.
+ */
 const maxBlockingMillis = 15;
 
 export class BackgroundCollector {
@@ -46,7 +52,8 @@ export class BackgroundCollector {
         emptyMemory();
       }
     } catch {
-      // The process has no address space left for another WASM memory, possibly because of uncollected garbage.
+      // The process has no address space left for another WASM memory, possibly because of
+      // uncollected garbage.
       Bun.gc(true);
     }
   }

@@ -20,7 +20,10 @@ export function buildCommit(): string {
   return known;
 }
 
-/** The `define` option that stamps a bundle. MIDGE_COMMIT serves a build without the repository, such as that of an image. */
+/**
+ * The `define` option that stamps a bundle. MIDGE_COMMIT serves a build without the repository,
+ * such as that of an image.
+ */
 export function commitDefinition(): { readonly midgeCommit: string } {
   return {
     midgeCommit: JSON.stringify(abbreviated(process.env["MIDGE_COMMIT"] ?? "") || buildCommit()),

@@ -22,7 +22,8 @@ export class BunClock implements Clock {
     const monotonic = performance.now();
     const wall = Date.now();
     let millis = this.#originMillis + monotonic;
-    // The result must not be earlier than a preceding wallMillis(). If it is too far ahead, the system clock was changed.
+    // The result must not be earlier than a preceding wallMillis(). If it is too far ahead, the
+    // system clock was changed.
     if (millis < wall || millis >= wall + 1 + roundingMillis) {
       this.#originMillis = wall - monotonic;
       millis = wall;
@@ -35,7 +36,9 @@ export class BunClock implements Clock {
   }
 }
 
-/** Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately. */
+/**
+ * Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately.
+ */
 const longestMillis = 2 ** 31 - 1;
 
 const sharedTick: SharedTick = new SharedTick({
@@ -83,8 +86,9 @@ export class BunTimers implements Timers {
 }
 
 /**
- * A timer callback that runs within a turn's time budget. Thousands of timers, such as consumer heartbeats, may fire at once;
- * those that exceed the budget run in later turns, in order. Disposing cancels the callback, even if it is already queued.
+ * A timer callback that runs within a turn's time budget. Thousands of timers, such as consumer
+ * heartbeats, may fire at once; those that exceed the budget run in later turns, in order.
+ * Disposing cancels the callback, even if it is already queued.
  */
 export class DueAction implements Disposable {
   readonly #work: JobQueue;
@@ -123,7 +127,10 @@ export class DueAction implements Disposable {
   }
 }
 
-/** Limits a delay to what a timer of the runtime accepts. Any other value would make it fire after a millisecond. */
+/**
+ * Limits a delay to what a timer of the runtime accepts. Any other value would make it fire after a
+ * millisecond.
+ */
 export function timerMillis(millis: number): number {
   return Math.max(0, Math.min(millis, longestMillis));
 }

@@ -55,7 +55,10 @@ export class BunHost implements Host {
   readonly log: ConsoleLog;
   readonly fabricBytes: number;
 
-  /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
+  /**
+   * `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled
+   * executable.
+   */
   constructor(nameFromSource?: string) {
     this.process = new BunProcess(nameFromSource);
     this.fabricBytes = fabricBytesFor(this.process.memoryBytes);
@@ -78,7 +81,10 @@ function websocketsOnDemand(): Websockets {
   return { ask: (...args) => load().ask(...args), serve: (...args) => load().serve(...args) };
 }
 
-/** Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM module. */
+/**
+ * Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM
+ * module.
+ */
 export class BunCompression implements Compression {
   gzip(bytes: Uint8Array): Uint8Array {
     return Bun.gzipSync(new Uint8Array(bytes));

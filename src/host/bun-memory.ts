@@ -1,5 +1,5 @@
-// Implements the memory port with madvise and Bun's garbage collector. Without madvise, pages are not released, which only
-// increases memory use.
+// Implements the memory port with madvise and Bun's garbage collector. Without madvise, pages are
+// not released, which only increases memory use.
 
 import { FFIType, ptr } from "bun:ffi";
 import type { Memory } from "../ports/memory.ts";
@@ -20,7 +20,10 @@ const copyOf: Buffer["copy"] = Buffer.prototype.copy;
 export interface Pages {
   /** 4, 16 or 64 KiB on arm64, depending on how the kernel was built. */
   readonly pageBytes: number;
-  /** madvise. The kernel rounds `length` up to whole pages, so a partial page would affect the data after the range. */
+  /**
+   * madvise. The kernel rounds `length` up to whole pages, so a partial page would affect the data
+   * after the range.
+   */
   advise(address: number, length: number, advice: number): void;
 }
 
@@ -39,8 +42,8 @@ function systemPages(): Pages | null {
 const otherModulesBytes = 128 * 1024 * 1024;
 
 /**
- * The size of the fabric's memory in a process that may use `memoryBytes`. WebKit limits all WASM memories together to three times that,
- * and counts untouched pages too.
+ * The size of the fabric's memory in a process that may use `memoryBytes`. WebKit limits all WASM
+ * memories together to three times that, and counts untouched pages too.
  */
 export function fabricBytesFor(memoryBytes: number): number {
   return Math.min(2 ** 32, 2.5 * memoryBytes, 3 * memoryBytes - otherModulesBytes);

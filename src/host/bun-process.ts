@@ -1,4 +1,5 @@
-// Implements the process information port on Bun: memory use, CPU time, names, and the other running servers.
+// Implements the process information port on Bun: memory use, CPU time, names, and the other
+// running servers.
 
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { availableParallelism, hostname, totalmem } from "node:os";
@@ -11,7 +12,10 @@ import { ownCgroup } from "./cgroup.ts";
 import { kernelText } from "./system/kernel-files.ts";
 import { system } from "./system/system.ts";
 
-/** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
+/**
+ * Over a shorter interval, the work of serving the monitoring request itself would distort the CPU
+ * percentage.
+ */
 const minSampleMillis = 500;
 
 interface ListedProcess {
@@ -27,7 +31,10 @@ export function isCompiled(): boolean {
   return /^(?:\/\$bunfs\/|[A-Za-z]:[\\/]~BUN)/.test(Bun.main);
 }
 
-/** Returns the name by which the compiled executable was invoked (possibly a link), or the name of the script that Bun runs. */
+/**
+ * Returns the name by which the compiled executable was invoked (possibly a link), or the name of
+ * the script that Bun runs.
+ */
 function nameOfExecutable(nameFromSource: string | undefined): string {
   if (isCompiled()) {
     return basename(process.argv0);
@@ -49,13 +56,19 @@ export class BunProcess implements ProcessInfo {
   #residentBytes = 0;
   #memoryUse: ReturnType<BunProcess["memoryUse"]> = null;
 
-  /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
+  /**
+   * `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled
+   * executable.
+   */
   constructor(nameFromSource?: string) {
     this.executableName = nameOfExecutable(nameFromSource);
     this.#usedMicros = usedMicros();
   }
 
-  /** Falls back to the last known value, because reading it needs a file descriptor and there may be none left. */
+  /**
+   * Falls back to the last known value, because reading it needs a file descriptor and there may be
+   * none left.
+   */
   residentBytes(): number {
     try {
       this.#residentBytes = process.memoryUsage.rss();
@@ -90,7 +103,10 @@ export class BunProcess implements ProcessInfo {
     return usedMicros() / microsPerSecond;
   }
 
-  /** Returns the IDs of other running processes with this name or this script, or null if they cannot be listed. */
+  /**
+   * Returns the IDs of other running processes with this name or this script, or null if they
+   * cannot be listed.
+   */
   othersNamed(name: string): readonly number[] | null {
     try {
       const pids = findProcesses(name, isCompiled() ? null : Bun.main);
@@ -110,14 +126,19 @@ export class BunProcess implements ProcessInfo {
   }
 }
 
-/** A sandbox may deny sysinfo, and the runtime also knows cgroups that are mounted elsewhere. Unknown sizes are zero. */
+/**
+ * A sandbox may deny sysinfo, and the runtime also knows cgroups that are mounted elsewhere.
+ * Unknown sizes are zero.
+ */
 function memoryBytes(): number {
   const total = totalmem() || sizeInProc("meminfo", /^MemTotal:\s+(\d+)/m);
   const limits = [total, process.constrainedMemory(), ownCgroup().limitBytes];
   return Math.min(...limits.filter((bytes) => bytes > 0), Number.MAX_SAFE_INTEGER);
 }
 
-/** Reads a size in KiB from a file in /proc, and returns it in bytes. Returns 0 if it is missing. */
+/**
+ * Reads a size in KiB from a file in /proc, and returns it in bytes. Returns 0 if it is missing.
+ */
 function sizeInProc(name: string, pattern: RegExp): number {
   return Number(pattern.exec(kernelText(`/proc/${name}`))?.[1] ?? 0) * 1024;
 }
@@ -139,16 +160,18 @@ function usedMicros(): number {
 }
 
 /**
- * Finds the running servers that `-sl` can signal. It reads /proc, so it needs no tools in a container, and runs `ps` on systems
- * without /proc. Returns the IDs of the processes that run an executable called `name`, or in which Bun runs the file `script`.
- * Wrappers that only have the name among their arguments, such as `npm exec midge`, do not match. Throws if processes cannot be
+ * Finds the running servers that `-sl` can signal. It reads /proc, so it needs no tools in a
+ * container, and runs `ps` on systems without /proc. Returns the IDs of the processes that run an
+ * executable called `name`, or in which Bun runs the file `script`. Wrappers that only have the
+ * name among their arguments, such as `npm exec midge`, do not match. Throws if processes cannot be
  * listed.
  */
 export function findProcesses(name: string, script: string | null): number[] {
   const listed = system.isLinux && existsSync("/proc/self/cmdline") ? listFromProc() : listFromPs();
   return listed
     .filter(({ pid, words: [program = "", ...args] }) => {
-      // npm replaces its whole command line with one word, which may end in a path: "npm exec midge -sd /var/lib/midge".
+      // npm replaces its whole command line with one word, which may end in a path: "npm exec midge
+      // -sd /var/lib/midge".
       if (program.startsWith("npm ")) {
         return false;
       }
@@ -161,7 +184,10 @@ export function findProcesses(name: string, script: string | null): number[] {
     .map(({ pid }) => pid);
 }
 
-/** Resolves a path as the process does. Returns null if the file does not exist or the process belongs to another user. */
+/**
+ * Resolves a path as the process does. Returns null if the file does not exist or the process
+ * belongs to another user.
+ */
 function realPathIn(pid: number, path: string): string | null {
   try {
     return realpathSync(

@@ -19,7 +19,10 @@ export function cFunctions<Functions extends Record<string, FFIFunction>>(
   }
 }
 
-/** Returns a function that reads errno. Its address is looked up in advance, because the lookup could overwrite the value. */
+/**
+ * Returns a function that reads errno. Its address is looked up in advance, because the lookup
+ * could overwrite the value.
+ */
 export function errnoReader(): (() => number) | null {
   const found = cFunctions({ [errnoFunction]: { args: [], returns: FFIType.ptr } });
   const address = found?.[errnoFunction]?.() ?? null;

@@ -1,4 +1,5 @@
-// Reads the memory limit of the process's control group, in version 1 and 2, and the socket buffers that count towards it.
+// Reads the memory limit of the process's control group, in version 1 and 2, and the socket buffers
+// that count towards it.
 
 import { dirname, join } from "node:path";
 import { kernelText } from "./system/kernel-files.ts";
@@ -16,7 +17,8 @@ export class MemoryCgroup {
   constructor(root = "/") {
     let limitBytes = Number.POSITIVE_INFINITY;
     for (const directory of groupDirectories(root)) {
-      // Above memory.high the kernel stalls the process instead of killing it, which is no better for a server.
+      // Above memory.high the kernel stalls the process instead of killing it, which is no better
+      // for a server.
       for (const name of ["memory.max", "memory.high", "memory.limit_in_bytes"]) {
         const bytes = Number.parseInt(kernelText(join(directory, name)), 10);
         if (bytes < Math.min(limitBytes, unlimitedBytes)) {
@@ -35,7 +37,10 @@ export class MemoryCgroup {
   }
 }
 
-/** A container may see only its own group, at the top of the hierarchy, although /proc shows its whole path. */
+/**
+ * A container may see only its own group, at the top of the hierarchy, although /proc shows its
+ * whole path.
+ */
 function* groupDirectories(root: string): Iterable<string> {
   for (const line of kernelText(join(root, "proc/self/cgroup")).split("\n")) {
     const [, controllers, ...path] = line.split(":");

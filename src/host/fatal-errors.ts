@@ -1,7 +1,10 @@
-// Ends the process when a callback invoked by the runtime throws. The server's state may be corrupt at that point, but Bun only
-// prints the exception while a top-level await is pending.
+// Ends the process when a callback invoked by the runtime throws. The server's state may be corrupt
+// at that point, but Bun only prints the exception while a top-level await is pending.
 
-/** Rethrows the error. If there is no uncaughtException listener, also exits the process after the runtime has reported it. */
+/**
+ * Rethrows the error. If there is no uncaughtException listener, also exits the process after the
+ * runtime has reported it.
+ */
 export function rethrowFatal(error: unknown): never {
   if (process.listenerCount("uncaughtException") === 0 && !isTestRun()) {
     process.nextTick(() => process.exit(1));

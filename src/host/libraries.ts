@@ -3,8 +3,8 @@
 import { isCompiled } from "./bun-process.ts";
 
 /**
- * An upgrade may replace the files of a package or a clone while a server runs. Such a server therefore loads at startup the code and
- * the libraries that a client's request could need first.
+ * An upgrade may replace the files of a package or a clone while a server runs. Such a server
+ * therefore loads at startup the code and the libraries that a client's request could need first.
  */
 export function preloadUnlessCompiled(loadRequestCode: () => void): void {
   if (!isCompiled()) {

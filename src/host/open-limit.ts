@@ -1,6 +1,7 @@
-// Manages the process's file descriptor limit. When it is reached, a file that can be reopened later is closed. Some descriptors
-// are reserved for files, so that sockets cannot use them all, and the last few stay free, so that a listener can still accept a
-// connection in order to close it.
+// Manages the process's file descriptor limit. When it is reached, a file that can be reopened
+// later is closed. Some descriptors are reserved for files, so that sockets cannot use them all,
+// and the last few stay free, so that a listener can still accept a connection in order to close
+// it.
 
 import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
@@ -13,7 +14,10 @@ const runtimeFileLimit = 8192;
 
 /** Descriptors kept free for other uses, including the monitoring port and outgoing connections. */
 const spareDescriptors = 16;
-/** An operator can raise the limit of a running process, so a limit that was reached is read again after this time. */
+/**
+ * An operator can raise the limit of a running process, so a limit that was reached is read again
+ * after this time.
+ */
 const limitValidMillis = 1000;
 
 let known: { readonly limit: number; readonly atMillis: number } | null = null;
@@ -24,7 +28,10 @@ export function descriptorLimit(): number {
   return known.limit;
 }
 
-/** Whether all descriptors but the spare ones are in use. The system always assigns the lowest free number. */
+/**
+ * Whether all descriptors but the spare ones are in use. The system always assigns the lowest free
+ * number.
+ */
 export function isSpare(descriptor: number): boolean {
   if (!system.hasDescriptorLimit || descriptor < descriptorLimit() - spareDescriptors) {
     return false;
@@ -92,12 +99,17 @@ export class OpenLimit {
     };
   }
 
-  /** Call after closing a file, so that its descriptor is reserved again before a socket takes it. */
+  /**
+   * Call after closing a file, so that its descriptor is reserved again before a socket takes it.
+   */
   closed(): void {
     this.#keep();
   }
 
-  /** Returns the result of `open`. If descriptors have run out, frees one and retries for as long as that is possible. */
+  /**
+   * Returns the result of `open`. If descriptors have run out, frees one and retries for as long as
+   * that is possible.
+   */
   within<T>(open: () => T): T {
     if (!this.hasFree()) {
       this.#evictOne();
@@ -134,7 +146,10 @@ export class OpenLimit {
     return this.#waiters.values().some((giveUp) => giveUp()) || this.releaseKept();
   }
 
-  /** Adjusts the reserve to the requested size, or to as many descriptors as the system currently grants. */
+  /**
+   * Adjusts the reserve to the requested size, or to as many descriptors as the system currently
+   * grants.
+   */
   #keep(): void {
     while (this.#kept.length > this.#wanted) {
       this.releaseKept();

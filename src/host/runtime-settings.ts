@@ -1,5 +1,6 @@
-// Applies the settings of runtime-settings.sh to the executable. The runtime reads them only from the environment at startup, so the
-// executable replaces itself once, with the same process ID. It does so only where nothing else about the process would change.
+// Applies the settings of runtime-settings.sh to the executable. The runtime reads them only from
+// the environment at startup, so the executable replaces itself once, with the same process ID. It
+// does so only where nothing else about the process would change.
 
 import { FFIType, ptr } from "bun:ffi";
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
@@ -23,7 +24,10 @@ const setDescriptorFlags = 2;
 /** The descriptors that the runtime opens for itself. */
 const runtimeFile = /^(?:anon_inode:|\/dev\/urandom$|\/proc\/\d+\/)/;
 
-/** Returns only if the process continues with the settings that it has. Setting the JIT threshold prevents the restart. */
+/**
+ * Returns only if the process continues with the settings that it has. Setting the JIT threshold
+ * prevents the restart.
+ */
 export function restartWithRuntimeSettings(): void {
   if (!Bun.isStandaloneExecutable || !system.isLinux || jitThreshold in process.env) {
     return;
@@ -35,11 +39,15 @@ export function restartWithRuntimeSettings(): void {
       replaceProcess(path, missing.map(([name, value]) => `${name}=${value}\0`).join(""));
     }
   } catch {
-    // /proc may be missing, or a sandbox may forbid the call. The server is then only a little slower.
+    // /proc may be missing, or a sandbox may forbid the call. The server is then only a little
+    // slower.
   }
 }
 
-/** A path of this executable that gives the process its present name, which is that of a link if it was started through one. */
+/**
+ * A path of this executable that gives the process its present name, which is that of a link if it
+ * was started through one.
+ */
 function invokedPath(): string | undefined {
   const { argv0, execPath } = process;
   const name = readFileSync("/proc/self/comm", "utf8").slice(0, -1);
@@ -62,7 +70,10 @@ function inheritedDescriptors(): number[] {
     });
 }
 
-/** Calls the C library, because `process.execve` closes inherited descriptors. They may refer to a lock, or the file of `-c <(...)`. */
+/**
+ * Calls the C library, because `process.execve` closes inherited descriptors. They may refer to a
+ * lock, or the file of `-c <(...)`.
+ */
 function replaceProcess(path: string, variables: string): void {
   const { i32, ptr: pointer } = FFIType;
   const library = cFunctions({
@@ -86,7 +97,10 @@ function replaceProcess(path: string, variables: string): void {
   }
 }
 
-/** Turns null-terminated words into a null-terminated array of pointers. The words follow it in the same buffer, which keeps them alive. */
+/**
+ * Turns null-terminated words into a null-terminated array of pointers. The words follow it in the
+ * same buffer, which keeps them alive.
+ */
 function wordList(words: Uint8Array): Uint8Array {
   const starts: number[] = [];
   for (let at = 0; at < words.length; at = words.indexOf(0, at) + 1 || words.length) {

@@ -1,5 +1,5 @@
-// Counts the threads of the runtime's pool that name lookups and password checks may occupy, so that disk I/O uses that pool only while
-// it cannot have to wait for them (decision 0089).
+// Counts the threads of the runtime's pool that name lookups and password checks may occupy, so
+// that disk I/O uses that pool only while it cannot have to wait for them (decision 0089).
 
 /** Disk I/O leaves the runtime's pool unless this many of its threads are free of other work. */
 const minStorageThreads = 64;
@@ -9,7 +9,10 @@ const poolThreads: number = Number(process.env["UV_THREADPOOL_SIZE"] ?? 0);
 /** The number of running jobs for each key. */
 const jobs: Map<unknown, number> = new Map();
 
-/** Returns `job`, which may occupy a thread until it settles. Jobs with one key share a thread, as the dials of one name do. */
+/**
+ * Returns `job`, which may occupy a thread until it settles. Jobs with one key share a thread, as
+ * the dials of one name do.
+ */
 export function occupyingThread<T>(job: Promise<T>, key: unknown = job): Promise<T> {
   const release = (): void => {
     const left = (jobs.get(key) ?? 0) - 1;

@@ -1,10 +1,14 @@
-// Runs the periodic housekeeping of a process on one timer. Each task is due at the multiples of its interval, so that the tasks share
-// their wake-ups. While the process is at rest, no task runs more often than once a second.
+// Runs the periodic housekeeping of a process on one timer. Each task is due at the multiples of
+// its interval, so that the tasks share their wake-ups. While the process is at rest, no task runs
+// more often than once a second.
 
 import { Timer, type TimerSource } from "../base/timer.ts";
 
 const restIntervalMillis = 1000;
-/** A process is busy from this many turns, or this much CPU time, within `restIntervalMillis`. Heartbeats alone stay below both. */
+/**
+ * A process is busy from this many turns, or this much CPU time, within `restIntervalMillis`.
+ * Heartbeats alone stay below both.
+ */
 const busyTurns = 64;
 const busyCpuMillis = 50;
 

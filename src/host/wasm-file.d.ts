@@ -1,4 +1,5 @@
-// Declares the type of a .wasm file imported as a file: its path, on disk or inside the compiled executable.
+// Declares the type of a .wasm file imported as a file: its path, on disk or inside the compiled
+// executable.
 
 declare module "*.wasm" {
   const path: string;

@@ -1,4 +1,5 @@
-// Finds the WASM modules beside the sources or inside the compiled program, and compiles the ones that this CPU can run.
+// Finds the WASM modules beside the sources or inside the compiled program, and compiles the ones
+// that this CPU can run.
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -21,8 +22,8 @@ export const compressionModule = (): WebAssembly.Module =>
 export const cipherModule = (): WebAssembly.Module => compiled(cipher, cipherScalar);
 
 /**
- * For a module whose large functions contain a few SIMD instructions. The ahead-of-time compiler does not optimize a function that has
- * any, so the scalar build is then the faster one.
+ * For a module whose large functions contain a few SIMD instructions. The ahead-of-time compiler
+ * does not optimize a function that has any, so the scalar build is then the faster one.
  */
 function compiledWithSparseSimd(path: string, scalarPath: string): WebAssembly.Module {
   return compiled(isAheadOfTime ? scalarPath : path, scalarPath);

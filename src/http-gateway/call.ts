@@ -1,4 +1,5 @@
-// Represents one authenticated request: its validated parameters, its body, and the resources that end with its response.
+// Represents one authenticated request: its validated parameters, its body, and the resources that
+// end with its response.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Host } from "../ports/host.ts";

@@ -1,5 +1,6 @@
-// Implements the NATS connection of an HTTP caller, over an in-process pipe. Unrelated requests share it, so it rejects anything
-// for which the server would close it. Every method rejects with HttpFailure.
+// Implements the NATS connection of an HTTP caller, over an in-process pipe. Unrelated requests
+// share it, so it rejects anything for which the server would close it. Every method rejects with
+// HttpFailure.
 
 import { unreachable } from "../base/assert.ts";
 import { concatBytes } from "../base/bytes.ts";
@@ -70,7 +71,10 @@ export interface CallerConnectionDeps {
 
 export interface Receiver {
   add(message: ReceivedMessage): void;
-  /** The connection is closing. If the gateway closes it, the receiver can still send a last message. */
+  /**
+   * The connection is closing. If the gateway closes it, the receiver can still send a last
+   * message.
+   */
   fail(failure: HttpFailure): void;
 }
 
@@ -205,7 +209,10 @@ export class CallerConnection {
     return { [Symbol.dispose]: unsubscribe };
   }
 
-  /** Uses the private inbox prefix in the user's permissions, if there is one. A grant's prefix is the last in the list. */
+  /**
+   * Uses the private inbox prefix in the user's permissions, if there is one. A grant's prefix is
+   * the last in the list.
+   */
   newInbox(): string {
     const { clients, host } = this.#deps;
     const own = clients
@@ -382,7 +389,10 @@ export class CallerConnection {
   }
 }
 
-/** Whether the message can be a status from the server. A stored message may have a status line too, but has a reply subject. */
+/**
+ * Whether the message can be a status from the server. A stored message may have a status line too,
+ * but has a reply subject.
+ */
 export function isStatus({ header, payload, reply }: ReceivedMessage): boolean {
   return header.length > 0 && payload.length === 0 && reply === "";
 }

@@ -1,5 +1,6 @@
-// Finds out whether the server has accepted each operation of a connection. A PING follows every operation, so an error belongs to
-// the operation whose PONG is next. A PING can overtake a publish that a rate limit delays, and is then repeated.
+// Finds out whether the server has accepted each operation of a connection. A PING follows every
+// operation, so an error belongs to the operation whose PONG is next. A PING can overtake a publish
+// that a rate limit delays, and is then repeated.
 
 import { Timer } from "../base/timer.ts";
 import { goQuote } from "../formats/go-quote.ts";
@@ -26,7 +27,10 @@ export class Confirmations {
   readonly #deps: ConfirmationsDeps;
   /** One entry for each unanswered PING, oldest first. */
   readonly #pings: { readonly operation: Operation; readonly sentMillis: number }[] = [];
-  /** The operations that may still be in the backlog of a rate limit, although their first PONG has arrived. */
+  /**
+   * The operations that may still be in the backlog of a rate limit, although their first PONG has
+   * arrived.
+   */
   readonly #overtaken: Set<Operation> = new Set();
   readonly #toRepeat: Operation[] = [];
   readonly #timer = new Timer();
@@ -61,7 +65,8 @@ export class Confirmations {
     const named = [...new Set(next).union(this.#overtaken)].filter(({ subjects }) =>
       subjects.some((subject) => failure.message.includes(goQuote(subject))),
     );
-    // If the error cannot be assigned to one operation, each candidate fails, although it may have been accepted.
+    // If the error cannot be assigned to one operation, each candidate fails, although it may have
+    // been accepted.
     const mayBeStored = named.length !== 1 && failure.status === 403;
     for (const operation of named.length > 0 ? named : next) {
       operation.settle(new HttpFailure(failure.status, failure.message, { mayBeStored }));

@@ -1,4 +1,5 @@
-// Defines the failure that ends a request, and translates the errors of the NATS protocol and the JetStream API into it.
+// Defines the failure that ends a request, and translates the errors of the NATS protocol and the
+// JetStream API into it.
 
 import { violation } from "../protocol/violation.ts";
 

@@ -1,4 +1,5 @@
-// Takes an HTTP request through the gateway: the origin check, routing, the login, the route's handler and the response.
+// Takes an HTTP request through the gateway: the origin check, routing, the login, the route's
+// handler and the response.
 
 import { apiErrorCode } from "../client/api-request.ts";
 import { isDirectRequest, parseOrigin } from "../formats/http-origin.ts";

@@ -1,5 +1,5 @@
-// Sends the JetStream requests that several routes share, as the caller. Any subscriber of the account can forge a response, so
-// responses are validated like other input.
+// Sends the JetStream requests that several routes share, as the caller. Any subscriber of the
+// account can forge a response, so responses are validated like other input.
 
 import { utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -68,7 +68,10 @@ export async function callApi(call: Call, operation: string, body?: object): Pro
   return new Fields(await requestJson(call, { subject: `$JS.API.${operation}`, payload }));
 }
 
-/** Replaces "no responders" with 404 if an info request shows that the stream or consumer does not exist. */
+/**
+ * Replaces "no responders" with 404 if an info request shows that the stream or consumer does not
+ * exist.
+ */
 export async function explained(
   call: Call,
   error: unknown,

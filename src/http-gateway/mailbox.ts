@@ -1,5 +1,5 @@
-// Passes the messages of a subscription to the one task that awaits them. Its owner bounds it, by pausing the connection or by
-// requesting only a batch.
+// Passes the messages of a subscription to the one task that awaits them. Its owner bounds it, by
+// pausing the connection or by requesting only a batch.
 
 import type { ReceivedMessage } from "../client/client-connection.ts";
 import { HttpFailure } from "./http-failure.ts";
@@ -39,7 +39,10 @@ export class Mailbox {
     this.#wake?.();
   }
 
-  /** Resolves with at least one message. Rejects with the failure after the last message has been taken. */
+  /**
+   * Resolves with at least one message. Rejects with the failure after the last message has been
+   * taken.
+   */
   async take(): Promise<readonly ReceivedMessage[]> {
     while (this.#messages.length === 0) {
       if (this.#failure !== null) {

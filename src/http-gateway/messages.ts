@@ -50,7 +50,9 @@ function capitalized(name: string): string {
     .join("-");
 }
 
-/** Returns a reply's headers with the prefix `NatsH-`, so that none of them has an effect in HTTP. */
+/**
+ * Returns a reply's headers with the prefix `NatsH-`, so that none of them has an effect in HTTP.
+ */
 export function responseHeaders(block: Uint8Array): Record<string, string[]> {
   const fields = new Map<string, string[]>();
   let [bytes, count, omitted] = [0, 0, 0];

@@ -1,4 +1,5 @@
-// Defines the parameters of paths, queries and headers. One definition both validates a value and describes it in OpenAPI.
+// Defines the parameters of paths, queries and headers. One definition both validates a value and
+// describes it in OpenAPI.
 
 import type { JsonObject } from "../formats/json-fields.ts";
 

@@ -1,4 +1,5 @@
-// Sends pull requests to one consumer, one at a time, and separates its deliveries from its status messages.
+// Sends pull requests to one consumer, one at a time, and separates its deliveries from its status
+// messages.
 
 import { utf8Length } from "../base/text.ts";
 import { nanosPerMilli } from "../base/time-units.ts";

@@ -1,5 +1,6 @@
-// Sends the messages of a stream as events that any server can resume. An event's ID is the message's sequence and the stream's
-// creation time, which reveals a stream that was deleted and created again.
+// Sends the messages of a stream as events that any server can resume. An event's ID is the
+// message's sequence and the stream's creation time, which reveals a stream that was deleted and
+// created again.
 
 import { parseGoTime } from "../formats/go-time.ts";
 import { lastSequenceOf } from "./account-streams.ts";
@@ -67,7 +68,8 @@ export async function resumableEvents(call: Call, feed: Feed): Promise<Reply> {
 
 /**
  * Whether a message from the sequence `first` on may have been removed. A stream does not record
- * whether that was an overwritten value or a deletion marker. `pending` messages are known to exist.
+ * whether that was an overwritten value or a deletion marker. `pending` messages are known to
+ * exist.
  */
 async function mayHaveGap(
   call: Call,
@@ -108,7 +110,8 @@ async function positionOf(
       lastSequence,
     };
   }
-  // An unreplicated stream that ends before the event has lost messages. The info of a replicated one may just be stale.
+  // An unreplicated stream that ends before the event has lost messages. The info of a replicated
+  // one may just be stale.
   const isRewound =
     Number(seen) > lastSequence && fieldsAt(info, "config").number("num_replicas", 1) === 1;
   const isReset = seenCreated !== created || isRewound;

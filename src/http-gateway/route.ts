@@ -1,4 +1,5 @@
-// Defines a route, from which both the router and the OpenAPI description are built, and the replies that it can give.
+// Defines a route, from which both the router and the OpenAPI description are built, and the
+// replies that it can give.
 
 import type { WebResponse } from "../ports/http.ts";
 import type { Call } from "./call.ts";

@@ -1,5 +1,5 @@
-// Finds the route of a request and validates its parameters. The path is matched before it is decoded, so that an escaped slash
-// cannot change the route.
+// Finds the route of a request and validates its parameters. The path is matched before it is
+// decoded, so that an escaped slash cannot change the route.
 
 import { TrieRouter } from "hono/router/trie-router";
 import type { WebRequest } from "../ports/http.ts";
@@ -69,7 +69,9 @@ export function matchRequest({ method, headers, path, query }: WebRequest): Matc
   return { route, given, authorization: headers.get("authorization") ?? inQuery };
 }
 
-/** A write must not ignore its condition, or store the rest of a resumed upload as the whole value. */
+/**
+ * A write must not ignore its condition, or store the rest of a resumed upload as the whole value.
+ */
 function checkWriteHeaders(route: Route, headers: WebRequest["headers"], given: Arguments): void {
   if (route.body !== undefined && headers.has("content-range")) {
     throw new HttpFailure(400, "Content-Range is not supported: send the whole body");
@@ -88,7 +90,10 @@ function checkWriteHeaders(route: Route, headers: WebRequest["headers"], given: 
   }
 }
 
-/** Adds the parameters to `given`, and returns the credentials. Unknown names are errors, because one may be a misspelled condition. */
+/**
+ * Adds the parameters to `given`, and returns the credentials. Unknown names are errors, because
+ * one may be a misspelled condition.
+ */
 function readQuery(route: Route, query: string, given: Map<ParameterName, string>): string {
   let authorization = "";
   for (const [key, value] of new URLSearchParams(query)) {

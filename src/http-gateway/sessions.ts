@@ -1,5 +1,6 @@
-// Logs callers in, and keeps their connections. Requests with the same credentials and address share a session, so that they cost
-// one login and have one rate limit. An event stream has a session of its own.
+// Logs callers in, and keeps their connections. Requests with the same credentials and address
+// share a session, so that they cost one login and have one rate limit. An event stream has a
+// session of its own.
 
 import { utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -132,7 +133,9 @@ export class Session {
 
 export class Sessions {
   readonly #deps: SessionsDeps;
-  /** The key contains a digest of the credentials, so that lookup timing reveals nothing about them. */
+  /**
+   * The key contains a digest of the credentials, so that lookup timing reveals nothing about them.
+   */
   readonly #shared: Map<string, Session> = new Map();
   readonly #exclusive: Set<Session> = new Set();
   /** Formerly shared sessions that finish their requests. */
@@ -209,7 +212,10 @@ export class Sessions {
     }
   }
 
-  /** Rejects new requests and ends the event streams. Resolves when the other requests have finished. */
+  /**
+   * Rejects new requests and ends the event streams. Resolves when the other requests have
+   * finished.
+   */
   drain(): Promise<void> {
     this.#drained ??= Promise.withResolvers();
     this.#sweeping.close();
@@ -325,7 +331,10 @@ export class Sessions {
   }
 }
 
-/** Returns the fields of CONNECT. A value without a scheme is a token, because Synadia's client sends it that way. */
+/**
+ * Returns the fields of CONNECT. A value without a scheme is a token, because Synadia's client
+ * sends it that way.
+ */
 function credentialsOf(authorization: string, isUserJwt: SessionsDeps["isUserJwt"]): Credentials {
   if (authorization === "") {
     return {};

@@ -1,5 +1,5 @@
-// Reads and writes objects in the layout of the official clients: chunks under a unique ID, and then one message with the info.
-// Only a few chunks are in memory at a time.
+// Reads and writes objects in the layout of the official clients: chunks under a unique ID, and
+// then one message with the info. Only a few chunks are in memory at a time.
 
 import { required } from "../base/assert.ts";
 import { freeBuffer, utf8Text } from "../base/bytes.ts";
@@ -331,7 +331,8 @@ export class StoredObject {
         const stored = store(call, this.#stream, { subject, payload }).catch(asFailure);
         // A chunk in flight can survive a collection, so its memory is freed explicitly.
         inFlight.push(stored.finally(() => freeIfWhole(payload)));
-        // The server rejects a chunk that waits too long for a rate limit, so the window opens gradually.
+        // The server rejects a chunk that waits too long for a rate limit, so the window opens
+        // gradually.
         await awaitAllBut(
           call.connection.isThrottled ? 0 : Math.min(chunks >> 2, maxChunksInFlight - 1),
         );
@@ -344,7 +345,10 @@ export class StoredObject {
     return { size, chunks, digest: digestOf(hasher) };
   }
 
-  /** Replaces the info by compare-and-set, so that exactly the replaced version loses its chunks. Returns the new revision. */
+  /**
+   * Replaces the info by compare-and-set, so that exactly the replaced version loses its chunks.
+   * Returns the new revision.
+   */
   async #commit(info: object, known: ObjectInfo | null): Promise<number> {
     let former = known;
     for (let attempt = 1; ; attempt++) {
@@ -379,7 +383,10 @@ export class StoredObject {
   }
 }
 
-/** Moves the bytes to a new object. A chunk that has waited in its batch may already be too old for a young collection. */
+/**
+ * Moves the bytes to a new object. A chunk that has waited in its batch may already be too old for
+ * a young collection.
+ */
 function moved(bytes: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = bytes;
   return buffer instanceof ArrayBuffer
@@ -407,7 +414,9 @@ function normalDigest(digest: string): string {
     .replaceAll("/", "_");
 }
 
-/** Frees each part, because one that has waited for the stream is too old for a young collection. */
+/**
+ * Frees each part, because one that has waited for the stream is too old for a young collection.
+ */
 async function* chunksOf(call: Call, chunkBytes: number): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   let chunk = new Uint8Array(chunkBytes);
   let filled = 0;

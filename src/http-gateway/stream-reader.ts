@@ -1,5 +1,5 @@
-// Reads a stream in order through an ephemeral consumer, with at most one batch in memory. If a delivery or the consumer is lost,
-// the read fails, and the HTTP caller resumes it.
+// Reads a stream in order through an ephemeral consumer, with at most one batch in memory. If a
+// delivery or the consumer is lost, the read fails, and the HTTP caller resumes it.
 
 import { newNuid } from "../base/ids.ts";
 import { nanosPerMilli } from "../base/time-units.ts";

@@ -1,4 +1,5 @@
-// Builds the responses that are produced only as fast as the caller reads them: server-sent events and downloads.
+// Builds the responses that are produced only as fast as the caller reads them: server-sent events
+// and downloads.
 
 import { containedError } from "../base/input-guard.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -21,7 +22,10 @@ export function eventText(name: string, data: object, id = ""): string {
   return `event: ${name}\n${id && `id: ${id}\n`}data: ${JSON.stringify(data)}\n\n`;
 }
 
-/** An event stream that ends at once. EventSource reconnects after it, which it never does after an error status. */
+/**
+ * An event stream that ends at once. EventSource reconnects after it, which it never does after an
+ * error status.
+ */
 export function retryReply(failure: HttpFailure): Reply {
   return { status: 200, body: preamble + closedEvent(failure), headers: eventHeaders };
 }
@@ -39,7 +43,10 @@ export function containedFailure({ log }: Host, error: unknown): HttpFailure {
   return new HttpFailure(500, "internal error");
 }
 
-/** `next` resolves with the text of any number of events. When it rejects, the stream ends with the event `closed`. */
+/**
+ * `next` resolves with the text of any number of events. When it rejects, the stream ends with the
+ * event `closed`.
+ */
 export function eventReply(call: Call, first: string, next: () => Promise<string>): Reply {
   const wanted = call.number("idleHeartbeat") || maxCommentMillis;
   const commentMillis = Math.min(Math.max(wanted, minCommentMillis), maxCommentMillis);
@@ -74,7 +81,10 @@ export function eventReply(call: Call, first: string, next: () => Promise<string
   return { body, headers: eventHeaders };
 }
 
-/** A failure before the first part gets an error status. A later one resets the connection, so the body cannot look complete. */
+/**
+ * A failure before the first part gets an error status. A later one resets the connection, so the
+ * body cannot look complete.
+ */
 export async function downloadBody(
   call: Call,
   parts: AsyncIterator<Uint8Array>,

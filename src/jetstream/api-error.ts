@@ -1,4 +1,5 @@
-// Defines every numbered JetStream API error that the server sends, in one table: its status code, the error code that clients check, and its text.
+// Defines every numbered JetStream API error that the server sends, in one table: its status code,
+// the error code that clients check, and its text.
 
 export interface ApiError {
   readonly code: number;
@@ -6,12 +7,15 @@ export interface ApiError {
   readonly description: string;
 }
 
-/** The error text for a stored message that the disk cannot deliver at the moment. The client should retry. */
+/**
+ * The error text for a stored message that the disk cannot deliver at the moment. The client should
+ * retry.
+ */
 export const unreadableNow = "messages can not be read now, try again later";
 
 /**
- * Sorted by error code. Each row is the three-digit status, the five-digit error code and the text. The caller fills in the
- * placeholders in braces.
+ * Sorted by error code. Each row is the three-digit status, the five-digit error code and the text.
+ * The caller fills in the placeholders in braces.
  */
 const table = {
   accountResourcesExceeded: "400 10002 resource limits exceeded for account",
@@ -233,7 +237,10 @@ const table = {
 
 type Table = typeof table;
 
-/** A text with placeholders becomes a function with one parameter for each; a text without any becomes a constant error. */
+/**
+ * A text with placeholders becomes a function with one parameter for each; a text without any
+ * becomes a constant error.
+ */
 type Refusal<Text> = Text extends `${string}{${string}}${string}{${string}}${string}`
   ? (first: string, second: string) => ApiError
   : Text extends `${string}{${string}}${string}`
@@ -242,7 +249,9 @@ type Refusal<Text> = Text extends `${string}{${string}}${string}{${string}}${str
 
 type ApiErrors = { readonly [Name in keyof Table]: Refusal<Table[Name]> };
 
-/** The errors by name, for example `apiErrors.streamNotFound` or `apiErrors.invalidJson(reason)`. */
+/**
+ * The errors by name, for example `apiErrors.streamNotFound` or `apiErrors.invalidJson(reason)`.
+ */
 export const apiErrors: ApiErrors = Object.fromEntries(
   Object.entries(table).map(([name, row]) => [name, refusalOf(row)]),
 ) as ApiErrors;

@@ -1,5 +1,6 @@
-// Manages the metadata that records which API level a stream or consumer requires. The level is stored at creation, reported in
-// API replies together with the server's version, and checked again after a restart.
+// Manages the metadata that records which API level a stream or consumer requires. The level is
+// stored at creation, reported in API replies together with the server's version, and checked again
+// after a restart.
 
 import { extensionKeys, isStatusKey } from "../formats/extension-keys.ts";
 import { zeroTimeNanos } from "../formats/go-time.ts";
@@ -49,7 +50,9 @@ function levelOfConsumer(config: ConsumerConfig): number {
   return pauses || hasPriority ? levelOf.v2_11 : 0;
 }
 
-/** The metadata to store: it has the required level, and none of the keys that only replies carry. */
+/**
+ * The metadata to store: it has the required level, and none of the keys that only replies carry.
+ */
 function storedMetadata(metadata: Metadata | null, level: number): Metadata {
   return { ...withoutReplyKeys(metadata ?? {}), [requiredLevel]: String(level) };
 }

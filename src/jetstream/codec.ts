@@ -1,5 +1,5 @@
-// Describes a binary format once for both directions. A record is its fields in the order of its table, so that order is part of
-// the format on disk and on the wire.
+// Describes a binary format once for both directions. A record is its fields in the order of its
+// table, so that order is part of the format on disk and on the wire.
 
 import { assert } from "../base/assert.ts";
 import { nameOfStored, storedName } from "../base/latin1-text.ts";
@@ -41,7 +41,10 @@ export const number: Codec<number> = {
   read: (reader) => reader.number(),
 };
 
-/** A limit of up to 64 bits. Any value from 2^53 - 1 on means "no limit", and is written and read as that number. */
+/**
+ * A limit of up to 64 bits. Any value from 2^53 - 1 on means "no limit", and is written and read as
+ * that number.
+ */
 export const limit: Codec<number> = {
   write: (writer, value) => writer.number(Math.min(value, Number.MAX_SAFE_INTEGER)),
   read: (reader) => {

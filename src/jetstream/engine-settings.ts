@@ -24,10 +24,15 @@ export interface EngineSettings {
   /** 0 means no limit. */
   readonly maxAckPending: number;
   readonly maxRequestBatch: number;
-  /** The most consumers of a stream if neither the stream nor its account sets a limit; 0 or less means no limit. */
+  /**
+   * The most consumers of a stream if neither the stream nor its account sets a limit; 0 or less
+   * means no limit.
+   */
   readonly defaultMaxConsumers: number;
   readonly duplicateWindowNanos: bigint;
-  /** Whether info replies repeat the status of Midge's extensions in the configuration's metadata. */
+  /**
+   * Whether info replies repeat the status of Midge's extensions in the configuration's metadata.
+   */
   readonly hasStatusInMetadata: boolean;
   readonly requiredGuarantees: readonly GuaranteeRule[];
   /** Whether unreplicated file streams sync a message before they acknowledge it. */

@@ -1,5 +1,6 @@
-// Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's writes together, and shuts down
-// in order. Streams, consumers and the API are implemented elsewhere.
+// Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's
+// writes together, and shuts down in order. Streams, consumers and the API are implemented
+// elsewhere.
 
 import { atOnce, type Gradual, runWithin } from "../base/gradual.ts";
 import type { HistogramView } from "../base/histogram.ts";
@@ -66,13 +67,17 @@ interface EngineDeps
   readonly natsHashOf: NatsHashOf;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /**
-   * Fetches an account that is not loaded. It may exist once the promise resolves. Returns null if there is no resolver to ask.
+   * Fetches an account that is not loaded. It may exist once the promise resolves. Returns null if
+   * there is no resolver to ask.
    */
   readonly fetchAccount?: ApiContext["fetchAccount"];
   readonly flushLinksTo?: ApiContext["flushLinksTo"];
   /** The memory streams of the previous engine. Recovery takes them out of the set. */
   readonly keptStreams?: Set<KeptStream>;
-  /** Called when a write has failed for lack of space. The engine keeps running, but only a restart ends the failure. */
+  /**
+   * Called when a write has failed for lack of space. The engine keeps running, but only a restart
+   * ends the failure.
+   */
   readonly onOutOfStorage: () => void;
   /** Whether the store's volume is out of space for all streams. */
   readonly isStorageFull: () => boolean;
@@ -104,7 +109,10 @@ export class Engine {
   readonly #recovered: PromiseWithResolvers<void> = Promise.withResolvers();
   /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
-  /** The accounts that the current change has yet to reach. One may be dropped while an earlier one is being recovered. */
+  /**
+   * The accounts that the current change has yet to reach. One may be dropped while an earlier one
+   * is being recovered.
+   */
   #unapplied: Map<string, Tenant> = new Map();
   #settings: EngineSettings;
   /** The recovery at startup, or of an account that was enabled later, while it is in progress. */
@@ -207,7 +215,10 @@ export class Engine {
     return this.#accounts.get(name) ?? null;
   }
 
-  /** Returns the configuration of the stream that stores this subject, on whichever server of the cluster. */
+  /**
+   * Returns the configuration of the stream that stores this subject, on whichever server of the
+   * cluster.
+   */
   configOn(account: string, subject: string): StreamConfig | null {
     const index = this.#cluster?.configsOf(account) ?? this.account(account)?.host.claims;
     return index?.configs.get(index.ownerOf(subject)) ?? null;
@@ -238,7 +249,10 @@ export class Engine {
 
   // --- lifecycle
 
-  /** Recovers all streams, then accepts messages and requests. `onReady` is called at that point, possibly synchronously. */
+  /**
+   * Recovers all streams, then accepts messages and requests. `onReady` is called at that point,
+   * possibly synchronously.
+   */
   start(onReady: () => void): void {
     if (this.#cluster === null && !this.#deps.isOperatorMode) {
       this.#checkReservations();
@@ -273,12 +287,18 @@ export class Engine {
     );
   }
 
-  /** Transfers this server's leaderships where possible, while it keeps serving. Null on a standalone server. */
+  /**
+   * Transfers this server's leaderships where possible, while it keeps serving. Null on a
+   * standalone server.
+   */
   handOver(): Promise<void> | null {
     return this.#cluster?.handOver() ?? null;
   }
 
-  /** Stops the consumers, makes all writes durable and closes the files. Unreplicated memory streams are added to `kept`. */
+  /**
+   * Stops the consumers, makes all writes durable and closes the files. Unreplicated memory streams
+   * are added to `kept`.
+   */
   async stop(kept?: Set<KeptStream>): Promise<void> {
     if (this.#isStopped) {
       return;
@@ -345,8 +365,8 @@ export class Engine {
   }
 
   /**
-   * Opens new accounts and updates the limits of existing ones. Runs after startup recovery and earlier account changes,
-   * including the closing of streams; `tenants` is evaluated only then.
+   * Opens new accounts and updates the limits of existing ones. Runs after startup recovery and
+   * earlier account changes, including the closing of streams; `tenants` is evaluated only then.
    */
   applyTenants(tenants: () => readonly Tenant[]): Promise<void> {
     return this.#serially(async () => {
@@ -398,7 +418,8 @@ export class Engine {
       }
     } finally {
       this.#recovery = null;
-      // A server that stops has only some of the streams, so it must not answer the requests that wait.
+      // A server that stops has only some of the streams, so it must not answer the requests that
+      // wait.
       if (!this.#isStopped) {
         account.recovery = null;
         resolve();
@@ -421,7 +442,10 @@ export class Engine {
     }
   }
 
-  /** Only for configured accounts on a standalone server. A cluster has more storage, and a pushed JWT must not prevent a start. */
+  /**
+   * Only for configured accounts on a standalone server. A cluster has more storage, and a pushed
+   * JWT must not prevent a start.
+   */
   #checkReservations(): void {
     const enabled = [...this.#accounts.values()].filter(({ isEnabled }) => isEnabled);
     const limits = enabled.map(({ resources }) => resources.granted);
@@ -495,7 +519,10 @@ export class Engine {
     });
   }
 
-  /** A stream that is half open can be closed only once it is listed. The remaining consumers and streams are skipped. */
+  /**
+   * A stream that is half open can be closed only once it is listed. The remaining consumers and
+   * streams are skipped.
+   */
   #finishRecovery(): void {
     if (this.#recovery !== null) {
       atOnce(this.#recovery);
@@ -539,7 +566,10 @@ export class Engine {
     }
   }
 
-  /** Called repeatedly while the account's hub is unreachable. Transfers the leadership of its streams to other servers. */
+  /**
+   * Called repeatedly while the account's hub is unreachable. Transfers the leadership of its
+   * streams to other servers.
+   */
   unlinked(account: string): void {
     this.#cluster?.transferLeadershipsOf(account);
   }
@@ -654,7 +684,10 @@ export class Engine {
     this.#systemAdvisories.outOfStorage(this.#deps.serverName, this.#deps.serverId, stream);
   }
 
-  /** The reason of a failure that more space would cure, or null. A full disk outlasts its stream, because shared files fail too. */
+  /**
+   * The reason of a failure that more space would cure, or null. A full disk outlasts its stream,
+   * because shared files fail too.
+   */
   get spaceFailure(): string | null {
     return (
       this.#fullReason ?? this.failures.find(({ reason }) => lacksSpace(reason))?.reason ?? null

@@ -1,5 +1,5 @@
-// Finds the guarantees that an update removes, and those that the server requires and a stream lacks. They are chosen in metadata,
-// which a tool that does not know it drops from an update.
+// Finds the guarantees that an update removes, and those that the server requires and a stream
+// lacks. They are chosen in metadata, which a tool that does not know it drops from an update.
 
 import { type StreamGuarantee, streamGuarantees } from "../base/stream-guarantee.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
@@ -79,7 +79,10 @@ function removalText(name: string, needs: string): string {
   return `an update removed the guarantee ${name}, which needs ${needs}`;
 }
 
-/** Describes the first guarantee that the server requires of the stream and that its configuration lacks, or returns null. */
+/**
+ * Describes the first guarantee that the server requires of the stream and that its configuration
+ * lacks, or returns null.
+ */
 export function unmetRequirement(
   account: string,
   config: StreamConfig,

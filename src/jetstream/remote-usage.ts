@@ -1,5 +1,5 @@
-// Counts the bytes that tiered streams keep in the object store, and enforces the account's and the server's limits on them. A
-// stream counts once, however many replicas it has.
+// Counts the bytes that tiered streams keep in the object store, and enforces the account's and the
+// server's limits on them. A stream counts once, however many replicas it has.
 
 /** The usage of all streams of an account, or of a server's JetStream cluster. */
 export class RemoteTotals {

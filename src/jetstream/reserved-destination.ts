@@ -1,5 +1,6 @@
-// Recognises subjects on which a message is a command to the server. JetStream publishes without permission checks, so it never
-// sends to such a subject when a user chose it: that would make a request which the user may not be allowed to make.
+// Recognises subjects on which a message is a command to the server. JetStream publishes without
+// permission checks, so it never sends to such a subject when a user chose it: that would make a
+// request which the user may not be allowed to make.
 
 import {
   gatewayReplyPrefix,

@@ -1,5 +1,5 @@
-// Enforces the storage limits of the server and of each account. It counts the bytes that streams store locally and the bytes that they
-// reserve with `max_bytes`.
+// Enforces the storage limits of the server and of each account. It counts the bytes that streams
+// store locally and the bytes that they reserve with `max_bytes`.
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
@@ -21,7 +21,9 @@ export interface AccountUsageLimits {
   readonly maxBytesRequired: boolean;
   /** The limit on the objects of tiered streams. Omitted means no limit. */
   readonly maxRemoteBytes?: number;
-  /** Limits by tier: "R1" for streams with one replica, and so on. If set, the limits above are 0. */
+  /**
+   * Limits by tier: "R1" for streams with one replica, and so on. If set, the limits above are 0.
+   */
   readonly tiers?: Readonly<Record<string, AccountUsageLimits>>;
 }
 
@@ -66,7 +68,10 @@ const noAmounts: Readonly<Amounts> = { memory: 0, file: 0 };
 export class ServerResources {
   readonly used: Amounts = { memory: 0, file: 0 };
   readonly reserved: Amounts = { memory: 0, file: 0 };
-  /** The part of `used.memory` that is in the process's memory. Replicas without write caching are stored in files. */
+  /**
+   * The part of `used.memory` that is in the process's memory. Replicas without write caching are
+   * stored in files.
+   */
   residentBytes = 0;
   readonly remote: RemoteTotals = new RemoteTotals();
   readonly max: Amounts;
@@ -190,7 +195,10 @@ export class AccountResources {
 /** The disk space of one stream: that of its volume, or of a quorum of its replicas. */
 export type StreamSpace = Pick<DiskBudget, "roomBytes" | "availableFor">;
 
-/** Counts the bytes that one stream stores and reserves towards the totals of its account and the server. */
+/**
+ * Counts the bytes that one stream stores and reserves towards the totals of its account and the
+ * server.
+ */
 export class StreamBudget implements StorageBudget, Disposable {
   readonly remote: RemoteBudget;
   /** Whether the messages are in this process's memory. It must be set before the first change. */
@@ -227,8 +235,8 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
-    // Pending messages cannot grow the stream beyond its `max_bytes`, because they push out older messages. In a tiered stream
-    // those are remote, and free no local space.
+    // Pending messages cannot grow the stream beyond its `max_bytes`, because they push out older
+    // messages. In a tiered stream those are remote, and free no local space.
     const maxGrowth =
       this.#reserved > 0 && !this.#hasTier
         ? Math.max(this.#reserved - this.#bytes, 0)
@@ -283,7 +291,10 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#account.add(this.#storage, this.#replicas, bytes);
   }
 
-  /** `hasTier` is true for a stream with tiered storage, whose local bytes exceed the reservation while uploads are behind. */
+  /**
+   * `hasTier` is true for a stream with tiered storage, whose local bytes exceed the reservation
+   * while uploads are behind.
+   */
   reserve(maxBytes: number, hasTier = false): void {
     const reserved = Math.max(maxBytes, 0);
     this.#account.server.reserved[this.#storage] += reserved - this.#reserved;
@@ -299,7 +310,10 @@ export class StreamBudget implements StorageBudget, Disposable {
   }
 }
 
-/** Checks that the accounts' storage limits, or the streams' reservations if those are larger, fit within the server's limits. */
+/**
+ * Checks that the accounts' storage limits, or the streams' reservations if those are larger, fit
+ * within the server's limits.
+ */
 export function reservationError(
   { reserved, max }: Pick<ServerResources, "reserved" | "max">,
   accounts: readonly AccountUsageLimits[],

@@ -1,5 +1,5 @@
-// Matches the PONGs of a link with its PINGs. The peer answers in order, so a PONG also proves that everything which the peer had
-// written before that PING was sent has arrived.
+// Matches the PONGs of a link with its PINGs. The peer answers in order, so a PONG also proves that
+// everything which the peer had written before that PING was sent has arrived.
 
 import { assert } from "../base/assert.ts";
 

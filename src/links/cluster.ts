@@ -1,5 +1,5 @@
-// Composes the route listener, the dials and the route mesh of a server, applies reloads to them, and builds the INFO that
-// other servers of the cluster receive.
+// Composes the route listener, the dials and the route mesh of a server, applies reloads to them,
+// and builds the INFO that other servers of the cluster receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
@@ -360,7 +360,8 @@ export class Cluster {
 
   #onServersChanged(): void {
     this.serverChanges++;
-    // A stopping server loses its routes, but its clients, leaf nodes and gateways need the other servers' URLs to fail over.
+    // A stopping server loses its routes, but its clients, leaf nodes and gateways need the other
+    // servers' URLs to fail over.
     if (this.#isStopped) {
       return;
     }
@@ -371,7 +372,10 @@ export class Cluster {
     }
   }
 
-  /** The client URLs of the whole cluster, as advertised to clients. Empty until another server has joined. */
+  /**
+   * The client URLs of the whole cluster, as advertised to clients. Empty until another server has
+   * joined.
+   */
   connectUrls(isLeaving: boolean): ConnectUrls {
     if (this.#deps.options().cluster?.noAdvertise !== false) {
       return { clients: [], websockets: [] };
@@ -388,7 +392,10 @@ export class Cluster {
   }
 }
 
-/** Whether an option changed that servers negotiate when they connect: pool size, dedicated accounts or compression. */
+/**
+ * Whether an option changed that servers negotiate when they connect: pool size, dedicated accounts
+ * or compression.
+ */
 function needsRenegotiation(old: ClusterOptions, next: ClusterOptions): boolean {
   return (
     old.poolSize !== next.poolSize ||

@@ -1,5 +1,5 @@
-// Dials a list of addresses until one connects. The caller owns the protocol and calls `redial` after a disconnect.
-// Retries start fast and back off exponentially.
+// Dials a list of addresses until one connects. The caller owns the protocol and calls `redial`
+// after a disconnect. Retries start fast and back off exponentially.
 
 import { backoffMillis } from "../base/backoff.ts";
 import type { NetworkError } from "../base/server-error.ts";
@@ -16,9 +16,15 @@ export const steadyRetryMillis = 1000;
 export const slowRetryMillis = 30_000;
 /** The back-off reaches `steadyRetryMillis` after this many rounds. */
 export const fastRounds: number = Math.ceil(Math.log2(steadyRetryMillis / firstRetryMillis));
-/** Only a connection that lasted this long resets the back-off, so a flapping link cannot cause a busy loop. */
+/**
+ * Only a connection that lasted this long resets the back-off, so a flapping link cannot cause a
+ * busy loop.
+ */
 export const stableMillis = 1000;
-/** The timeout of the extra attempt that follows a timed-out one, for a line whose round trip exceeds the usual timeout. */
+/**
+ * The timeout of the extra attempt that follows a timed-out one, for a line whose round trip
+ * exceeds the usual timeout.
+ */
 const longDialTimeoutMillis = 10_000;
 /** Each wait is shortened at random by up to this share, so that servers do not retry in step. */
 const jitterShare = 0.25;
@@ -61,7 +67,10 @@ export class Dialler implements Disposable {
   #state: "idle" | "waiting" | "dialling" | "disposed" = "idle";
   /** The timer or the connection attempt in progress. */
   #pending: Disposable | null = null;
-  /** The attempt with the long timeout. It runs beside the rounds, so that it does not delay the discovery of a healed network. */
+  /**
+   * The attempt with the long timeout. It runs beside the rounds, so that it does not delay the
+   * discovery of a healed network.
+   */
   #longAttempt: Disposable | null = null;
   #longAttempts = 0;
   #rounds = 0;

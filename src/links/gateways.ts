@@ -1,4 +1,5 @@
-// Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
+// Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other
+// clusters receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -100,7 +101,10 @@ export class Gateways implements GatewayGossip, Disposable {
     return { options: this.#options, urls, crypto: this.#server.host.crypto };
   }
 
-  /** Applies reloaded TLS settings, which can change how certificates authenticate, to the accepted gateways. */
+  /**
+   * Applies reloaded TLS settings, which can change how certificates authenticate, to the accepted
+   * gateways.
+   */
   reauthenticate(): void {
     for (const { session } of [...this.#server.broker.connections.links]) {
       if (session instanceof GatewaySession) {
@@ -193,7 +197,8 @@ export class Gateways implements GatewayGossip, Disposable {
     if (accounts.system === null || gateway.dialTarget === null) {
       return null;
     }
-    // Without a hash, the fabric does not choose this connection for the responses of other accounts.
+    // Without a hash, the fabric does not choose this connection for the responses of other
+    // accounts.
     const target = { ...gateway.dialTarget, hash: "", isSystemGateway: true };
     return new SystemGateway(
       {
@@ -278,7 +283,8 @@ export class Gateways implements GatewayGossip, Disposable {
   }
 
   /**
-   * Handles gossip about another cluster from a server of this one. Returns false if this server has no gateway configuration.
+   * Handles gossip about another cluster from a server of this one. Returns false if this server
+   * has no gateway configuration.
    */
   onGossip(info: LinkInfo): boolean {
     if (this.#isOn) {

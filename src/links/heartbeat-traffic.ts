@@ -1,5 +1,6 @@
-// Recognises a route that carries only a few small messages in each direction, such as Raft heartbeats. They prove to both ends that
-// the peer is alive and cannot form a backlog, so the route needs no probes.
+// Recognises a route that carries only a few small messages in each direction, such as Raft
+// heartbeats. They prove to both ends that the peer is alive and cannot form a backlog, so the
+// route needs no probes.
 
 import type { SlotCounters } from "../wasm/fabric.ts";
 

@@ -1,5 +1,5 @@
-// Manages a server's leaf node connections: it accepts them on the leaf node port and dials the configured hubs. The protocol is
-// implemented in src/links/leafnode/.
+// Manages a server's leaf node connections: it accepts them on the leaf node port and dials the
+// configured hubs. The protocol is implemented in src/links/leafnode/.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
@@ -168,12 +168,18 @@ export class LeafnodeService {
     return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
   }
 
-  /** Call this when this server's meta group may have changed. Links may close as a result, so the work is deferred. */
+  /**
+   * Call this when this server's meta group may have changed. Links may close as a result, so the
+   * work is deferred.
+   */
   onGroupChanged(): void {
     this.#server.host.timers.endOfTurn(() => this.#updateExtensions());
   }
 
-  /** Advertises a changed meta group to the leaf nodes, and reconnects to hubs whose JetStream is now extended, or no longer. */
+  /**
+   * Advertises a changed meta group to the leaf nodes, and reconnects to hubs whose JetStream is
+   * now extended, or no longer.
+   */
   #updateExtensions(): void {
     if (this.#group !== this.#lastGroup) {
       this.#lastGroup = this.#group;
@@ -217,7 +223,10 @@ export class LeafnodeService {
     return [...new Set([...this.#server.websocketUrls(), ...websockets])];
   }
 
-  /** Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses changed. */
+  /**
+   * Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses
+   * changed.
+   */
   advertiseUrls(): void {
     const urls = [...this.#allUrls, ...this.#allWebsocketUrls].join();
     if (urls === this.#lastUrls) {
@@ -305,11 +314,15 @@ export class LeafnodeService {
       this.#dial(remote);
     }
     this.#hubs.get(identity)?.apply(remote);
-    // The system account's remote decides whether the other remotes of the same hub extend its JetStream.
+    // The system account's remote decides whether the other remotes of the same hub extend its
+    // JetStream.
     this.#updateExtensions();
   }
 
-  /** Applies reloaded options to accepted leaf nodes, closing those whose compression cannot be changed in place. */
+  /**
+   * Applies reloaded options to accepted leaf nodes, closing those whose compression cannot be
+   * changed in place.
+   */
   #applyOptions(): void {
     for (const session of [...this.leafnodes.joined]) {
       const { isDialled, connection, compression } = session;

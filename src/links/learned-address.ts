@@ -1,9 +1,11 @@
-// Defines the retry policy for an address that was learned from another server instead of configured. Routes and gateways share
-// it.
+// Defines the retry policy for an address that was learned from another server instead of
+// configured. Routes and gateways share it.
 
 import { fastRounds, slowRetryMillis, steadyRetryMillis } from "./dialler.ts";
 
-/** A peer that was connected is dialled every second for this long after it was last known to be up. */
+/**
+ * A peer that was connected is dialled every second for this long after it was last known to be up.
+ */
 const steadyRetriesMillis = 3_600_000;
 /** The address is forgotten after this long without a sign of the peer. */
 export const forgetAfterMillis: number = 24 * 3_600_000;

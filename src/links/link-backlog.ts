@@ -1,5 +1,6 @@
-// Keeps the messages for an outbound gateway or a hub while the link moves, and sends them on the next link. Clients are paused
-// meanwhile, but streams continue to send acknowledgements and deliveries.
+// Keeps the messages for an outbound gateway or a hub while the link moves, and sends them on the
+// next link. Clients are paused meanwhile, but streams continue to send acknowledgements and
+// deliveries.
 
 import { concatBytes } from "../base/bytes.ts";
 import { textAt } from "../base/text.ts";
@@ -10,7 +11,10 @@ import { linkSlotOptions } from "../broker/connection/slot-options.ts";
 import type { SlotIndex } from "../wasm/fabric-handles.ts";
 import type { LinkOptions } from "../wasm/fabric-links.ts";
 
-/** A link that moves keeps at most this much. Beyond it, the move ends, and messages are lost until the next link is connected. */
+/**
+ * A link that moves keeps at most this much. Beyond it, the move ends, and messages are lost until
+ * the next link is connected.
+ */
 const maxBacklogBytes = 64 * 1024 * 1024;
 /** One step sends this much. A frame counts as at least `minFrameBytes`. */
 const stepBytes = 2 * 1024 * 1024;

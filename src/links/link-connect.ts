@@ -1,4 +1,5 @@
-// Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node link.
+// Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node
+// link.
 
 import type { Result } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -30,7 +31,10 @@ export interface LinkConnect
   readonly jetstream: boolean;
   /** Midge only: the hub's meta group that the leaf node extends, or "". */
   readonly streamGroup: string;
-  /** Midge only: the leaf node asks its hub to hold messages, and understands the frames of held messages. */
+  /**
+   * Midge only: the leaf node asks its hub to hold messages, and understands the frames of held
+   * messages.
+   */
   readonly takesHolds: boolean;
   /** Midge only: the dialling side understands MOVE. */
   readonly movesLinks: boolean;

@@ -1,5 +1,6 @@
-// Implements what routes, gateways and leaf nodes have in common on a server: the listening port, the advertised address, and the
-// timeouts and write limits of each connection, accepted or dialled.
+// Implements what routes, gateways and leaf nodes have in common on a server: the listening port,
+// the advertised address, and the timeouts and write limits of each connection, accepted or
+// dialled.
 
 import type { Broker } from "../broker/broker.ts";
 import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
@@ -26,7 +27,9 @@ const kinds: Readonly<
       /** The word in nats-server's "Listening for ..." log line. */
       readonly logName: string;
       readonly maxPingIntervalMillis: number;
-      /** A hub does not probe: it may have thousands of leaf nodes, and cannot redial them anyway. */
+      /**
+       * A hub does not probe: it may have thousands of leaf nodes, and cannot redial them anyway.
+       */
       readonly probesAccepted: boolean;
     }
   >
@@ -40,7 +43,10 @@ const kinds: Readonly<
   },
 };
 
-/** The keys that the `cluster`, `gateway` and `leafnodes` blocks share. Zero or "default" falls back to the top-level key. */
+/**
+ * The keys that the `cluster`, `gateway` and `leafnodes` blocks share. Zero or "default" falls back
+ * to the top-level key.
+ */
 export interface LinkListenerOptions extends LinkOptions {
   readonly tls: TlsOptions | null;
 }
@@ -94,7 +100,10 @@ export class LinkListener {
     };
   }
 
-  /** Like `address`, with a wildcard replaced by the machine's first address that other machines can reach. */
+  /**
+   * Like `address`, with a wildcard replaced by the machine's first address that other machines can
+   * reach.
+   */
   get dialAddress(): ListenOptions {
     const { host, port } = this.address;
     const own = isAnyAddress(host) ? this.#deps.host.network.interfaceAddresses() : [];

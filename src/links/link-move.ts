@@ -1,6 +1,7 @@
-// Hides the planned stop of the server at the other end of an outbound gateway or a link to a hub. From that server's MOVE until
-// the next link has exchanged its subscription interest, this server pauses its clients and its own leaf nodes, and keeps the old link's
-// interest. Servers further away thus see only a delay, and need not know about the move.
+// Hides the planned stop of the server at the other end of an outbound gateway or a link to a hub.
+// From that server's MOVE until the next link has exchanged its subscription interest, this server
+// pauses its clients and its own leaf nodes, and keeps the old link's interest. Servers further
+// away thus see only a delay, and need not know about the move.
 
 import { assert } from "../base/assert.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -8,7 +9,10 @@ import type { Timers } from "../ports/timers.ts";
 import { LinkBacklog, type MovingLink } from "./link-backlog.ts";
 import type { LinkSession } from "./link-session.ts";
 
-/** Clients are paused for at most this long while a link moves to another server. Their requests time out after five seconds. */
+/**
+ * Clients are paused for at most this long while a link moves to another server. Their requests
+ * time out after five seconds.
+ */
 const maxMoveMillis = 3000;
 
 export class LinkMove implements Disposable {

@@ -1,5 +1,6 @@
-// LinkSession is the base of all server links: it dispatches protocol lines, enforces the authentication deadline, pings the
-// peer and closes the link. The route, gateway and leaf node sessions interpret INFO and CONNECT.
+// LinkSession is the base of all server links: it dispatches protocol lines, enforces the
+// authentication deadline, pings the peer and closes the link. The route, gateway and leaf node
+// sessions interpret INFO and CONNECT.
 
 import type { Account } from "../accounts/account.ts";
 import { utf8Text } from "../base/bytes.ts";
@@ -35,14 +36,25 @@ import { PeerLiveness } from "./peer-liveness.ts";
 /** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
 const firstPingMillis = 1000;
 const spreadShare = 0.2;
-/** A link is probed this long after the last PING or PONG sent on it. The accepting side waits longer, so normally only one side probes. */
+/**
+ * A link is probed this long after the last PING or PONG sent on it. The accepting side waits
+ * longer, so normally only one side probes.
+ */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
-/** The side that only answers probes sends one too after this much output, because only a PING shows its backlog. */
+/**
+ * The side that only answers probes sends one too after this much output, because only a PING shows
+ * its backlog.
+ */
 const bulkBytes = 64 * 1024;
-/** Input counts as flowing for this long after its last byte, which covers a few retransmissions. */
+/**
+ * Input counts as flowing for this long after its last byte, which covers a few retransmissions.
+ */
 const maxInputGapMillis = 3000;
-/** A link that this server has suspended keeps probing for this long. After that, the peer's write deadline can end a circular wait. */
+/**
+ * A link that this server has suspended keeps probing for this long. After that, the peer's write
+ * deadline can end a circular wait.
+ */
 const maxSuspendedProbingMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
@@ -67,8 +79,9 @@ export interface LinkTiming {
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   /**
-   * Whether the link is probed with a PING every second even if it is idle. A peer whose machine has rebooted answers with a TCP
-   * reset, so the link is redialled at once. An unanswered probe never closes the link.
+   * Whether the link is probed with a PING every second even if it is idle. A peer whose machine
+   * has rebooted answers with a TCP reset, so the link is redialled at once. An unanswered probe
+   * never closes the link.
    */
   readonly probesIdle: boolean;
   readonly writeLimits: WriteLimits;
@@ -166,8 +179,8 @@ export abstract class LinkSession implements Link {
   /** Receives the text of an -ERR, without its quotes. The connection is still open. */
   protected abstract onError(text: string): void;
   /**
-   * Handles interest that the fabric left undecided and lines specific to one kind of link. Returns false for an
-   * unknown line.
+   * Handles interest that the fabric left undecided and lines specific to one kind of link. Returns
+   * false for an unknown line.
    */
   protected abstract onLine(line: string): boolean;
   /** Called for a message that was dropped because the peer may not send it. */
@@ -200,7 +213,10 @@ export abstract class LinkSession implements Link {
     this.connection.dueAfter(this.#timing.authTimeoutMillis);
   }
 
-  /** Call this once the peer is identified. From then on messages and interest flow, and the peer is pinged. */
+  /**
+   * Call this once the peer is identified. From then on messages and interest flow, and the peer is
+   * pinged.
+   */
   protected register(account: Account | null, options: Partial<SlotOptions> = {}): void {
     const { random } = this.deps;
     this.account = account;
@@ -358,7 +374,10 @@ export abstract class LinkSession implements Link {
     return false;
   }
 
-  /** Whether a move can be hidden from the servers that learn this link's subscription interest. Routes are never paused. */
+  /**
+   * Whether a move can be hidden from the servers that learn this link's subscription interest.
+   * Routes are never paused.
+   */
   get keepsInterestInMove(): boolean {
     return true;
   }
@@ -368,18 +387,27 @@ export abstract class LinkSession implements Link {
     return true;
   }
 
-  /** Called on the dialling side: on the old link when a move begins, and on the next one when it has exchanged its interest. */
+  /**
+   * Called on the dialling side: on the old link when a move begins, and on the next one when it
+   * has exchanged its interest.
+   */
   protected onMoveStep(_step: MoveStep): void {
     // Only leaf node links act on it.
   }
 
-  /** Asks the dialling side to pause its clients until it has a link to another server, or a hub to prefer other queue members. */
+  /**
+   * Asks the dialling side to pause its clients until it has a link to another server, or a hub to
+   * prefer other queue members.
+   */
   announceMove(): void {
     this.isMoving = true;
     this.connection.write(moveLine);
   }
 
-  /** Calls back when both ends have the other's initial interest. If the peer does not support SYNC, it waits for a PONG instead. */
+  /**
+   * Calls back when both ends have the other's initial interest. If the peer does not support SYNC,
+   * it waits for a PONG instead.
+   */
   exchangeInterest(onExchanged: () => void): void {
     const { connection, deps } = this;
     const onSynced = (): void => {
@@ -450,7 +478,10 @@ export abstract class LinkSession implements Link {
     this.#awaitedPongs.answer();
   }
 
-  /** Probes do not measure the round trip: gateway order and compression level would change too often. */
+  /**
+   * Probes do not measure the round trip: gateway order and compression level would change too
+   * often.
+   */
   readonly #measure: OnPong = (sentMillis) => {
     const spansOutage = this.#liveness !== null && sentMillis <= this.#liveness.silentMillis;
     if (!(spansOutage && this.#hasMeasured)) {
@@ -468,15 +499,19 @@ export abstract class LinkSession implements Link {
     return isFlowing ? now - (this.#awaitedPongs.oldestMillis ?? now) : 0;
   }
 
-  /** Whether the PONG of the last keepalive PING may be queued after input that is arriving, or that this server is not reading. */
+  /**
+   * Whether the PONG of the last keepalive PING may be queued after input that is arriving, or that
+   * this server is not reading.
+   */
   protected get hasInputSincePing(): boolean {
     const { isSuspended, lastInMillis, pingedAtMillis } = this.connection;
     return isSuspended || lastInMillis > pingedAtMillis;
   }
 
   /**
-   * Negotiates compression from the first INFO. True means that the caller must ignore this INFO: either compression has started,
-   * `sendInfo` has written this server's INFO and the peer will send another, or the link was closed because of an unknown mode.
+   * Negotiates compression from the first INFO. True means that the caller must ignore this INFO:
+   * either compression has started, `sendInfo` has written this server's INFO and the peer will
+   * send another, or the link was closed because of an unknown mode.
    */
   protected turnsToCompression(
     { compression: advertised }: LinkInfo,
@@ -521,7 +556,10 @@ export abstract class LinkSession implements Link {
     this.connection.write(pingLine);
   }
 
-  /** Calls back when the peer has processed everything written so far; at once if too many PINGs are unanswered. */
+  /**
+   * Calls back when the peer has processed everything written so far; at once if too many PINGs are
+   * unanswered.
+   */
   flush(onFlushed: () => void): void {
     if (this.#awaitedPongs.isFull) {
       onFlushed();
@@ -535,8 +573,9 @@ export abstract class LinkSession implements Link {
   }
 
   /**
-   * Makes the peer's system reset the connection if it no longer knows it. One probe in flight is enough for that: TCP resends it.
-   * More are sent while input arrives, to show that this server is alive to a peer whose own PINGs wait behind a backlog.
+   * Makes the peer's system reset the connection if it no longer knows it. One probe in flight is
+   * enough for that: TCP resends it. More are sent while input arrives, to show that this server is
+   * alive to a peer whose own PINGs wait behind a backlog.
    */
   probe(): void {
     const { isSuspended, lastInMillis } = this.connection;
@@ -593,7 +632,10 @@ export abstract class LinkSession implements Link {
     }
   }
 
-  /** A link that carries messages is probed, unless they are heartbeats. Returns when the next probe may be due. */
+  /**
+   * A link that carries messages is probed, unless they are heartbeats. Returns when the next probe
+   * may be due.
+   */
   #probeIfDue(nowMillis: number): number {
     const pauseMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
     const dueMillis = this.#probedMillis + pauseMillis;
@@ -614,7 +656,10 @@ export abstract class LinkSession implements Link {
     return (Math.floor(nowMillis / diallerProbeMillis) + 1) * diallerProbeMillis;
   }
 
-  /** Until when heartbeats replace the probes of this link. An unused route relies on those of another route to the same server. */
+  /**
+   * Until when heartbeats replace the probes of this link. An unused route relies on those of
+   * another route to the same server.
+   */
   #provenAliveUntil(isUsed: boolean): number {
     const { connection } = this;
     const liveness = this.#liveness;
@@ -665,8 +710,8 @@ function originOf(op: PendingOp, namesAccount: boolean): NamedOrigin {
 }
 
 /**
- * Extracts a link message that the fabric passed to TypeScript, so that it can be published again. The result does not refer to
- * the bytes of `op`.
+ * Extracts a link message that the fabric passed to TypeScript, so that it can be published again.
+ * The result does not refer to the bytes of `op`.
  */
 function messageOf(
   op: PendingOp,
@@ -693,7 +738,10 @@ function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] 
     .filter((word) => word !== "");
 }
 
-/** Calls back when all of the links have answered a PING, or at once if there are none. Each leaves the result when it has. */
+/**
+ * Calls back when all of the links have answered a PING, or at once if there are none. Each leaves
+ * the result when it has.
+ */
 export function flushAll(
   links: readonly Pick<LinkSession, "flush">[],
   onFlushed?: () => void,

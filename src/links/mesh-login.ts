@@ -1,4 +1,5 @@
-// Authenticates a server that connects to the route or gateway port, by its certificate or by the configured user and password.
+// Authenticates a server that connects to the route or gateway port, by its certificate or by the
+// configured user and password.
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
 import { isSameText, Password } from "../auth/password.ts";
@@ -54,9 +55,9 @@ export function reauthenticateServer(
 }
 
 /**
- * Authenticates an inbound route or gateway by its certificate, which must match the host of a configured URL or name the
- * configured user. Returns null if certificate authentication is not configured, so that a password may apply. `urls` are the
- * configured peer URLs.
+ * Authenticates an inbound route or gateway by its certificate, which must match the host of a
+ * configured URL or name the configured user. Returns null if certificate authentication is not
+ * configured, so that a password may apply. `urls` are the configured peer URLs.
  */
 export function isKnownCertificate(
   certificate: PeerCertificate | null,

@@ -1,5 +1,5 @@
-// MeshSession is the handshake that routes and gateways share: an accepted connection sends one CONNECT before anything else, and
-// the first INFO then registers or closes the connection.
+// MeshSession is the handshake that routes and gateways share: an accepted connection sends one
+// CONNECT before anything else, and the first INFO then registers or closes the connection.
 
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../protocol/server-info.ts";
@@ -17,7 +17,10 @@ export interface MeshManager<Session> {
   join(link: Session, info: LinkInfo): void;
   /** Handles every later INFO. */
   onInfo(link: Session, info: LinkInfo): void;
-  /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
+  /**
+   * Handles an interest line that the fabric did not. Returns false if the line is not about
+   * interest.
+   */
   interest(link: Session, line: string): boolean;
   /** Handles the -ERR of a server that was dialled or has authenticated. */
   onError(text: string): void;
@@ -79,7 +82,10 @@ export abstract class MeshSession extends LinkSession {
     }
   }
 
-  /** Calls `onValid` if the credentials are valid, and otherwise closes. No input is read while the check is pending. */
+  /**
+   * Calls `onValid` if the credentials are valid, and otherwise closes. No input is read while the
+   * check is pending.
+   */
   whenAuthenticated(check: boolean | Promise<boolean>, onValid: () => void): void {
     const decide = (isValid: boolean): void => (isValid ? onValid() : this.refuse());
     if (typeof check === "boolean") {

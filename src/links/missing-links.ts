@@ -1,10 +1,12 @@
-// Tracks peers that are known to be up although this server has no working link to them. Messages for them are lost, so they are
-// reported in the log, by /healthz?details=1 and as a metric.
+// Tracks peers that are known to be up although this server has no working link to them. Messages
+// for them are lost, so they are reported in the log, by /healthz?details=1 and as a metric.
 
 import type { Log } from "../ports/log.ts";
 import type { Timers } from "../ports/timers.ts";
 
-/** Links are briefly missing after every restart. Only those that stay missing this long are logged. */
+/**
+ * Links are briefly missing after every restart. Only those that stay missing this long are logged.
+ */
 const logAfterMillis = 2000;
 
 export interface MissingLink {

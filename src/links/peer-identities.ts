@@ -1,5 +1,6 @@
-// Keeps two running servers from using one JetStream peer ID, as they would if one was started on a copy of the other's store. The
-// server that is connected keeps the ID while it answers. A renamed or moved server has no such rival, and is admitted (decision 0084).
+// Keeps two running servers from using one JetStream peer ID, as they would if one was started on a
+// copy of the other's store. The server that is connected keeps the ID while it answers. A renamed
+// or moved server has no such rival, and is admitted (decision 0084).
 
 import type { Broker } from "../broker/broker.ts";
 import { goQuote } from "../formats/go-quote.ts";
@@ -8,7 +9,10 @@ import { closedReason } from "../protocol/closed-reason.ts";
 import type { LinkInfo } from "../protocol/server-info.ts";
 import { MeshSession } from "./mesh-session.ts";
 
-/** If a copy and its original start together, the server with the registered name gets this long to connect first. */
+/**
+ * If a copy and its original start together, the server with the registered name gets this long to
+ * connect first.
+ */
 const renameDelayMillis = 2000;
 /** A server that neither is connected nor has tried to connect for this long is forgotten. */
 const forgetMillis = 60_000;
@@ -54,7 +58,10 @@ export interface DuplicatePeer {
 interface Claim {
   readonly firstMillis: number;
   lastMillis: number;
-  /** Whether each link to a rival has answered its PING. A PONG proves that both processes ran at the same time. */
+  /**
+   * Whether each link to a rival has answered its PING. A PONG proves that both processes ran at
+   * the same time.
+   */
   readonly answers: WeakMap<MeshSession, boolean>;
   refusal: DuplicatePeer | null;
 }
@@ -80,7 +87,10 @@ export class PeerIdentities {
     this.#deps = deps;
   }
 
-  /** The running servers that this one has refused. A server that has not joined may itself be the copy, and lists none. */
+  /**
+   * The running servers that this one has refused. A server that has not joined may itself be the
+   * copy, and lists none.
+   */
   get duplicates(): readonly DuplicatePeer[] {
     return this.#deps.registry()?.isJoined === true ? this.#refused : [];
   }
@@ -94,7 +104,9 @@ export class PeerIdentities {
     return [...new Set(foreign.map(({ remoteName }) => remoteName))].sort();
   }
 
-  /** What the stores of the other servers have to do with a missing meta leader; null if nothing. */
+  /**
+   * What the stores of the other servers have to do with a missing meta leader; null if nothing.
+   */
   get obstacle(): string | null {
     if (this.#deps.registry()?.isJoined !== false) {
       return null;
@@ -125,11 +137,15 @@ export class PeerIdentities {
     return this.#links.some(({ info }) => info.serverId === serverId);
   }
 
-  /** Returns false if the server is refused, or if it is too early to decide. The link is then closed, and redialled. */
+  /**
+   * Returns false if the server is refused, or if it is too early to decide. The link is then
+   * closed, and redialled.
+   */
   admits(link: MeshSession, info: LinkInfo): boolean {
     const registry = this.#deps.registry();
     if (info.peer === this.#deps.pausedPeer()) {
-      // The store has moved off a full disk. A restart here would keep the links, so no server would check the ID again.
+      // The store has moved off a full disk. A restart here would keep the links, so no server
+      // would check the ID again.
       this.withdrawal = conflictText(this.#deps.serverName, info.serverName);
       this.#deps.withdraw(this.withdrawal);
     }
@@ -140,7 +156,8 @@ export class PeerIdentities {
       this.#meetCopy(link, info, registry);
       return false;
     }
-    // Across a gateway, a server that has stopped only its JetStream cannot be told from its successor. Their own cluster decides.
+    // Across a gateway, a server that has stopped only its JetStream cannot be told from its
+    // successor. Their own cluster decides.
     const rivals = this.#links.filter(
       ({ info: { peer, serverName }, kind }) =>
         peer === info.peer && (kind === "route" || serverName !== info.serverName),
@@ -162,7 +179,8 @@ export class PeerIdentities {
     for (const { connection } of rivals.filter((rival) => !live.includes(rival))) {
       connection.closeFor(closedReason.staleConnection);
     }
-    // The claim stays: the other server may still be checking this one, and their delays must not restart each other.
+    // The claim stays: the other server may still be checking this one, and their delays must not
+    // restart each other.
     const claim = this.#claims.get(info.serverId);
     if (claim !== undefined) {
       claim.refusal = null;
@@ -181,12 +199,16 @@ export class PeerIdentities {
     }
     const isRenamed = isNamed && (registry.registeredName(info.peer) ?? serverName) !== serverName;
     if (isRenamed && !registry.isJoined) {
-      // There may never be a meta leader to decide, and both servers would serve the same unreplicated streams.
+      // There may never be a meta leader to decide, and both servers would serve the same
+      // unreplicated streams.
       this.yieldTo(info.serverName);
     }
   }
 
-  /** Handles an -ERR of an authenticated server. A working member of a meta group ignores it, because its cluster may have been copied. */
+  /**
+   * Handles an -ERR of an authenticated server. A working member of a meta group ignores it,
+   * because its cluster may have been copied.
+   */
   onError(text: string): void {
     const registry = this.#deps.registry();
     if (text.startsWith(conflictPrefix) && registry !== null && !isWorkingMember(registry)) {
@@ -235,7 +257,10 @@ export class PeerIdentities {
     return lastMillis - firstMillis < renameDelayMillis;
   }
 
-  /** Without a meta leader, the servers may disagree on the owner, so none of them makes a server stop. */
+  /**
+   * Without a meta leader, the servers may disagree on the owner, so none of them makes a server
+   * stop.
+   */
   #refuse(link: MeshSession, info: LinkInfo, owner: string): false {
     this.#claimOf(info).refusal = { name: info.serverName, host: link.connection.host, owner };
     const text = conflictText(info.serverName, owner);

@@ -1,5 +1,6 @@
-// Decides whether another server has stopped answering: a PING is overdue, and none of the links to it shows any progress. Such a
-// server is *silent*. Its links stay open, but queue groups prefer other members until it answers again.
+// Decides whether another server has stopped answering: a PING is overdue, and none of the links to
+// it shows any progress. Such a server is *silent*. Its links stay open, but queue groups prefer
+// other members until it answers again.
 
 import type { Connection } from "../broker/connection/connection.ts";
 import type { SilentPeers } from "../broker/connection/silent-peers.ts";
@@ -10,13 +11,19 @@ const heartbeatMillis = 1000;
 const answerMillis = 750;
 /** A round-trip time that was measured during a stall must not delay detection for long. */
 const maxRoundTripMillis = 1000;
-/** An overdue PING is checked again after this long, because this server may be the one that was paused and has input to read. */
+/**
+ * An overdue PING is checked again after this long, because this server may be the one that was
+ * paused and has input to read.
+ */
 const confirmMillis = 250;
 /** The heartbeats of all servers are checked at the multiples of this time, in one wake-up. */
 const heartbeatCheckMillis = 500;
 
 export class PeerLiveness {
-  /** When the server was last found silent. The PONG for an earlier PING measures that outage, and not the network. */
+  /**
+   * When the server was last found silent. The PONG for an earlier PING measures that outage, and
+   * not the network.
+   */
   silentMillis: number = Number.NEGATIVE_INFINITY;
   /** The route that was last found to carry only heartbeats. */
   heartbeatLink: Connection | null = null;
@@ -53,7 +60,10 @@ export class PeerLiveness {
     return nowMillis - this.#progress(nowMillis).heardMillis <= heartbeatMillis;
   }
 
-  /** A PING before this time would not find the server silent any sooner, because `check` also waits for the next heartbeat. */
+  /**
+   * A PING before this time would not find the server silent any sooner, because `check` also waits
+   * for the next heartbeat.
+   */
   get provenAliveUntilMillis(): number {
     const link = this.heartbeatLink;
     if (link === null || link.isClosed || this.#isSilent) {

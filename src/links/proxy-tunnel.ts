@@ -1,4 +1,5 @@
-// Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
+// Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays
+// bytes.
 
 import { NetworkError } from "../base/server-error.ts";
 import { textAt, utf8Bytes, utf8Length } from "../base/text.ts";

@@ -1,6 +1,6 @@
-// Moves an outbound gateway or a leaf node's link to another server when its present one has stopped answering. The old link is
-// closed only after the other server has accepted a connection. If none does, the network is at fault, and the link is kept with
-// its buffered messages.
+// Moves an outbound gateway or a leaf node's link to another server when its present one has
+// stopped answering. The old link is closed only after the other server has accepted a connection.
+// If none does, the network is at fault, and the link is kept with its buffered messages.
 
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
 import type { SilenceChange, SilentPeers } from "../broker/connection/silent-peers.ts";
@@ -11,7 +11,10 @@ import { closedReason } from "../protocol/closed-reason.ts";
 import type { DiallerDeps, DialUrl } from "./dialler.ts";
 import type { LinkSession } from "./link-session.ts";
 
-/** A silent server gets this much more time, because closing its link loses the messages that wait in it. With more, gets would time out. */
+/**
+ * A silent server gets this much more time, because closing its link loses the messages that wait
+ * in it. With more, gets would time out.
+ */
 const graceMillis = 2200;
 /** The round-trip time of the old link is added, up to `maxRoundTripMillis`. */
 const dialTimeoutMillis = 1000;
@@ -74,7 +77,8 @@ export class SilentFailover implements Disposable {
         `${connection.label} - Replacing the link to silent server ${goQuote(link.remoteName)}`,
       );
       connection.closeFor(closedReason.staleConnection);
-      // A reset discards what is still unsent, which would otherwise arrive after the messages of the new link.
+      // A reset discards what is still unsent, which would otherwise arrive after the messages of
+      // the new link.
       connection.socket.terminate();
       return open(socket, to);
     };

@@ -1,12 +1,12 @@
-// Checks whether two servers with JetStream may be linked. Both must support Midge's replication, and a gateway also requires
-// that they do not already belong to different meta groups.
+// Checks whether two servers with JetStream may be linked. Both must support Midge's replication,
+// and a gateway also requires that they do not already belong to different meta groups.
 
 import { goQuote } from "../formats/go-quote.ts";
 import type { LinkInfo } from "../protocol/server-info.ts";
 
 /**
- * Whether both have JetStream without being able to replicate. If linked, both would answer the same requests and store the same
- * messages.
+ * Whether both have JetStream without being able to replicate. If linked, both would answer the
+ * same requests and store the same messages.
  */
 export function haveOwnStores(one: LinkInfo, other: LinkInfo): boolean {
   return one.jetstream && other.jetstream && !(one.hasReplicas && other.hasReplicas);

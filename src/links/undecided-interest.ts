@@ -1,5 +1,6 @@
-// Handles remote interest that the fabric does not apply itself: interest that needs a permission check, and interest in accounts
-// that this server has not loaded yet. The latter is buffered until the account is opened.
+// Handles remote interest that the fabric does not apply itself: interest that needs a permission
+// check, and interest in accounts that this server has not loaded yet. The latter is buffered until
+// the account is opened.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
@@ -11,8 +12,8 @@ import type { Fabric } from "../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
 
 /**
- * The limit on buffered interest for unknown accounts. A peer that exceeds it must resend its interest when an
- * account is opened.
+ * The limit on buffered interest for unknown accounts. A peer that exceeds it must resend its
+ * interest when an account is opened.
  */
 const maxBufferedEntries = 1_000_000;
 
@@ -113,7 +114,10 @@ export class UndecidedInterest {
     this.#kept.set(account, ofAccount);
   }
 
-  /** Applies the buffered interest of a newly opened account. Returns the connections that must resend all their interest. */
+  /**
+   * Applies the buffered interest of a newly opened account. Returns the connections that must
+   * resend all their interest.
+   */
   opened(account: Account, name: string): readonly InterestSender[] {
     const ofAccount = this.#kept.get(name) ?? new Map<InterestSender, Kept>();
     this.#kept.delete(name);
@@ -127,7 +131,9 @@ export class UndecidedInterest {
     return [...this.#overflowed];
   }
 
-  /** Buffers the remote interest of an account that is about to close, in case it is opened again. */
+  /**
+   * Buffers the remote interest of an account that is about to close, in case it is opened again.
+   */
   closing(
     account: Account,
     name: string,
@@ -158,7 +164,10 @@ export class UndecidedInterest {
   }
 }
 
-/** Parses RS+, RS-, LS+ or LS- as the fabric does. The fabric has already checked the number of fields. */
+/**
+ * Parses RS+, RS-, LS+ or LS- as the fabric does. The fabric has already checked the number of
+ * fields.
+ */
 function readInterest(line: string, namesAccount: boolean): RemoteInterest | null {
   const [verb = "", ...words] = line.split(/[ \t]+/).filter((word) => word !== "");
   const found = /^([rl])s([+-])$/i.exec(verb);

@@ -1,5 +1,5 @@
-// Keeps two migrate commands from working on one account, as its origin or its target. A claim is a subscription, so it ends with
-// the command's connection.
+// Keeps two migrate commands from working on one account, as its origin or its target. A claim is a
+// subscription, so it ends with the command's connection.
 
 import { equalBytes } from "../base/bytes.ts";
 import { migrationError, type Side } from "./side.ts";
@@ -9,8 +9,9 @@ const subject = `${subjectPrefix}.running`;
 const timeoutMillis = 2000;
 
 /**
- * Rejects if another command responds. A command that is stalled or starts at the same moment does not, so each command also
- * announces its claim, and stops when it receives the announcement of another.
+ * Rejects if another command responds. A command that is stalled or starts at the same moment does
+ * not, so each command also announces its claim, and stops when it receives the announcement of
+ * another.
  */
 export async function claimAccounts(sides: readonly [Side, ...Side[]]): Promise<void> {
   const empty = new Uint8Array(0);

@@ -1,5 +1,6 @@
-// Moves the consumers of one stream. If the origin reveals a consumer's whole state and the target accepts it, that state moves.
-// Otherwise the consumer continues at its oldest unacknowledged message.
+// Moves the consumers of one stream. If the origin reveals a consumer's whole state and the target
+// accepts it, that state moves. Otherwise the consumer continues at its oldest unacknowledged
+// message.
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
@@ -75,21 +76,27 @@ export async function consumersWithState(
   });
 }
 
-/** With order per key or dead letters, a message may be unfinished although no acknowledgement is awaited. */
+/**
+ * With order per key or dead letters, a message may be unfinished although no acknowledgement is
+ * awaited.
+ */
 export function isSettled({ config, unacknowledged }: Consumer): boolean {
   return unacknowledged === 0 && Object.keys(ownMetadata(config, "midge.")).length === 0;
 }
 
 /**
- * An interest stream keeps a message that has reached `max_deliver`, even below the ack floor. Without the consumer's record, only
- * starting again keeps the target from removing it.
+ * An interest stream keeps a message that has reached `max_deliver`, even below the ack floor.
+ * Without the consumer's record, only starting again keeps the target from removing it.
  */
 export function mayKeepExhausted({ retention }: JsonObject, consumer: Consumer): boolean {
   const isLimited = Number(JSON.stringify(consumer.config["max_deliver"])) > 0;
   return retention === "interest" && isLimited && maxRetriedOf(consumer) > 0;
 }
 
-/** An upper bound for the messages that were redelivered or given up. With a `max_deliver` of 1, servers report none. */
+/**
+ * An upper bound for the messages that were redelivered or given up. With a `max_deliver` of 1,
+ * servers report none.
+ */
 export function maxRetriedOf({ config, info }: Consumer): number {
   return config["max_deliver"] === 1 && config["ack_policy"] !== "none"
     ? fieldsIn(info, "delivered").number("consumer_seq", 0)
@@ -228,7 +235,10 @@ export class ConsumerMove {
     await this.#create(name, { ...pausedConfig(consumer), ...start });
   }
 
-  /** Whether the target's consumer, which begins at its start time, may lack messages that the origin's has not finished. */
+  /**
+   * Whether the target's consumer, which begins at its start time, may lack messages that the
+   * origin's has not finished.
+   */
   async #skipsMessages(consumer: Consumer): Promise<boolean> {
     if (!predatesStartTime(consumer)) {
       return false;
@@ -239,8 +249,9 @@ export class ConsumerMove {
   }
 
   /**
-   * Until its first acknowledgement, a consumer of nats-server may not report where it began. That is found by counting back its
-   * deliveries, or else its pending messages. Redeliveries and removals make the result too low, which loses nothing.
+   * Until its first acknowledgement, a consumer of nats-server may not report where it began. That
+   * is found by counting back its deliveries, or else its pending messages. Redeliveries and
+   * removals make the result too low, which loses nothing.
    */
   async #sequenceBeforeStart(consumer: Consumer, last: number): Promise<number> {
     const { config, info } = consumer;
@@ -257,7 +268,8 @@ export class ConsumerMove {
       fields.string("filter_subject", ""),
       ...fields.strings("filter_subjects"),
     ].filter(Boolean);
-    // The server counts the pending messages of a trial consumer, which is much faster than reading them.
+    // The server counts the pending messages of a trial consumer, which is much faster than reading
+    // them.
     const countAfter = async (sequence: number): Promise<number> => {
       const name = `migrate-${this.#target.deps.random.bytes(6).toHex()}`;
       const trial = {
@@ -310,7 +322,10 @@ function finishedOf(consumer: Consumer): Fields {
   return fieldsIn(consumer.info, isSettled(consumer) ? "delivered" : "ack_floor");
 }
 
-/** The origin's stream may have grown beyond the copy, which gives the sequences after `last` to other messages. */
+/**
+ * The origin's stream may have grown beyond the copy, which gives the sequences after `last` to
+ * other messages.
+ */
 function endingAt(record: JsonObject, last: number): JsonObject {
   const fields = new Fields(record);
   const limited = (key: string): JsonObject | undefined => {

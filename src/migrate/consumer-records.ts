@@ -1,5 +1,5 @@
-// Reads the delivery state of a stream's consumers. Only a backup has it, before the messages, so the command requests one and
-// abandons it there.
+// Reads the delivery state of a stream's consumers. Only a backup has it, before the messages, so
+// the command requests one and abandons it there.
 
 import { utf8Text } from "../base/bytes.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -14,13 +14,19 @@ const windowBytes: number = 1024 * 1024;
 const maxChunkBytes: number = 128 * 1024;
 const silenceMillis = 10_000;
 
-/** A cluster of nats-server backs up only the ack floor. Before 2.15, the consumers follow all messages. */
+/**
+ * A cluster of nats-server backs up only the ack floor. Before 2.15, the consumers follow all
+ * messages.
+ */
 export function revealsConsumers(origin: Side, { reply }: StreamInfo): boolean {
   const isClustered = fieldsIn(reply, "cluster").string("name", "") !== "";
   return origin.isAtLeast(15) && !(origin.isNatsServer && isClustered);
 }
 
-/** Returns the records of the consumers with these names, except for those that no longer exist. Returns none if the user may not back up. */
+/**
+ * Returns the records of the consumers with these names, except for those that no longer exist.
+ * Returns none if the user may not back up.
+ */
 export async function readConsumerRecords(
   origin: Side,
   stream: string,

@@ -1,4 +1,5 @@
-// Compares a copy with the origin's stream, and deletes from the copy the messages that the origin has removed.
+// Compares a copy with the origin's stream, and deletes from the copy the messages that the origin
+// has removed.
 
 import { equalBytes } from "../base/bytes.ts";
 import { fieldsIn } from "../client/account-survey.ts";
@@ -24,7 +25,10 @@ export interface Sides {
   readonly target: Side;
 }
 
-/** Compares the messages from `from` to `to`, which the copy has received. Rejects if one is missing or differs. */
+/**
+ * Compares the messages from `from` to `to`, which the copy has received. Rejects if one is missing
+ * or differs.
+ */
 export async function compareRange(
   sides: Sides,
   stream: StreamInfo,
@@ -71,7 +75,9 @@ export async function compareRange(
   await remove(target, name, removed);
 }
 
-/** Removes the messages before the origin's first, which covers limits and most acknowledgements. */
+/**
+ * Removes the messages before the origin's first, which covers limits and most acknowledgements.
+ */
 export async function trimCopy(target: Side, stream: StreamInfo): Promise<void> {
   const copy = await target.stream(stream.name);
   if (copy.messages > 0 && copy.first < stream.first) {
@@ -79,7 +85,10 @@ export async function trimCopy(target: Side, stream: StreamInfo): Promise<void> 
   }
 }
 
-/** Compares which sequences the two sides have, where possible without reading messages. Rejects if the copy lacks one. */
+/**
+ * Compares which sequences the two sides have, where possible without reading messages. Rejects if
+ * the copy lacks one.
+ */
 export async function applyRemovals(
   sides: Sides,
   stream: StreamInfo,
@@ -111,8 +120,9 @@ function isListable({ first, last, messages }: StreamInfo): boolean {
 }
 
 /**
- * Chooses where the copy of a stream that keeps growing ends, and returns the origin's state at that moment. No later removal may be
- * applied, because its cause, such as the firing of a schedule, would be missing from the copy.
+ * Chooses where the copy of a stream that keeps growing ends, and returns the origin's state at
+ * that moment. No later removal may be applied, because its cause, such as the firing of a
+ * schedule, would be missing from the copy.
  */
 export async function chooseEnd(
   { origin, target }: Sides,

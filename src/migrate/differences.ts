@@ -1,4 +1,5 @@
-// Lists what will differ after a stream has moved, because the origin does not reveal it or the target cannot be given it.
+// Lists what will differ after a stream has moved, because the origin does not reveal it or the
+// target cannot be given it.
 
 import { plural } from "../base/plural.ts";
 import { nanosPerSecond } from "../base/time-units.ts";
@@ -55,7 +56,10 @@ export function settingDifference(setting: string, change: string): Difference {
   return { kind: "setting", setting, text };
 }
 
-/** An update on nats-server can raise `first_seq` above the stored messages, which a new replica of Midge would then drop. */
+/**
+ * An update on nats-server can raise `first_seq` above the stored messages, which a new replica of
+ * Midge would then drop.
+ */
 export function keepsFirstSequence(target: Side, { config, first }: StreamInfo): boolean {
   return target.keepsState && Number(JSON.stringify(config["first_seq"])) <= Math.max(first, 1);
 }
@@ -87,7 +91,8 @@ export async function streamDifferences(
   ) {
     found.push(settingDifference("first_seq", "is no longer reported"));
   }
-  // nats-server clears it whenever it loads a mirror's configuration: at a restart, and in a cluster at once.
+  // nats-server clears it whenever it loads a mirror's configuration: at a restart, and in a
+  // cluster at once.
   if (target.isNatsServer && isMirror(config) && config["duplicate_window"]) {
     found.push(settingDifference("duplicate_window", "may be cleared"));
   }
@@ -144,7 +149,8 @@ export function consumerDifferences(
     const text = `the target chooses the last message of each subject again, so up to ${plural(count, "pending message")} may differ`;
     found.push({ kind: "last_messages", count, text });
   }
-  // nats-server sets up this removal only when it loads a stream, and the copy is created with the retention "limits".
+  // nats-server sets up this removal only when it loads a stream, and the copy is created with the
+  // retention "limits".
   if (
     target.isNatsServer &&
     stream.config["retention"] === "interest" &&

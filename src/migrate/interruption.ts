@@ -1,4 +1,5 @@
-// Decides what a signal does to a running migration. It ends the work only while that leaves one side open.
+// Decides what a signal does to a running migration. It ends the work only while that leaves one
+// side open.
 
 export class Interruption {
   isRequested = false;

@@ -1,4 +1,5 @@
-// Examines both sides, and leaves them unchanged: how far each stream has moved, what prevents its move, and what will differ afterwards.
+// Examines both sides, and leaves them unchanged: how far each stream has moved, what prevents its
+// move, and what will differ afterwards.
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
@@ -61,7 +62,10 @@ export interface Selection {
   readonly allowsDuplicates: boolean;
 }
 
-/** The origin accepts writes in the first two stages, and the target in "moved". "elsewhere" has moved, but not to this target. */
+/**
+ * The origin accepts writes in the first two stages, and the target in "moved". "elsewhere" has
+ * moved, but not to this target.
+ */
 export type Stage = "new" | "copying" | "closed" | "committed" | "moved" | "elsewhere";
 
 export interface StreamPair {
@@ -147,7 +151,10 @@ export function isRetired(stream: StreamInfo | null): boolean {
   );
 }
 
-/** Whether `stream` was recreated or has lost its end since it moved, so that only the retired stream has those messages. */
+/**
+ * Whether `stream` was recreated or has lost its end since it moved, so that only the retired
+ * stream has those messages.
+ */
 function hasDiverged(stream: StreamInfo, retired: StreamInfo): boolean {
   const last = closedMarkerOf(retired.config)?.last ?? 0;
   const lastNanos = timeNanosOf(retired, "last_ts");
@@ -317,7 +324,10 @@ export function isStandalone({ client, prefix }: Side): boolean {
   return !client.serverInfo["cluster"] && prefix === "$JS.API";
 }
 
-/** A closed mirror would keep taking the messages, and an interest stream would drop those of the pause. */
+/**
+ * A closed mirror would keep taking the messages, and an interest stream would drop those of the
+ * pause.
+ */
 async function externalErrors(origin: Side, config: JsonObject): Promise<readonly string[]> {
   const errors: string[] = [];
   await eachConcurrently(inputsOf(config), maxConcurrentStreams, async (input) => {
@@ -514,7 +524,10 @@ async function originLimitErrors(origin: Side, replicas: number): Promise<readon
   ]);
 }
 
-/** Without tiers, an account's limit counts every replica. The limit of a tier counts one, and its usage all of them. */
+/**
+ * Without tiers, an account's limit counts every replica. The limit of a tier counts one, and its
+ * usage all of them.
+ */
 function limitErrors(
   account: Fields,
   streams: readonly PlannedStream[],

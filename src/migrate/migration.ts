@@ -1,6 +1,8 @@
-// Runs the steps of a migration over all of its streams. A copy opens only after the origin has recorded that it may, and the origin
-// reopens only after that record is withdrawn, so the two never accept writes at once. A guard keeps other clients from opening
-// the closed side: the origin's reserves the subjects before that record is written, and the target's releases them after it.
+// Runs the steps of a migration over all of its streams. A copy opens only after the origin has
+// recorded that it may, and the origin reopens only after that record is withdrawn, so the two
+// never accept writes at once. A guard keeps other clients from opening the closed side: the
+// origin's reserves the subjects before that record is written, and the target's releases them
+// after it.
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
@@ -36,7 +38,10 @@ import {
   rivalStreams,
 } from "./subject-guard.ts";
 
-/** Writes pause for about one round of catching up, so rounds are repeated until one is this short, or no longer shorter. */
+/**
+ * Writes pause for about one round of catching up, so rounds are repeated until one is this short,
+ * or no longer shorter.
+ */
 const shortRoundMillis = 500;
 const maxRounds = 10;
 const deleteTimeoutMillis = 2000;
@@ -213,7 +218,10 @@ async function switchOver(
   }
 }
 
-/** Reopens the streams, unless they are null. Returns the failure, extended by the state of the origin. */
+/**
+ * Reopens the streams, unless they are null. Returns the failure, extended by the state of the
+ * origin.
+ */
 async function afterReopening(
   origin: Side,
   streams: readonly Named[] | null,
@@ -234,7 +242,10 @@ async function afterReopening(
   );
 }
 
-/** Deletes the copies and reopens the origin. If a stream has opened at the target, it changes nothing, unless `isPartial`. */
+/**
+ * Deletes the copies and reopens the origin. If a stream has opened at the target, it changes
+ * nothing, unless `isPartial`.
+ */
 export async function undoMigration(
   deps: MoveDeps,
   selection: Selection,
@@ -262,7 +273,8 @@ export async function undoMigration(
   }
   const committed = pairs.filter(({ stage }) => stage === "committed");
   const started = pairs.filter(({ stage }) => stage !== "new");
-  // An interrupted cutover may have released these subjects. If another stream has taken them since, that stream guards them.
+  // An interrupted cutover may have released these subjects. If another stream has taken them
+  // since, that stream guards them.
   const unguarded: StreamPair[] = [];
   await each(committed, async (pair) => {
     if ((await rivalStreams(target, originalConfig(pair.stream.config))).length === 0) {
@@ -305,7 +317,10 @@ export async function reportOrphanedCopies({ origin, target, report }: MoveDeps)
   });
 }
 
-/** Reopens the origin without asking the target, which may be down. Only `isForced` reopens streams that may have opened there. */
+/**
+ * Reopens the origin without asking the target, which may be down. Only `isForced` reopens streams
+ * that may have opened there.
+ */
 export async function reopenStreams(
   { origin, report }: Omit<MoveDeps, "target">,
   selection: Selection,
@@ -347,7 +362,9 @@ async function reopenAll(origin: Side, streams: readonly Named[]): Promise<void>
   await deleteUnusedGuard(origin);
 }
 
-/** Releases the subjects of the streams that have neither a copy nor a closed stream at the target. */
+/**
+ * Releases the subjects of the streams that have neither a copy nor a closed stream at the target.
+ */
 async function releaseAbsent(target: Side, streams: readonly Named[]): Promise<void> {
   const existing = new Set(await target.streamNames());
   await releaseSubjects(
@@ -373,12 +390,18 @@ async function currentConfigs(
   return configs;
 }
 
-/** Another stream may store what a stream republishes, so the republishing streams close first and open last. */
+/**
+ * Another stream may store what a stream republishes, so the republishing streams close first and
+ * open last.
+ */
 function republishOrder(moves: readonly StreamMove[]): readonly (readonly StreamMove[])[] {
   return [moves.filter((move) => move.republishes), moves.filter((move) => !move.republishes)];
 }
 
-/** Puts each stream into a later wave than the streams that it reads and for which `matters` is true. A cycle forms the last wave. */
+/**
+ * Puts each stream into a later wave than the streams that it reads and for which `matters` is
+ * true. A cycle forms the last wave.
+ */
 function readOrder(
   plan: Plan,
   moves: readonly StreamMove[],

@@ -1,5 +1,6 @@
-// Appends messages to a mirror at the target, which needs no link to the origin. The command answers the mirror's requests for a
-// consumer. It restores each batch as a temporary stream, whose consumer delivers the batch to the mirror.
+// Appends messages to a mirror at the target, which needs no link to the origin. The command
+// answers the mirror's requests for a consumer. It restores each batch as a temporary stream, whose
+// consumer delivers the batch to the mirror.
 
 import { utf8Bytes } from "../base/text.ts";
 import { nanosPerSecond } from "../base/time-units.ts";
@@ -17,12 +18,18 @@ const maxAttachMillis = 150_000;
 /** A batch is sent again if the mirror stores none of it for this long. */
 const stalledMillis = 3000;
 
-/** Occupies the sequence of a deleted message, because a mirror only skips sequences between two deliveries. Verification removes it. */
+/**
+ * Occupies the sequence of a deleted message, because a mirror only skips sequences between two
+ * deliveries. Verification removes it.
+ */
 export function placeholder(sequence: number, timeNanos: bigint): Message {
   return { ...blankMessage, sequence, timeNanos, subject: `${subjectPrefix}.gap` };
 }
 
-/** An account that requires `max_bytes` may also limit it, so a batch is then smaller than its stream. */
+/**
+ * An account that requires `max_bytes` may also limit it, so a batch is then smaller than its
+ * stream.
+ */
 export function batchBytesOf(config: JsonObject, needsMaxBytes: boolean): number {
   const half = Math.ceil(Number(JSON.stringify(config["max_bytes"])) / 2);
   return needsMaxBytes ? Math.min(maxBatchBytes, half) : maxBatchBytes;
@@ -99,7 +106,10 @@ export class MirrorFeed implements Disposable {
     return last;
   }
 
-  /** `position` is the mirror's last sequence. `settings` are for the temporary stream. Rejects unless the mirror stores every message. */
+  /**
+   * `position` is the mirror's last sequence. `settings` are for the temporary stream. Rejects
+   * unless the mirror stores every message.
+   */
   async append(
     position: number,
     messages: readonly Message[],

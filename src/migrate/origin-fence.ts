@@ -1,4 +1,5 @@
-// Closes and reopens a stream at the origin. Closing replaces the stream's subjects, because sealing cannot be undone.
+// Closes and reopens a stream at the origin. Closing replaces the stream's subjects, because
+// sealing cannot be undone.
 
 import { apiErrorCode } from "../client/api-request.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
@@ -17,7 +18,10 @@ import {
 } from "./stream-configs.ts";
 
 const maxFlushMillis = 15_000;
-/** A replicated stream of nats-server that is full or has counters may reject a message without naming a sequence. */
+/**
+ * A replicated stream of nats-server that is full or has counters may reject a message without
+ * naming a sequence.
+ */
 const earlyRejections: ReadonlySet<number | null> = new Set([
   apiErrorCode.incrementMissing,
   apiErrorCode.storeFailed,
@@ -28,8 +32,9 @@ type Decision = Pick<ClosedMarker, "movedTo" | "last">;
 export const undecided: Decision = { movedTo: "", last: 0 };
 
 /**
- * When this resolves, the stream has stored every message that it will ever acknowledge. It keeps reading its local sources and the
- * external ones with a key in `harmlessSources`, because nats-server forgets its position in a source that is removed.
+ * When this resolves, the stream has stored every message that it will ever acknowledge. It keeps
+ * reading its local sources and the external ones with a key in `harmlessSources`, because
+ * nats-server forgets its position in a source that is removed.
  */
 export async function closeOrigin(
   origin: Side,
@@ -68,7 +73,10 @@ export async function markMoved(origin: Side, name: string, decision: Decision):
   await writeMarker(origin, config, { ...marker, ...decision }, sourcesOf(config));
 }
 
-/** A stream that has moved would otherwise keep growing at the origin. `config` is its closed configuration. */
+/**
+ * A stream that has moved would otherwise keep growing at the origin. `config` is its closed
+ * configuration.
+ */
 export async function detachExternalSources(origin: Side, config: JsonObject): Promise<void> {
   const marker = closedMarkerOf(config);
   const local = sourcesOf(config).filter((source) => !source["external"]);
@@ -108,8 +116,9 @@ function writeMarker(
 }
 
 /**
- * Publishes may still be queued or replicating after the update. A message with an impossible expectation queues after them, and
- * its rejection names the last sequence that the leader has assigned.
+ * Publishes may still be queued or replicating after the update. A message with an impossible
+ * expectation queues after them, and its rejection names the last sequence that the leader has
+ * assigned.
  */
 async function flush(origin: Side, name: string, config: JsonObject): Promise<void> {
   const subject = closedSubject(config);
@@ -124,7 +133,8 @@ async function flush(origin: Side, name: string, config: JsonObject): Promise<vo
     });
     response = reply.ok ? "the reply is not from the stream" : reply.refusal.description;
     if (!reply.ok && earlyRejections.has(reply.refusal.code) && !config["deny_delete"]) {
-      // No message has the sequence 0, and deleting it fails only after the earlier entries are applied.
+      // No message has the sequence 0, and deleting it fails only after the earlier entries are
+      // applied.
       const deleted = await origin.attempt(`STREAM.MSG.DELETE.${name}`, {
         seq: 0,
         no_erase: true,

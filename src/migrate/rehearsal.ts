@@ -1,5 +1,6 @@
-// Finds out whether the target accepts the final settings, by creating an empty trial stream for each stream, with its consumers.
-// No API reports a server's store limits or placement tags to an account. Reservations are kept until all trials exist.
+// Finds out whether the target accepts the final settings, by creating an empty trial stream for
+// each stream, with its consumers. No API reports a server's store limits or placement tags to an
+// account. Reservations are kept until all trials exist.
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
@@ -34,7 +35,10 @@ function isDenied(reply: ApiReply): boolean {
   return !reply.ok && reply.refusal.description.startsWith("Permissions Violation");
 }
 
-/** Adds what trial streams at the target reveal. No other command may be working there, because they take its space. */
+/**
+ * Adds what trial streams at the target reveal. No other command may be working there, because they
+ * take its space.
+ */
 export async function rehearsed(target: Side, plan: Plan): Promise<Plan> {
   if (plan.errors.length > 0 || !plan.streams.some(isWaiting)) {
     return plan;
@@ -96,7 +100,10 @@ async function fitsGuard(rehearsal: Rehearsal, configs: readonly JsonObject[]): 
   return !error?.includes("insufficient");
 }
 
-/** Checks the servers' stores for the streams that reserve nothing. In a cluster, only the largest is known to need one server. */
+/**
+ * Checks the servers' stores for the streams that reserve nothing. In a cluster, only the largest
+ * is known to need one server.
+ */
 async function storeErrors(
   target: Side,
   streams: readonly PlannedStream[],
@@ -138,7 +145,9 @@ class Rehearsal implements AsyncDisposable {
     this.#target = target;
   }
 
-  /** `copy` is the target's stream of the same name, whose reservation passes to the moved stream. */
+  /**
+   * `copy` is the target's stream of the same name, whose reservation passes to the moved stream.
+   */
   async tryStream(
     stream: StreamInfo,
     copy: StreamInfo | null,
@@ -201,7 +210,8 @@ class Rehearsal implements AsyncDisposable {
       this.#reserved.add(config.name);
       return null;
     }
-    // The plan computes the number of streams itself, because trials beside copies would count twice.
+    // The plan computes the number of streams itself, because trials beside copies would count
+    // twice.
     return reply.refusal.code === apiErrorCode.tooManyStreams ? null : reply.refusal.description;
   }
 
@@ -253,7 +263,10 @@ class Rehearsal implements AsyncDisposable {
     }
   }
 
-  /** Only the permission is checked, because the move recreates a consumer whose settings allow no reset. */
+  /**
+   * Only the permission is checked, because the move recreates a consumer whose settings allow no
+   * reset.
+   */
   async #tryReset(stream: string, consumer: string, result: TrialResult): Promise<void> {
     if (isDenied(await this.#target.attempt(`CONSUMER.RESET.${stream}.${consumer}`))) {
       result.errors.push(

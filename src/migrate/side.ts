@@ -1,4 +1,5 @@
-// Sends JetStream API requests to one side of a migration, the origin or the target, and repeats those that meet an election.
+// Sends JetStream API requests to one side of a migration, the origin or the target, and repeats
+// those that meet an election.
 
 import { pushAll } from "../base/lists.ts";
 import { type Result, refused } from "../base/result.ts";
@@ -32,7 +33,10 @@ const maxRetryMillis = 30_000;
 /** Keeps the replies in transit below a server's default `max_pending`. */
 const maxBytesInTransit: number = 32 * 1024 * 1024;
 
-/** nats-server removes an account's empty directory after deleting a stream, which can fail a concurrent creation with this error. */
+/**
+ * nats-server removes an account's empty directory after deleting a stream, which can fail a
+ * concurrent creation with this error.
+ */
 const storeCreationError = "error creating store for stream";
 const maxCreationRetries = 5;
 
@@ -97,7 +101,10 @@ export class Side {
   readonly role: "origin" | "target";
   readonly client: ClientConnection;
   readonly prefix: string;
-  /** Whether a copy on this side keeps creation times, source positions and the state of consumers. Set by `detectFeatures`. */
+  /**
+   * Whether a copy on this side keeps creation times, source positions and the state of consumers.
+   * Set by `detectFeatures`.
+   */
   keepsState = false;
   /** Requests that wait for a free slot. The callers' concurrency bounds their number. */
   readonly #waiting: (() => void)[] = [];
@@ -142,7 +149,10 @@ export class Side {
     });
   }
 
-  /** The fields that Midge adds for a migration to the reply to this request. Empty for other servers. */
+  /**
+   * The fields that Midge adds for a migration to the reply to this request. Empty for other
+   * servers.
+   */
   async extension(name: string): Promise<JsonObject> {
     const reply = await this.attempt(name, null, headerBlock([[migrationHeader, "true"]]));
     if (!reply.ok) {

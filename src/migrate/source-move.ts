@@ -1,5 +1,6 @@
-// Finds how far a stream has read each of its sources. Midge takes these positions over. A server that cannot be given them continues
-// after the newest message of each source that the stream still has, so the messages that it would store again are counted.
+// Finds how far a stream has read each of its sources. Midge takes these positions over. A server
+// that cannot be given them continues after the newest message of each source that the stream still
+// has, so the messages that it would store again are counted.
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { apiErrorCode } from "../client/api-request.ts";
@@ -13,13 +14,18 @@ import { type Message, readMessage, readMessages } from "./stream-reader.ts";
 import { sourceHeader } from "./stream-restore.ts";
 
 const timeoutMillis = 2000;
-/** The search for headers reads this many of the newest sequences first, and then ever longer ranges before them. */
+/**
+ * The search for headers reads this many of the newest sequences first, and then ever longer ranges
+ * before them.
+ */
 const firstSearchSpan = 32;
 
 /** By source key: the sequence of the stream's newest message from that source. */
 export type NewestSourced = Map<string, number>;
 
-/** Identifies a source's configuration or status by the fields that `Nats-Stream-Source` has for it. */
+/**
+ * Identifies a source's configuration or status by the fields that `Nats-Stream-Source` has for it.
+ */
 export function sourceKey({ deps }: Side, source: JsonObject): string {
   const api = source["external"] ? `:${deps.hashOf(apiOf(source))}` : "";
   const destinations = transformsOf(source).map(({ dest }) => dest || ">");
@@ -57,7 +63,10 @@ export function keepsPositions({ origin, target }: Sides): boolean {
   return reportsPositions(origin) && target.keepsState;
 }
 
-/** The positions for a copy's metadata. The target reads later ones from the headers of the messages after `up_to`. */
+/**
+ * The positions for a copy's metadata. The target reads later ones from the headers of the messages
+ * after `up_to`.
+ */
 export function positionsOf(
   origin: Side,
   stream: StreamInfo,
@@ -76,7 +85,10 @@ export function positionsOf(
   return { up_to: positions.every(({ seq }) => seq) ? upTo : 0, positions };
 }
 
-/** The retention policy of a stream in another account or domain. Null for a local stream, or if its info is not exported. */
+/**
+ * The retention policy of a stream in another account or domain. Null for a local stream, or if its
+ * info is not exported.
+ */
 export async function externalRetention(origin: Side, input: JsonObject): Promise<string | null> {
   if (!protocolWord.test(apiOf(input))) {
     return null;
@@ -86,7 +98,10 @@ export async function externalRetention(origin: Side, input: JsonObject): Promis
   return (reply.ok && fieldsIn(new Fields(reply.value), "config").string("retention", "")) || null;
 }
 
-/** The keys of the external sources that are known to keep their messages when they are read, so that both sides can read them. */
+/**
+ * The keys of the external sources that are known to keep their messages when they are read, so
+ * that both sides can read them.
+ */
 export async function harmlessSources(
   origin: Side,
   config: JsonObject,
@@ -101,7 +116,10 @@ export async function harmlessSources(
   return keys;
 }
 
-/** An upper bound for the messages that the stream would store again without its positions. `newest` shortens a later count. */
+/**
+ * An upper bound for the messages that the stream would store again without its positions. `newest`
+ * shortens a later count.
+ */
 export async function countRereads(
   origin: Side,
   name: string,
@@ -128,7 +146,10 @@ export async function countRereads(
   return count;
 }
 
-/** Before 2.15, nats-server reports only the lag. Its position in an external source is then unknown, and counts as 0. */
+/**
+ * Before 2.15, nats-server reports only the lag. Its position in an external source is then
+ * unknown, and counts as 0.
+ */
 async function positionIn(origin: Side, status: JsonObject): Promise<number> {
   const fields = new Fields(status);
   if (reportsPositions(origin) || status["external"]) {

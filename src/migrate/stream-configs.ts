@@ -1,5 +1,6 @@
-// Derives the configurations that a stream has during a migration. All progress is recorded in their metadata, so each step and
-// its record are one atomic update, and the command keeps no state of its own.
+// Derives the configurations that a stream has during a migration. All progress is recorded in
+// their metadata, so each step and its record are one atomic update, and the command keeps no state
+// of its own.
 
 import { fieldsIn } from "../client/account-survey.ts";
 import { extensionKeys, isStatusKey } from "../formats/extension-keys.ts";
@@ -42,7 +43,10 @@ export interface ClosedMarker {
   readonly movedTo: string;
   /** The last sequence of that copy when it was verified. */
   readonly last: number;
-  /** The status of each source that closing has removed, and the stream's last sequence at that time. */
+  /**
+   * The status of each source that closing has removed, and the stream's last sequence at that
+   * time.
+   */
   readonly removedSources: readonly JsonObject[];
   readonly sourcedUpTo: number;
 }
@@ -86,7 +90,9 @@ function markerIn(config: JsonObject, key: string): Fields | null {
   return parsed.ok ? new Fields(parsed.value) : null;
 }
 
-/** The metadata of a stream or consumer as its owner set it, limited to the keys with this prefix. */
+/**
+ * The metadata of a stream or consumer as its owner set it, limited to the keys with this prefix.
+ */
 export function ownMetadata(config: JsonObject, prefix = ""): JsonObject {
   const entries = Object.entries(new Fields(config).object("metadata") ?? {});
   return Object.fromEntries(
@@ -96,7 +102,8 @@ export function ownMetadata(config: JsonObject, prefix = ""): JsonObject {
 
 /** The configuration that the origin's stream had before the migration. */
 export function originalConfig(config: JsonObject): JsonObject {
-  // Sealing sets the discard policy "new" by itself, and a request for a counter stream may not have it.
+  // Sealing sets the discard policy "new" by itself, and a request for a counter stream may not
+  // have it.
   const discard = config["allow_msg_counter"] ? "old" : config["discard"];
   return { ...config, ...closedMarkerOf(config)?.settings, discard, metadata: ownMetadata(config) };
 }
@@ -119,7 +126,10 @@ export function localInputNames(config: JsonObject): readonly string[] {
   return inputsOf(config).flatMap((input) => (input["external"] ? [] : String(input["name"])));
 }
 
-/** Whether the server itself may append to the stream: firings of schedules, delete markers, or the messages of other streams. */
+/**
+ * Whether the server itself may append to the stream: firings of schedules, delete markers, or the
+ * messages of other streams.
+ */
 export function growsWhileClosed(config: JsonObject): boolean {
   return (
     Boolean(config["allow_msg_schedules"] || config["subject_delete_marker_ttl"]) ||
@@ -127,7 +137,10 @@ export function growsWhileClosed(config: JsonObject): boolean {
   );
 }
 
-/** Neither a counter stream nor a mirror can be promoted from a mirror, so they are restored in one piece. */
+/**
+ * Neither a counter stream nor a mirror can be promoted from a mirror, so they are restored in one
+ * piece.
+ */
 export function isRestoredWhole(config: JsonObject): boolean {
   return config["allow_msg_counter"] === true || isMirror(config);
 }
@@ -175,8 +188,9 @@ export function feedPrefix(id: string): string {
 }
 
 /**
- * The copy learns of removals late, so its limits could evict a message that the origin still has. They are lifted, except where
- * the oldest message of a subject is always removed first, as in a bucket.
+ * The copy learns of removals late, so its limits could evict a message that the origin still has.
+ * They are lifted, except where the oldest message of a subject is always removed first, as in a
+ * bucket.
  */
 export function copyConfig(
   original: JsonObject,

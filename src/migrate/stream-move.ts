@@ -1,4 +1,5 @@
-// Fills, verifies and opens the copy of one stream. Every step can be repeated after an interruption.
+// Fills, verifies and opens the copy of one stream. Every step can be repeated after an
+// interruption.
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
@@ -86,7 +87,10 @@ export class StreamMove implements Disposable {
     };
   }
 
-  /** Creates the copy or attaches to it. A new copy has its reservation at first, so that a cluster places it where that fits. */
+  /**
+   * Creates the copy or attaches to it. A new copy has its reservation at first, so that a cluster
+   * places it where that fits.
+   */
   async prepare(): Promise<void> {
     const { target } = this.#deps;
     const { stream, copy } = this.#planned;
@@ -104,7 +108,8 @@ export class StreamMove implements Disposable {
       if (hasCopy) {
         await target.update(this.#copyConfig());
       } else {
-        // nats-server removes the messages of later consumers without acknowledgements only if the stream was created with its retention.
+        // nats-server removes the messages of later consumers without acknowledgements only if the
+        // stream was created with its retention.
         const { retention } = this.#config;
         await target.api(`STREAM.CREATE.${this.name}`, { ...this.#copyConfig(true), retention });
       }
@@ -155,7 +160,8 @@ export class StreamMove implements Disposable {
   async finish(allowsDuplicates: boolean): Promise<void> {
     const deps = this.#deps;
     const closed = await deps.origin.stream(this.name);
-    // If a work queue's state were newer than its messages, a job that is acknowledged in between would stay stored.
+    // If a work queue's state were newer than its messages, a job that is acknowledged in between
+    // would stay stored.
     const early =
       closed.config["retention"] === "workqueue" ? await consumersWithState(deps, closed) : null;
     const end = await this.#complete(closed);
@@ -174,7 +180,10 @@ export class StreamMove implements Disposable {
     await this.#consumers.position(consumers, end);
   }
 
-  /** Gives the complete copy its reservation and source positions, while a failure can still reopen the origin. */
+  /**
+   * Gives the complete copy its reservation and source positions, while a failure can still reopen
+   * the origin.
+   */
   async reserve(): Promise<void> {
     if (this.#liftsMaxBytes || this.#sourcePositions !== null) {
       await this.#deps.target.update(this.#copyConfig(true));
@@ -199,7 +208,10 @@ export class StreamMove implements Disposable {
     throw migrationError("the stream still grows at the origin, although it is closed");
   }
 
-  /** The copy has every published message. The origin's server adds the others itself, and the target continues that when it opens. */
+  /**
+   * The copy has every published message. The origin's server adds the others itself, and the
+   * target continues that when it opens.
+   */
   async #endGrowing(feed: MirrorFeed, now: StreamInfo): Promise<StreamInfo> {
     const deps = this.#deps;
     await applyRemovals(deps, now, await deps.target.stream(this.name));
@@ -238,7 +250,10 @@ export class StreamMove implements Disposable {
     this.isCommitted = true;
   }
 
-  /** Since the verification, the target may have lost messages in a restart, or an update may have opened the origin briefly. */
+  /**
+   * Since the verification, the target may have lost messages in a restart, or an update may have
+   * opened the origin briefly.
+   */
   async requireComplete(): Promise<void> {
     if (this.isMirror) {
       return;
@@ -257,7 +272,10 @@ export class StreamMove implements Disposable {
     }
   }
 
-  /** The update comes after the consumers, because it removes the marker by which a later run would know that steps remain. */
+  /**
+   * The update comes after the consumers, because it removes the marker by which a later run would
+   * know that steps remain.
+   */
   async open(): Promise<void> {
     const { origin, target } = this.#deps;
     const { config } = await origin.stream(this.name);
@@ -293,7 +311,10 @@ export class StreamMove implements Disposable {
     });
   }
 
-  /** Midge does not report its release to clients. The first to run the schedules of a copy also resets any consumer of a copy. */
+  /**
+   * Midge does not report its release to clients. The first to run the schedules of a copy also
+   * resets any consumer of a copy.
+   */
   async #requireScheduleSupport(): Promise<void> {
     const { target } = this.#deps;
     const { name, subjects } = temporaryStream(target);
@@ -330,7 +351,8 @@ export class StreamMove implements Disposable {
       await this.#feedUpTo(this.#feed, stream);
       await trimCopy(target, stream);
     }
-    // An origin that loses its newest messages in a crash uses their sequences again, so the newest verified one is compared again.
+    // An origin that loses its newest messages in a crash uses their sequences again, so the newest
+    // verified one is compared again.
     const { verified } = this.#marker;
     const from = (await lastSequenceUpTo(this.#deps.origin, stream, verified)) ?? verified + 1;
     await compareRange(this.#deps, stream, from, stream.last, (at) =>
@@ -346,14 +368,17 @@ export class StreamMove implements Disposable {
         `the copy ends at sequence ${copy.last}, and the origin at ${stream.last}: undo the migration of this stream, and copy it again`,
       );
     }
-    // The copy has received every message that the origin still has, so equal counts mean equal contents.
+    // The copy has received every message that the origin still has, so equal counts mean equal
+    // contents.
     const now = await this.#deps.origin.stream(this.name);
     if (now.last === copy.last ? copy.messages !== now.messages : copy.messages > stream.messages) {
       await applyRemovals(this.#deps, now, copy);
     }
   }
 
-  /** A copy that keeps `max_bytes` has space for the new messages only after the origin's removals. */
+  /**
+   * A copy that keeps `max_bytes` has space for the new messages only after the origin's removals.
+   */
   async #makeSpace(stream: StreamInfo): Promise<void> {
     const { target } = this.#deps;
     if (this.#planned.needsMaxBytes) {

@@ -1,5 +1,6 @@
-// Reads a range of a stream's messages without consuming them. A temporary consumer is fastest, but would remove messages from work
-// queues and interest streams. Those, and the end of every range, are read from the leader with get requests.
+// Reads a range of a stream's messages without consuming them. A temporary consumer is fastest, but
+// would remove messages from work queues and interest streams. Those, and the end of every range,
+// are read from the leader with get requests.
 
 import { utf8Bytes } from "../base/text.ts";
 import { bigNanosPerMilli, bigNanosPerSecond, nanosPerSecond } from "../base/time-units.ts";
@@ -144,7 +145,10 @@ async function getRange(
   return { found, next: to + 1 };
 }
 
-/** Ends early, without a gap, if the consumer cannot be created, loses a delivery or stops responding. */
+/**
+ * Ends early, without a gap, if the consumer cannot be created, loses a delivery or stops
+ * responding.
+ */
 async function* pulled(side: Side, stream: string, from: number, to: number): MessagePages {
   const name = `migrate-${side.deps.random.bytes(6).toHex()}`;
   const config = {

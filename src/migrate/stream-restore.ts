@@ -1,4 +1,5 @@
-// Creates a stream from messages by restoring them as a backup, which is the only way for a client to choose sequences and timestamps.
+// Creates a stream from messages by restoring them as a backup, which is the only way for a client
+// to choose sequences and timestamps.
 
 import { concatBytes } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -82,8 +83,8 @@ export function requireRestorable(
 }
 
 /**
- * The last field of `Nats-Stream-Source` identifies the source by its creation time. A target that cannot keep that time
- * would conclude that the source was recreated, and read it again.
+ * The last field of `Nats-Stream-Source` identifies the source by its creation time. A target that
+ * cannot keep that time would conclude that the source was recreated, and read it again.
  */
 export function withoutSourceIdentity(message: Message): Message {
   const fields =

@@ -1,5 +1,6 @@
-// Keeps other clients from opening a closed stream or a copy. One guard stream per account reserves subjects that overlap those of the
-// guarded streams, so the server rejects an update that restores them. The functions take the streams' original configurations.
+// Keeps other clients from opening a closed stream or a copy. One guard stream per account reserves
+// subjects that overlap those of the guarded streams, so the server rejects an update that restores
+// them. The functions take the streams' original configurations.
 
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
@@ -9,14 +10,20 @@ import { ownMetadata, replicasOf, subjectPrefix, temporaryPrefix } from "./strea
 
 export const guardName: string = `${temporaryPrefix}GUARD`;
 const ownSubject = `${subjectPrefix}.guard`;
-/** The guard has one metadata key for each guarded stream, whose value lists the reserved subjects, separated by spaces. */
+/**
+ * The guard has one metadata key for each guarded stream, whose value lists the reserved subjects,
+ * separated by spaces.
+ */
 const keyPrefix = "for.";
 
 export async function hasGuard(side: Side): Promise<boolean> {
   return (await side.streamNames(ownSubject)).includes(guardName);
 }
 
-/** The guard is as available as the streams, and in one of their tiers. Returns 0 if they have no subjects to guard. */
+/**
+ * The guard is as available as the streams, and in one of their tiers. Returns 0 if they have no
+ * subjects to guard.
+ */
 export function guardReplicas(configs: readonly JsonObject[]): number {
   return configs
     .filter((config) => subjectsOf(config).length > 0)
@@ -35,7 +42,8 @@ export async function createGuard(side: Side, configs: readonly JsonObject[]): P
     description: "Keeps updates from opening the streams that midge migrate has closed",
     subjects: [ownSubject],
     num_replicas: replicas,
-    // No message fits. The guard does not reply, because some clients return normally from a publish that gets an error reply.
+    // No message fits. The guard does not reply, because some clients return normally from a
+    // publish that gets an error reply.
     max_bytes: 1,
     discard: "new",
     no_ack: true,
@@ -77,7 +85,10 @@ export async function deleteUnusedGuard(side: Side): Promise<void> {
   }
 }
 
-/** Also drops overlapping subjects that are reserved for other streams, such as deleted ones, which would keep these from opening. */
+/**
+ * Also drops overlapping subjects that are reserved for other streams, such as deleted ones, which
+ * would keep these from opening.
+ */
 async function updateGuard(
   side: Side,
   configs: readonly JsonObject[],
@@ -107,7 +118,10 @@ async function updateGuard(
   }
 }
 
-/** Prefers unused subjects inside the wildcards, so that publishers get "no responders" instead of a timeout. */
+/**
+ * Prefers unused subjects inside the wildcards, so that publishers get "no responders" instead of a
+ * timeout.
+ */
 function overlappingSubjects(config: JsonObject): readonly string[] {
   const subjects = subjectsOf(config);
   const unused = subjects

@@ -1,5 +1,5 @@
-// Measures event loop delay, which is how long a message could have waited to be processed. It takes ten samples a second,
-// or one while the server is at rest.
+// Measures event loop delay, which is how long a message could have waited to be processed. It
+// takes ten samples a second, or one while the server is at rest.
 
 import { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../ports/clock.ts";

@@ -1,5 +1,5 @@
-// Serves HTTP monitoring requests: routes each path to its endpoint, parses the query and serialises the result. The content of
-// the endpoints is defined in pages/.
+// Serves HTTP monitoring requests: routes each path to its endpoint, parses the query and
+// serialises the result. The content of the endpoints is defined in pages/.
 
 import type { HistogramView } from "../base/histogram.ts";
 import { goJson } from "../formats/go-json.ts";

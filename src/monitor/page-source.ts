@@ -1,5 +1,5 @@
-// Serves the monitoring endpoints to the system account: parses the options of each request and renders the same data as over
-// HTTP.
+// Serves the monitoring endpoints to the system account: parses the options of each request and
+// renders the same data as over HTTP.
 
 import { goDuration } from "../formats/go-time.ts";
 import type { OptionReader } from "../system/option-reader.ts";
@@ -148,7 +148,9 @@ function renderHealthz(view: ServerView, options: OptionReader): PageReply {
   return pageReply({ status, status_code: code, ...rest });
 }
 
-/** Go runtime profiles have no equivalent here, so this always returns one of nats-server's errors. */
+/**
+ * Go runtime profiles have no equivalent here, so this always returns one of nats-server's errors.
+ */
 function profilez(options: OptionReader): object {
   const name = options.text("name");
   options.integer("debug");

@@ -1,4 +1,5 @@
-// Implements optional HTTP Basic authentication for the monitoring port, which browsers, probes and Prometheus all support.
+// Implements optional HTTP Basic authentication for the monitoring port, which browsers, probes and
+// Prometheus all support.
 
 import { isSameText, Password } from "../auth/password.ts";
 import { utf8Text } from "../base/bytes.ts";

@@ -1,4 +1,5 @@
-// Parses the query parameters of a monitoring request, with the error messages of Go's strconv package.
+// Parses the query parameters of a monitoring request, with the error messages of Go's strconv
+// package.
 
 const trueValues: ReadonlyMap<string, boolean> = new Map([
   ...["1", "t", "T", "true", "TRUE", "True"].map((text) => [text, true] as const),

@@ -1,4 +1,5 @@
-// Defines the interface through which the monitoring endpoints read the server's state. The endpoints are pure functions of it.
+// Defines the interface through which the monitoring endpoints read the server's state. The
+// endpoints are pure functions of it.
 
 import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
@@ -73,7 +74,9 @@ export interface JetStreamView {
   directConsumersOf(stream: ApiStream): Iterable<ApiConsumer>;
 }
 
-/** A connection to another server of the cluster. The connection's name is the remote server's name. */
+/**
+ * A connection to another server of the cluster. The connection's name is the remote server's name.
+ */
 export interface RouteRecord {
   readonly connection: ConnectionRecord;
   readonly serverId: string;
@@ -94,7 +97,10 @@ export interface RouteRecord {
   readonly compression: string;
 }
 
-/** A connection to a leaf node or to one of this server's hubs. The connection's name is the remote server's name. */
+/**
+ * A connection to a leaf node or to one of this server's hubs. The connection's name is the remote
+ * server's name.
+ */
 export interface LeafnodeRecord {
   readonly connection: ConnectionRecord;
   /** This server is the leaf node. */
@@ -118,7 +124,8 @@ export interface GatewayRecord {
   readonly serverId: string;
   readonly isConfigured: boolean;
   /**
-   * Interest of one account, or of all with "". Inbound connections carry no interest, so their accounts list no subscriptions.
+   * Interest of one account, or of all with "". Inbound connections carry no interest, so their
+   * accounts list no subscriptions.
    */
   interest(account: string): readonly AccountInterest[];
 }
@@ -185,7 +192,9 @@ export interface ServerView extends SystemView {
   routedServerChanges(): number;
   /** Oldest first. */
   leafnodes(): readonly LeafnodeRecord[];
-  /** Servers and clusters that are known to be up, and that this server has no route or gateway to. */
+  /**
+   * Servers and clusters that are known to be up, and that this server has no route or gateway to.
+   */
   missingLinks(): readonly MissingLink[];
   /** The host names in `cluster.routes` whose latest lookup failed. */
   unresolvedRoutes(): readonly string[];
@@ -193,15 +202,24 @@ export interface ServerView extends SystemView {
     PeerIdentities,
     "duplicates" | "foreignServers" | "obstacle" | "withdrawal"
   >;
-  /** The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot be measured. */
+  /**
+   * The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot
+   * be measured.
+   */
   storeSpace(): DiskSpace | null;
-  /** Whether JetStream is waiting for space on a full disk, or restarting because there is space again. */
+  /**
+   * Whether JetStream is waiting for space on a full disk, or restarting because there is space
+   * again.
+   */
   spaceOutage(): "full" | "resuming" | null;
   /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
-  /** The listeners that admit a peer from the network without a secret. `peer` is its kind, such as "MQTT client". */
+  /**
+   * The listeners that admit a peer from the network without a secret. `peer` is its kind, such as
+   * "MQTT client".
+   */
   openListeners(): readonly { readonly peer: string; readonly host: string }[];
   memory(): MemoryStatus;
   /** The recent rejections of clients and leaf nodes. Those of JetStream are kept by account. */
@@ -209,7 +227,10 @@ export interface ServerView extends SystemView {
   throttling(): RateLimiterStatus;
   oidcIssuers(): readonly IssuerStatus[];
   closedConnections(): readonly ClosedConnectionRecord[];
-  /** The connection's subscriptions, or those it had when it closed. May be iterated over several turns. */
+  /**
+   * The connection's subscriptions, or those it had when it closed. May be iterated over several
+   * turns.
+   */
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;

@@ -24,7 +24,10 @@ import { StreamAcks } from "./session/stream-acks.ts";
 import { keepsOnlyWill } from "./store/stored-session.ts";
 import { logStream, retainedPrefix, retainedStream } from "./store/streams.ts";
 
-/** The interval at which accounts are checked for a session log that this server does not follow yet. */
+/**
+ * The interval at which accounts are checked for a session log that this server does not follow
+ * yet.
+ */
 const discoveryMillis = 500;
 
 /** The MQTT state of one account on this server. */
@@ -95,7 +98,9 @@ export class MqttBroker implements AccountListener {
     return this.#deps.broker.clients.accept(socket, origin, this.#sessions);
   }
 
-  /** Disconnects all clients. What they leave to be stored is sent to JetStream before this returns. */
+  /**
+   * Disconnects all clients. What they leave to be stored is sent to JetStream before this returns.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#discovery[Symbol.dispose]();
@@ -152,7 +157,10 @@ export class MqttBroker implements AccountListener {
     return mqttAccount;
   }
 
-  /** Sessions expire, and receive messages from NATS publishers, even if no MQTT client has connected to this server yet. */
+  /**
+   * Sessions expire, and receive messages from NATS publishers, even if no MQTT client has
+   * connected to this server yet.
+   */
   #discover(): void {
     this.#streamAcks.capturing.indexImports(this.#allAccounts());
     for (const account of this.#allAccounts()) {
@@ -187,7 +195,8 @@ export class MqttBroker implements AccountListener {
     const bodyStart = op.headerStart + op.headerLength;
     const block = textOfBytes(op.bytes.subarray(op.headerStart, bodyStart));
     const payload = op.bytes.subarray(bodyStart, op.headerStart + op.bodyLength);
-    // The reply subject is left out: it is usually the inbox of one request, and of no use to later subscribers.
+    // The reply subject is left out: it is usually the inbox of one request, and of no use to later
+    // subscribers.
     const message = arrivedMessage(subject, "", block, payload, this.#deps.clock.wallMillis());
     if (message.retain && isValidLiteral(subject) && !subject.startsWith(internalPrefix)) {
       this.#mqttAccountOf(account)?.retain(message);

@@ -1,5 +1,6 @@
-// Runs the child process of midge/node. It reads lines from stdin: first what to start, then requests such as "reload" or "stop 1".
-// It responds to each with one line of JSON. The servers stop when stdin closes, which also happens if the parent is killed.
+// Runs the child process of midge/node. It reads lines from stdin: first what to start, then
+// requests such as "reload" or "stop 1". It responds to each with one line of JSON. The servers
+// stop when stdin closes, which also happens if the parent is killed.
 
 import { createInterface } from "node:readline";
 import {

@@ -1,5 +1,6 @@
-// Implements midge/node, which runs servers for a Node.js program in a child process that exits with the program. This is plain
-// CommonJS because both import and require accept it, and Node.js does not load TypeScript from node_modules.
+// Implements midge/node, which runs servers for a Node.js program in a child process that exits
+// with the program. This is plain CommonJS because both import and require accept it, and Node.js
+// does not load TypeScript from node_modules.
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -18,7 +19,10 @@ class ServerError extends Error {
   }
 }
 
-/** A request/response channel to the child process. It keeps the program alive only while a request or a stop is pending. */
+/**
+ * A request/response channel to the child process. It keeps the program alive only while a request
+ * or a stop is pending.
+ */
 class Child {
   /** What the child last reported about its server or cluster; null once it has exited. */
   status = null;

@@ -1,5 +1,5 @@
-// Throws a helpful error when a Node.js program imports "midge" instead of "midge/node". The exports are declared so that named
-// imports resolve and the error is reached.
+// Throws a helpful error when a Node.js program imports "midge" instead of "midge/node". The
+// exports are declared so that named imports resolve and the error is reached.
 "use strict";
 
 exports.createCluster = undefined;

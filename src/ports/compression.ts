@@ -1,4 +1,5 @@
-// Defines the interface for compression: gzip for whole buffers, and the WASM module for S2 streams.
+// Defines the interface for compression: gzip for whole buffers, and the WASM module for S2
+// streams.
 
 export interface Compression {
   gzip(bytes: Uint8Array): Uint8Array;

@@ -1,9 +1,10 @@
-// Defines the interfaces for cryptography: password hashes, Ed25519, ML-DSA, JSON Web Keys, digests, NaCl boxes, X-Wing, and ciphers for encryption at rest.
+// Defines the interfaces for cryptography: password hashes, Ed25519, ML-DSA, JSON Web Keys,
+// digests, NaCl boxes, X-Wing, and ciphers for encryption at rest.
 
 export interface Crypto {
   /**
-   * Verifies a password, truncated to 72 bytes as usual for bcrypt. Resolves to false for a malformed hash, and also if `signal`
-   * is aborted before the check starts.
+   * Verifies a password, truncated to 72 bytes as usual for bcrypt. Resolves to false for a
+   * malformed hash, and also if `signal` is aborted before the check starts.
    */
   verifyBcrypt(password: Uint8Array, hash: string, signal?: AbortSignal): Promise<boolean>;
   verifyEd25519(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
@@ -11,14 +12,19 @@ export interface Crypto {
   ed25519PublicKey(seed: Uint8Array): Uint8Array;
   readonly mlDsa: MlDsa;
   sha256(bytes: Uint8Array): Uint8Array;
-  /** Compares in a time that does not depend on the contents. Returns false if the lengths differ. */
+  /**
+   * Compares in a time that does not depend on the contents. Returns false if the lengths differ.
+   */
   equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean;
 }
 
 /** "unusableKey" means that the key or the signature is malformed, or that the key is too short. */
 export type JwtSignature = "valid" | "invalid" | "unknownKey" | "unusableKey";
 
-/** `keys` are the members of a JSON Web Key Set. Only signatures with one of the `algorithms` are valid. */
+/**
+ * `keys` are the members of a JSON Web Key Set. Only signatures with one of the `algorithms` are
+ * valid.
+ */
 export type OpenJwkSet = (keys: readonly object[], algorithms: readonly string[]) => JwkSet;
 
 export interface JwkSet {
@@ -55,7 +61,9 @@ export interface MlDsa {
   ): Promise<Uint8Array>;
 }
 
-/** The keys for a single message. `seal` must be called at most once, because the nonce is fixed. */
+/**
+ * The keys for a single message. `seal` must be called at most once, because the nonce is fixed.
+ */
 export interface HpkeContext {
   /** Returns 32 bytes that only the two parties know. */
   exportSecret(label: Uint8Array): Promise<Uint8Array>;
@@ -70,7 +78,10 @@ export interface HpkeRecipient extends HpkeContext {
   open(associated: Uint8Array, sealed: Uint8Array): Promise<Uint8Array | null>;
 }
 
-/** HPKE with X-Wing (ML-KEM-768 and X25519). A secret is 96 random bytes. A malformed key or encapsulation results in null. */
+/**
+ * HPKE with X-Wing (ML-KEM-768 and X25519). A secret is 96 random bytes. A malformed key or
+ * encapsulation results in null.
+ */
 export interface XWing {
   publicKey(secret: Uint8Array): Uint8Array;
   sender(recipient: Uint8Array, info: Uint8Array): Promise<HpkeSender | null>;
@@ -98,7 +109,10 @@ export type CipherName = "chacha20-poly1305" | "aes-256-gcm";
 
 /** Authenticated encryption. Keys are 32 bytes, nonces 12 bytes, and sealing adds a 16-byte tag. */
 export interface Ciphers {
-  /** A nonce must never be used twice with a key. The result has `headBytes` and `tailBytes` zeros around it, for the caller's framing. */
+  /**
+   * A nonce must never be used twice with a key. The result has `headBytes` and `tailBytes` zeros
+   * around it, for the caller's framing.
+   */
   seal(
     cipher: CipherName,
     key: Uint8Array,
@@ -108,8 +122,8 @@ export interface Ciphers {
     tailBytes?: number,
   ): Uint8Array;
   /**
-   * Returns null if authentication fails with this key and nonce. The files of nats-server have longer nonces: 24 bytes with
-   * XChaCha20, and 16 with AES.
+   * Returns null if authentication fails with this key and nonce. The files of nats-server have
+   * longer nonces: 24 bytes with XChaCha20, and 16 with AES.
    */
   open(
     cipher: CipherName | "xchacha20-poly1305",
@@ -117,7 +131,10 @@ export interface Ciphers {
     nonce: Uint8Array,
     sealed: Uint8Array,
   ): Uint8Array | null;
-  /** Decrypts without authentication, as the message blocks of nats-server require. It may overwrite `bytes`. */
+  /**
+   * Decrypts without authentication, as the message blocks of nats-server require. It may overwrite
+   * `bytes`.
+   */
   decrypt(
     cipher: "xchacha20" | "aes-256-ctr",
     key: Uint8Array,

@@ -1,5 +1,6 @@
-// Defines the interface to files and directories. Text is UTF-8. A failure throws DiskError with the system error code;
-// background operations pass it to their callback. Any part of the data that has not been synced may be lost on power failure.
+// Defines the interface to files and directories. Text is UTF-8. A failure throws DiskError with
+// the system error code; background operations pass it to their callback. Any part of the data that
+// has not been synced may be lost on power failure.
 
 import type { DiskError } from "../base/server-error.ts";
 
@@ -9,11 +10,15 @@ export interface Disk {
   /** The process's limit on open file descriptors, including sockets. */
   readonly maxOpenFiles: number;
   /**
-   * Reserves `kept` file descriptors for files, so that sockets cannot use them up, until the result is disposed. When
-   * descriptors run out, `giveUp` is called to close a file that can be reopened later; it returns whether it closed one.
+   * Reserves `kept` file descriptors for files, so that sockets cannot use them up, until the
+   * result is disposed. When descriptors run out, `giveUp` is called to close a file that can be
+   * reopened later; it returns whether it closed one.
    */
   shareFiles(kept: number, giveUp: () => boolean): Disposable;
-  /** Reads a UTF-8 or UTF-16 file and strips any byte-order mark. Throws DiskError, with code ENOENT if the file is missing. */
+  /**
+   * Reads a UTF-8 or UTF-16 file and strips any byte-order mark. Throws DiskError, with code ENOENT
+   * if the file is missing.
+   */
   readText(path: string): string;
   readBytes(path: string): Uint8Array;
   writeText(path: string, text: string, mode?: number): void;
@@ -25,31 +30,46 @@ export interface Disk {
   size(path: string): number;
   list(path: string): readonly string[];
   makeDirectory(path: string): void;
-  /** Resolves `second` relative to the directory that contains `first`, unless `second` is absolute. */
+  /**
+   * Resolves `second` relative to the directory that contains `first`, unless `second` is absolute.
+   */
   resolveFrom(first: string, second: string): string;
   /** The result has `/` as its separator, on Windows too. */
   absolute(path: string): string;
-  /** "read" and "update" require the file to exist. "create" creates the file or truncates an existing one. */
+  /**
+   * "read" and "update" require the file to exist. "create" creates the file or truncates an
+   * existing one.
+   */
   openFile(path: string, access: FileAccess): DiskFile;
   /**
-   * Reads a range in the background, so that reading it again is unlikely to wait for the disk. Failures are left to that read.
-   * `onDone` is never called before this method has returned.
+   * Reads a range in the background, so that reading it again is unlikely to wait for the disk.
+   * Failures are left to that read. `onDone` is never called before this method has returned.
    */
   prefetch(path: string, position: number, length: number, onDone: () => void): void;
   /**
-   * Syncs a directory. Entries created, renamed or removed before the call are durable when `onDone` is called, if the file
-   * system supports it. Some network and user-space file systems cannot sync directories.
+   * Syncs a directory. Entries created, renamed or removed before the call are durable when
+   * `onDone` is called, if the file system supports it. Some network and user-space file systems
+   * cannot sync directories.
    */
   syncDirectory(path: string, onDone: OnSynced): void;
   /** The synchronous version of `syncDirectory`. */
   syncDirectoryNow(path: string): void;
-  /** Makes all earlier writes below this path durable, including those of other processes. Linux syncs the whole volume. */
+  /**
+   * Makes all earlier writes below this path durable, including those of other processes. Linux
+   * syncs the whole volume.
+   */
   syncVolumeNow(path: string): void;
   /** Removes a directory recursively. Does nothing if it does not exist. */
   removeDirectory(path: string): void;
-  /** Like `removeDirectory`, in the background. Entries are removed in any order, and some may remain after a failure. */
+  /**
+   * Like `removeDirectory`, in the background. Entries are removed in any order, and some may
+   * remain after a failure.
+   */
   removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void;
-  /** The lock lasts until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when another process owns it. */
+  /**
+   * The lock lasts until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when
+   * another process owns it.
+   */
   lock(path: string): FileLock;
   /** Free and total bytes of the volume that contains the path. */
   space(path: string): DiskSpace;
@@ -74,8 +94,9 @@ export interface Preallocation {
 }
 
 /**
- * Queues the changes that a stalled disk does not take, so that their calls return. Reads see them, and syncs follow them, but they are
- * lost if the process ends. If one of them fails, so do all later reads, changes and syncs.
+ * Queues the changes that a stalled disk does not take, so that their calls return. Reads see them,
+ * and syncs follow them, but they are lost if the process ends. If one of them fails, so do all
+ * later reads, changes and syncs.
  */
 export interface DiskQueue {
   /** True while changes are queued. The queue is bounded, so callers should delay further data. */
@@ -85,7 +106,10 @@ export interface DiskQueue {
   freeSpace?: (attempt: number) => boolean;
   /** Calls back when the operating system has the changes that are queued now. */
   whenWritten(onDone: OnSynced): void;
-  /** Until this is called, changes block. `onFailed` is called in a turn after a queued change has failed. */
+  /**
+   * Until this is called, changes block. `onFailed` is called in a turn after a queued change has
+   * failed.
+   */
   start(onFailed?: (failure: DiskError) => void): void;
   /** Waits for the queued changes. Later ones block. */
   close(): void;
@@ -98,7 +122,9 @@ export interface FileLock extends Disposable {
 
 export type FileAccess = "read" | "update" | "create";
 
-/** Receives null on success. Never called before the function that it was passed to has returned. */
+/**
+ * Receives null on success. Never called before the function that it was passed to has returned.
+ */
 export type OnSynced = (failure: DiskError | null) => void;
 
 export interface DiskSpace {
@@ -110,13 +136,20 @@ export interface DiskSpace {
 export interface DiskFile extends Disposable {
   readonly path: string;
   size(): number;
-  /** Reads into into[start, start + length) and returns the byte count, which is short only at the end of the file. */
+  /**
+   * Reads into into[start, start + length) and returns the byte count, which is short only at the
+   * end of the file.
+   */
   read(into: Uint8Array, start: number, length: number, position: number): number;
-  /** Like `read`, but stops where it would have to wait for the device. On a system that cannot tell, it is the same as `read`. */
+  /**
+   * Like `read`, but stops where it would have to wait for the device. On a system that cannot
+   * tell, it is the same as `read`.
+   */
   readCached(into: Uint8Array, start: number, length: number, position: number): number;
   /**
-   * Brings a range into the system's cache for a reader that waits, and also requests the `aheadBytes` after it. Loads run concurrently,
-   * and leave failures to the next `read`. The file must stay open until `onDone`, which is never called before this method has returned.
+   * Brings a range into the system's cache for a reader that waits, and also requests the
+   * `aheadBytes` after it. Loads run concurrently, and leave failures to the next `read`. The file
+   * must stay open until `onDone`, which is never called before this method has returned.
    */
   load(position: number, length: number, aheadBytes: number, onDone: () => void): void;
   write(bytes: Uint8Array, start: number, length: number, position: number): void;
@@ -127,12 +160,16 @@ export interface DiskFile extends Disposable {
   sync(onDone: OnSynced): void;
   /** The synchronous version of `sync`. */
   syncNow(): void;
-  /** Whether the file system supports `overwrite`, or null if that cannot be checked now. The file's first block must have been written and synced. */
+  /**
+   * Whether the file system supports `overwrite`, or null if that cannot be checked now. The file's
+   * first block must have been written and synced.
+   */
   canOverwrite(): boolean | null;
   /**
-   * Writes the start of a buffer from `alignedBytes` in the background, past the page cache. Only these bytes are durable when
-   * `onDone` is called. The range must consist of whole 4 KiB blocks that have been written and synced before. Until then, the buffer
-   * must not change, and the file must stay open and be changed only by other such writes, which end in any order.
+   * Writes the start of a buffer from `alignedBytes` in the background, past the page cache. Only
+   * these bytes are durable when `onDone` is called. The range must consist of whole 4 KiB blocks
+   * that have been written and synced before. Until then, the buffer must not change, and the file
+   * must stay open and be changed only by other such writes, which end in any order.
    */
   overwrite(bytes: Uint8Array, length: number, position: number, onDone: OnSynced): void;
 }

@@ -1,4 +1,5 @@
-// Defines `Host`, the set of ports (interfaces to the environment) and compiled WASM modules from which a server is built.
+// Defines `Host`, the set of ports (interfaces to the environment) and compiled WASM modules from
+// which a server is built.
 
 import type { Clock } from "./clock.ts";
 import type { Compression } from "./compression.ts";
@@ -27,8 +28,8 @@ export interface Host {
   readonly random: Random;
   readonly network: Network;
   /**
-   * Opens an in-process connection and returns the end handled by `pipe.dial`. No handler except `close` is called before it
-   * returns.
+   * Opens an in-process connection and returns the end handled by `pipe.dial`. No handler except
+   * `close` is called before it returns.
    */
   readonly openPipe: (pipe: Pipe) => Socket;
   readonly websockets: Websockets;
@@ -50,9 +51,14 @@ export interface Host {
   readonly fabricModule: WebAssembly.Module;
   /** The checksum module, compiled. */
   readonly checksumModule: WebAssembly.Module;
-  /** The runtime's XXH64 with seed 0. It gives the values of the checksum module, and can read any memory. */
+  /**
+   * The runtime's XXH64 with seed 0. It gives the values of the checksum module, and can read any
+   * memory.
+   */
   readonly xxh64: (bytes: Uint8Array) => bigint;
-  /** The address space in bytes that a fabric reserves, which is the most memory it can ever use. */
+  /**
+   * The address space in bytes that a fabric reserves, which is the most memory it can ever use.
+   */
   readonly fabricBytes: number;
   /** True if invariants are also checked where that is expensive. Only simulations set it. */
   readonly isAudited?: boolean;
@@ -73,11 +79,15 @@ export interface ProcessInfo {
   /** The current resident set size. */
   residentBytes(): number;
   /**
-   * The memory that counts towards the limit and that the system cannot take back: the resident pages that belong to no file, and the
-   * socket buffers that the cgroup is charged for. Null or absent if the system does not report it.
+   * The memory that counts towards the limit and that the system cannot take back: the resident
+   * pages that belong to no file, and the socket buffers that the cgroup is charged for. Null or
+   * absent if the system does not report it.
    */
   memoryUse?(): { readonly privateBytes: number; readonly socketBytes: number } | null;
-  /** Recent CPU use as a percentage of one core, measured since an earlier call at least half a second ago. */
+  /**
+   * Recent CPU use as a percentage of one core, measured since an earlier call at least half a
+   * second ago.
+   */
   cpuPercent(): number;
   /** CPU time used since the process started, summed over all cores. */
   cpuSeconds(): number;

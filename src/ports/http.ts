@@ -11,7 +11,10 @@ export interface HttpRequest {
   readonly remoteAddress: string;
   /** Set if the request uses HTTP/1.0, or has the signs of a proxy that does. */
   readonly mayBeHttp10?: boolean;
-  /** Returns a header by its lower-case name, or "" if it is absent. Valid only until the response is sent. */
+  /**
+   * Returns a header by its lower-case name, or "" if it is absent. Valid only until the response
+   * is sent.
+   */
   header(name: string): string;
   /** Reads the request body. Resolves to null if it is larger than `maxBytes`. */
   body(maxBytes: number): Promise<Uint8Array | null>;
@@ -35,8 +38,8 @@ export interface HttpListener extends Disposable {
   readonly host: string;
   readonly port: number;
   /**
-   * Replaces the TLS settings for new connections. The listener must have been started with TLS. Throws NetworkError if its
-   * address cannot be bound again.
+   * Replaces the TLS settings for new connections. The listener must have been started with TLS.
+   * Throws NetworkError if its address cannot be bound again.
    */
   renewTls(settings: TlsSettings): void;
 }
@@ -44,7 +47,10 @@ export interface HttpListener extends Disposable {
 export interface HttpAddress {
   readonly host: string;
   readonly port: number;
-  /** Null serves plaintext. Client certificates are not requested, and curve preferences are ignored. */
+  /**
+   * Null serves plaintext. Client certificates are not requested, and curve preferences are
+   * ignored.
+   */
   readonly tls: TlsSettings | null;
 }
 
@@ -83,6 +89,8 @@ export interface WebListener extends HttpListener {
 export interface Http {
   /** Throws NetworkError if the address cannot be bound. */
   serve(address: HttpAddress, handler: (request: HttpRequest) => HttpReply): HttpListener;
-  /** Like `serve`, with bodies of any size that are streamed in both directions, with back-pressure. */
+  /**
+   * Like `serve`, with bodies of any size that are streamed in both directions, with back-pressure.
+   */
   serveWeb(address: HttpAddress, handler: WebHandler): WebListener;
 }

@@ -1,4 +1,5 @@
-// Defines the interface of the leveled log. Callers pass complete lines, which must not contain secrets.
+// Defines the interface of the leveled log. Callers pass complete lines, which must not contain
+// secrets.
 
 export interface Log {
   /** Whether debug logging is enabled. Check it before building an expensive line. */
@@ -20,7 +21,10 @@ export interface LogSettings {
   readonly logTimeUtc: boolean;
   /** Each entry is written as a line of text or as a JSON object. */
   readonly format: "text" | "json";
-  /** The log file. If null, the log goes to remote syslog, local syslog or stderr, in that order of preference. */
+  /**
+   * The log file. If null, the log goes to remote syslog, local syslog or stderr, in that order of
+   * preference.
+   */
   readonly file: string | null;
   /** The address of a remote syslog server, such as udp://host:514. */
   readonly remoteSyslog: string | null;
@@ -34,11 +38,14 @@ export interface LogSettings {
 
 /** A log whose settings may change while the server runs. */
 export interface AdjustableLog extends Log {
-  /** Throws DiskError if the file or syslog cannot be opened, in which case the old settings stay in effect. */
+  /**
+   * Throws DiskError if the file or syslog cannot be opened, in which case the old settings stay in
+   * effect.
+   */
   configure(settings: LogSettings): void;
   /**
-   * Reopens the log file after external rotation. Returns false if no file is configured. On failure, throws DiskError and keeps
-   * the old file.
+   * Reopens the log file after external rotation. Returns false if no file is configured. On
+   * failure, throws DiskError and keeps the old file.
    */
   reopen(): boolean;
 }

@@ -1,4 +1,5 @@
-// Defines the interface for requesting and verifying OCSP responses (RFC 6960). Certificates and responses are DER-encoded.
+// Defines the interface for requesting and verifying OCSP responses (RFC 6960). Certificates and
+// responses are DER-encoded.
 
 import type { Result } from "../base/result.ts";
 
@@ -29,7 +30,9 @@ export interface OcspAssertion {
 
 export type OcspError =
   | { readonly kind: "invalid"; readonly message: string }
-  /** The CA issued the signer's certificate, but that has expired or is not for signing responses. */
+  /**
+   * The CA issued the signer's certificate, but that has expired or is not for signing responses.
+   */
   | { readonly kind: "delegation" };
 
 /** The number of cached responses of each status, and the results of lookups. */
@@ -47,6 +50,9 @@ export interface Ocsp {
     link: ChainLink,
     timeoutMillis: number,
   ): Promise<Result<Uint8Array, string>>;
-  /** Checks that the issuer or its delegate signed the response, and that it covers the certificate. The caller checks its age. */
+  /**
+   * Checks that the issuer or its delegate signed the response, and that it covers the certificate.
+   * The caller checks its age.
+   */
   verify(response: Uint8Array, link: ChainLink): Promise<Result<OcspAssertion, OcspError>>;
 }

@@ -7,7 +7,10 @@ export interface PeerCertificate {
   readonly publicKeyDigest: string;
   /** The subject's RDNs, such as "CN=ann", in certificate order. */
   readonly subject: readonly string[];
-  /** The subject alternative names in OpenSSL's format, "DNS:a.example, email:ann@example.com", or "" if there are none. */
+  /**
+   * The subject alternative names in OpenSSL's format, "DNS:a.example, email:ann@example.com", or
+   * "" if there are none.
+   */
   readonly alternativeNames: string;
 }
 
@@ -21,10 +24,13 @@ export interface TlsSession {
   /** Null if no certificate was requested or presented. */
   readonly peerCertificate: PeerCertificate | null;
   /**
-   * Returns the DER certificates from the peer's up to a trusted CA. The result is empty if no certificate was verified or the
-   * connection has closed.
+   * Returns the DER certificates from the peer's up to a trusted CA. The result is empty if no
+   * certificate was verified or the connection has closed.
    */
   readonly verifiedChain: () => readonly Uint8Array[];
-  /** Whether the current `pinned_certs` of the listener or remote still allow the peer. Added after the handshake. */
+  /**
+   * Whether the current `pinned_certs` of the listener or remote still allow the peer. Added after
+   * the handshake.
+   */
   readonly matchesPins?: () => boolean;
 }

@@ -1,4 +1,5 @@
-// Defines the interface for upgrading an open connection to TLS, because NATS peers may exchange INFO in plaintext first.
+// Defines the interface for upgrading an open connection to TLS, because NATS peers may exchange
+// INFO in plaintext first.
 
 import type { Result } from "../base/result.ts";
 import type { NetworkError } from "../base/server-error.ts";
@@ -6,14 +7,22 @@ import type { Socket, SocketHandlers } from "./network.ts";
 import type { Ocsp } from "./ocsp.ts";
 import type { TlsSession } from "./tls-session.ts";
 
-/** One side's own certificate and its requirements for the peer. Certificates and keys are PEM-encoded. */
+/**
+ * One side's own certificate and its requirements for the peer. Certificates and keys are
+ * PEM-encoded.
+ */
 export interface TlsSettings {
-  /** The certificate chain, leaf first. Null presents no certificate, which only a client may do. */
+  /**
+   * The certificate chain, leaf first. Null presents no certificate, which only a client may do.
+   */
   readonly certificate: string | null;
   readonly key: string | null;
   /** The CA certificates for verifying the peer. Null selects the system's trust store. */
   readonly authorities: string | null;
-  /** If true, the peer must present a certificate signed by one of the CAs. Otherwise any certificate, or none, is accepted. */
+  /**
+   * If true, the peer must present a certificate signed by one of the CAs. Otherwise any
+   * certificate, or none, is accepted.
+   */
   readonly verifiesPeer: boolean;
   /** With `verifiesPeer`, a server also accepts a client that presents no certificate. */
   readonly isCertificateOptional?: boolean;
@@ -30,32 +39,41 @@ export interface CertificateInfo {
   isFor(hostName: string): boolean;
 }
 
-/** Receives the session's `verifiedChain`, and resolves to the reason for rejecting the peer, or to null. */
+/**
+ * Receives the session's `verifiedChain`, and resolves to the reason for rejecting the peer, or to
+ * null.
+ */
 export type PeerCheck = (chain: readonly Uint8Array[]) => Promise<string | null>;
 
 export interface Handshake {
   readonly side: "client" | "server";
   readonly settings: TlsSettings;
-  /** For a client, the host name that a verified server certificate must match. Null for a server. */
+  /**
+   * For a client, the host name that a verified server certificate must match. Null for a server.
+   */
   readonly serverName: string | null;
   /** Bytes of the handshake that were read from the socket already. */
   readonly received: Uint8Array | null;
   readonly timeoutMillis: number;
-  /** Runs after the handshake, before any application data is passed on. `timeoutMillis` does not limit it. */
+  /**
+   * Runs after the handshake, before any application data is passed on. `timeoutMillis` does not
+   * limit it.
+   */
   readonly checkPeer?: PeerCheck | null;
 }
 
 export interface Tls {
   /**
-   * Validates the settings, and returns information about the certificate if there is one. A refusal describes the problem
-   * without revealing key material.
+   * Validates the settings, and returns information about the certificate if there is one. A
+   * refusal describes the problem without revealing key material.
    */
   examine(settings: TlsSettings): Result<CertificateInfo | null, string>;
   /**
-   * Upgrades `socket` to TLS. The connection continues as a new socket; the old one accepts no more writes and emits no more
-   * events. The socket must not be paused or have unwritten data. Exactly one callback is called, never before `secure` returns:
-   * `open` after a successful handshake, or `fail` after the connection has been closed. Disposing earlier also closes the
-   * connection, and neither is called.
+   * Upgrades `socket` to TLS. The connection continues as a new socket; the old one accepts no more
+   * writes and emits no more events. The socket must not be paused or have unwritten data. Exactly
+   * one callback is called, never before `secure` returns: `open` after a successful handshake, or
+   * `fail` after the connection has been closed. Disposing earlier also closes the connection, and
+   * neither is called.
    */
   secure(
     socket: Socket,

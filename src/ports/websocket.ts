@@ -1,5 +1,6 @@
-// Defines the interface for WebSockets. The caller validates an HTTP upgrade request, and an accepted request becomes a `Wire`
-// that carries messages in both directions. The host handles framing, masking and compression.
+// Defines the interface for WebSockets. The caller validates an HTTP upgrade request, and an
+// accepted request becomes a `Wire` that carries messages in both directions. The host handles
+// framing, masking and compression.
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
@@ -13,7 +14,10 @@ export interface UpgradeRequest {
   readonly remotePort: number;
   /** Null for a plaintext connection. */
   readonly tls: TlsSession | null;
-  /** Looks up a header case-insensitively. Repeated headers are joined with ", ". Returns null if the header is absent. */
+  /**
+   * Looks up a header case-insensitively. Repeated headers are joined with ", ". Returns null if
+   * the header is absent.
+   */
   header(name: string): string | null;
 }
 
@@ -42,7 +46,10 @@ export interface Wire
   > {
   /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number;
-  /** Sends one binary message, compressed if that was negotiated. The caller may reuse the bytes afterwards. */
+  /**
+   * Sends one binary message, compressed if that was negotiated. The caller may reuse the bytes
+   * afterwards.
+   */
   send(bytes: Uint8Array, isWorthCompressing: boolean): void;
   /** Stops delivering messages until resume(), except for those already read. */
   pause(): void;
@@ -57,15 +64,18 @@ export interface WireHandlers {
   /** A text message closes the WebSocket. This is read once, when it opens. */
   readonly isBinaryOnly?: boolean;
   /**
-   * Delivers the next payload bytes of binary or text messages as they arrive, regardless of message boundaries. The receiver may
-   * keep the bytes.
+   * Delivers the next payload bytes of binary or text messages as they arrive, regardless of
+   * message boundaries. The receiver may keep the bytes.
    */
   message(bytes: Uint8Array): void;
   /** A part of a compressed message has arrived. */
   partialData?(): void;
   /** The operating system has accepted all sent data. */
   drain(): void;
-  /** Called exactly once, whichever side closed. `error` is set if the connection failed or the peer violated the protocol. */
+  /**
+   * Called exactly once, whichever side closed. `error` is set if the connection failed or the peer
+   * violated the protocol.
+   */
   close(error?: Error): void;
 }
 
@@ -76,13 +86,16 @@ export interface WebsocketServeOptions {
   /** Negotiates permessage-deflate with peers that offer it. */
   readonly compresses: boolean;
   /**
-   * Called for each compressed message, which must be buffered whole. A message that exceeds the limit, before or after
-   * decompression, closes the connection.
+   * Called for each compressed message, which must be buffered whole. A message that exceeds the
+   * limit, before or after decompression, closes the connection.
    */
   readonly maxCompressedBytes: () => number;
   /** A peer that has not sent a complete upgrade request within this time is disconnected. */
   readonly requestTimeoutMillis: number;
-  /** Handles a new connection until its TLS handshake completes, then passes it to `accept`. Null serves plaintext. */
+  /**
+   * Handles a new connection until its TLS handshake completes, then passes it to `accept`. Null
+   * serves plaintext.
+   */
   readonly secure:
     | ((
         socket: Socket,
@@ -114,8 +127,8 @@ export interface WebsocketRequest {
 
 export interface Websockets {
   /**
-   * Sends an upgrade request over an open connection and returns the socket's new handlers. Exactly one of `open` and `fail` is
-   * called, never before `ask` returns.
+   * Sends an upgrade request over an open connection and returns the socket's new handlers. Exactly
+   * one of `open` and `fail` is called, never before `ask` returns.
    */
   ask(
     socket: Socket,

@@ -1,5 +1,5 @@
-// Extracts the server name (SNI) from a TLS ClientHello, so that the server can choose a certificate. A malformed hello yields no
-// name; the TLS handshake reports the error.
+// Extracts the server name (SNI) from a TLS ClientHello, so that the server can choose a
+// certificate. A malformed hello yields no name; the TLS handshake reports the error.
 
 import { textAt } from "../base/text.ts";
 

@@ -49,7 +49,10 @@ export const closedReason = {
 
 export type ClosedReason = (typeof closedReason)[keyof typeof closedReason];
 
-/** The reasons that the diagnosis reports. Timeouts and TLS errors are counted where they can be told from health probes. */
+/**
+ * The reasons that the diagnosis reports. Timeouts and TLS errors are counted where they can be
+ * told from health probes.
+ */
 export const causeOfClose: Readonly<Partial<Record<ClosedReason, RejectionCause>>> = {
   [closedReason.maxConnectionsExceeded]: "serverConnections",
   [closedReason.maxAccountConnectionsExceeded]: "accountConnections",

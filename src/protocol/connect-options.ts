@@ -1,4 +1,5 @@
-// Decodes a client's CONNECT options and performs the checks that do not depend on users or accounts.
+// Decodes a client's CONNECT options and performs the checks that do not depend on users or
+// accounts.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { Fields, isJsonObject, type JsonObject, parseJson } from "../formats/json-fields.ts";
@@ -59,8 +60,9 @@ export const protocolWithInfo = 1;
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Decodes the JSON of a CONNECT. A repeated CONNECT changes only the fields it contains, so the rest come from `previous`. The
- * refusal is for the log, not the client, and never quotes the input, which may contain secrets.
+ * Decodes the JSON of a CONNECT. A repeated CONNECT changes only the fields it contains, so the
+ * rest come from `previous`. The refusal is for the log, not the client, and never quotes the
+ * input, which may contain secrets.
  */
 export function decodeConnect(
   json: Uint8Array,
@@ -79,7 +81,10 @@ export function decodeConnect(
   return decodeFields(withoutNulls(parsed.value), previous);
 }
 
-/** Returns the first violation that makes a CONNECT invalid even for an authenticated client, or null. */
+/**
+ * Returns the first violation that makes a CONNECT invalid even for an authenticated client, or
+ * null.
+ */
 export function connectError(
   options: ConnectOptions,
   serverHasHeaders: boolean,
@@ -96,7 +101,10 @@ export function connectError(
   return null;
 }
 
-/** Returns whether a CONNECT has credentials. A repeated CONNECT can change the client's identity only if it does. */
+/**
+ * Returns whether a CONNECT has credentials. A repeated CONNECT can change the client's identity
+ * only if it does.
+ */
 export function namesCredentials(options: ConnectOptions): boolean {
   const { user, password, token, nkey, jwt, signature } = options;
   return [user, password, token, nkey, jwt, signature].some((text) => text !== "");
@@ -164,8 +172,8 @@ function decodeFields(
 }
 
 /**
- * Checks the import and export subject lists that routes and leaf nodes send. From a client they are ignored but must be well
- * formed.
+ * Checks the import and export subject lists that routes and leaf nodes send. From a client they
+ * are ignored but must be well formed.
  */
 function subjectListsProblem(fields: Fields): string | null {
   for (const name of ["import", "export"]) {

@@ -1,25 +1,35 @@
-// Matches a message's headers and payload against the text of a search, ignoring case. A JSON payload also matches if it
-// differs from the text only in its escapes, or in the whitespace between its tokens.
+// Matches a message's headers and payload against the text of a search, ignoring case. A JSON
+// payload also matches if it differs from the text only in its escapes, or in the whitespace
+// between its tokens.
 
 import { utf8Text } from "../base/bytes.ts";
 
 /**
- * This request header turns `STREAM.MSG.GET` into a search, so that both need the same permission. A server that does not know it
- * replies with one message. See docs/decisions/0019-the-dashboard-logs-in-as-a-client.md.
+ * This request header turns `STREAM.MSG.GET` into a search, so that both need the same permission.
+ * A server that does not know it replies with one message. See
+ * docs/decisions/0019-the-dashboard-logs-in-as-a-client.md.
  */
 export const searchHeader = "Midge-Search";
 
-/** A longer payload is searched only as it is stored, because decoding it would delay other clients. */
+/**
+ * A longer payload is searched only as it is stored, because decoding it would delay other clients.
+ */
 const maxDecodedLength: number = 1024 * 1024;
 
 export class ContentFilter {
   readonly #header: readonly [name: string, part: string] | null;
   readonly #text: string;
-  /** The text in compact form. A fragment of JSON may begin outside a string or inside one, so there can be two readings. */
+  /**
+   * The text in compact form. A fragment of JSON may begin outside a string or inside one, so there
+   * can be two readings.
+   */
   readonly #compactTexts: readonly string[];
   readonly #spansTokens: boolean;
 
-  /** `header` is "Name", or "Name: text" for a value that contains the text. "" matches all, for both arguments. */
+  /**
+   * `header` is "Name", or "Name: text" for a value that contains the text. "" matches all, for
+   * both arguments.
+   */
   constructor(header: string, text: string) {
     this.#header = header === "" ? null : nameAndValue(header.toLowerCase());
     this.#text = text.toLowerCase();
@@ -56,7 +66,10 @@ export class ContentFilter {
 
 const escapesQuotesAndSpace = /\\u[0-9a-fA-F]{4}|\\["\\/bfnrt]|"|[ \t\r\n]+/g;
 
-/** Decodes the escapes of a JSON fragment, removes the whitespace outside its strings, and converts it to lower case. */
+/**
+ * Decodes the escapes of a JSON fragment, removes the whitespace outside its strings, and converts
+ * it to lower case.
+ */
 function compactJson(json: string, beginsInString: boolean): string {
   let isInString = beginsInString;
   const rewrite = (part: string): string => {

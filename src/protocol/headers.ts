@@ -1,5 +1,6 @@
-// Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and `Key: value` lines up to an empty
-// line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
+// Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and
+// `Key: value` lines up to an empty line. Any input is tolerated: malformed lines are preserved but
+// never match. Keys are case-sensitive.
 
 import { concatBytes } from "../base/bytes.ts";
 import { textOfBytes, utf8Bytes } from "../base/text.ts";
@@ -26,7 +27,10 @@ interface Line {
   readonly next: number;
 }
 
-/** Builds a block from these entries, in order. With a status, the first line is `NATS/1.0 <status>`. */
+/**
+ * Builds a block from these entries, in order. With a status, the first line is
+ * `NATS/1.0 <status>`.
+ */
 export function headerBlock(
   entries: readonly (readonly [key: string, value: string])[],
   status = "",
@@ -82,13 +86,17 @@ export function withOnlyHeader(block: Uint8Array, key: string, value: string): U
   return withHeader(withoutHeader(block, key), key, value);
 }
 
-/** Removes all lines with this key. Returns an empty array if neither a header nor a status remains. */
+/**
+ * Removes all lines with this key. Returns an empty array if neither a header nor a status remains.
+ */
 export function withoutHeader(block: Uint8Array, key: string): Uint8Array {
   const wanted = utf8Bytes(key);
   return withoutLines(block, (line) => isLineOf(block, line, wanted));
 }
 
-/** Like `withoutHeader`, for every key that matches `isUnwanted`. Lines without a colon are kept. */
+/**
+ * Like `withoutHeader`, for every key that matches `isUnwanted`. Lines without a colon are kept.
+ */
 export function withoutHeaders(
   block: Uint8Array,
   isUnwanted: (key: string) => boolean,

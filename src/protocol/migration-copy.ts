@@ -1,4 +1,5 @@
-// Defines the metadata keys that mark a stream which `midge migrate` is still filling, and with which it passes the origin's state.
+// Defines the metadata keys that mark a stream which `midge migrate` is still filling, and with
+// which it passes the origin's state.
 
 import { extensionKeys } from "../formats/extension-keys.ts";
 import { parseGoTime } from "../formats/go-time.ts";
@@ -15,17 +16,26 @@ export function isMigrationCopy(metadata: Readonly<Record<string, string>> | nul
   return metadata?.[migrationCopyKey] !== undefined;
 }
 
-/** A mirror cannot allow schedules. Such a copy indexes them without firing them, so that they run when it opens. */
+/**
+ * A mirror cannot allow schedules. Such a copy indexes them without firing them, so that they run
+ * when it opens.
+ */
 export function collectsSchedules(metadata: Readonly<Record<string, string>> | null): boolean {
   return metadata?.[migrationSchedulesKey] !== undefined;
 }
 
-/** A mirror cannot place delete markers. Such a copy keeps the messages whose TTL has ended, so that they get theirs when it opens. */
+/**
+ * A mirror cannot place delete markers. Such a copy keeps the messages whose TTL has ended, so that
+ * they get theirs when it opens.
+ */
 export function keepsExpired(metadata: Readonly<Record<string, string>> | null): boolean {
   return metadata?.[migrationExpiryKey] !== undefined && isMigrationCopy(metadata);
 }
 
-/** The creation time of the origin's stream, by which mirrors and sources recognize the copy as the same stream. Null for other streams. */
+/**
+ * The creation time of the origin's stream, by which mirrors and sources recognize the copy as the
+ * same stream. Null for other streams.
+ */
 export function inheritedCreationNanos(
   metadata: Readonly<Record<string, string>> | null,
 ): bigint | null {

@@ -1,4 +1,5 @@
-// Removes credentials from protocol input before it is logged. When in doubt, it redacts more rather than less.
+// Removes credentials from protocol input before it is logged. When in doubt, it redacts more
+// rather than less.
 
 import { looksLikeJwt } from "../formats/compact-jwt.ts";
 import { goQuoteBytes } from "../formats/go-quote.ts";
@@ -8,8 +9,8 @@ const maxLoggedBytes = 64;
 const redacted = "[REDACTED]";
 
 /**
- * Redacts the parsed JSON, so that escapes or a different case in a field name cannot hide a secret. Invalid JSON is redacted
- * entirely, because its contents are unknown.
+ * Redacts the parsed JSON, so that escapes or a different case in a field name cannot hide a
+ * secret. Invalid JSON is redacted entirely, because its contents are unknown.
  */
 export function redactedConnect(json: string): string {
   try {
@@ -22,8 +23,9 @@ export function redactedConnect(json: string): string {
 }
 
 /**
- * Quotes the bytes at which a parser failed, up to where credentials could begin: the arguments of a CONNECT, any JSON, and
- * whatever follows a control character, which covers later lines and binary protocols such as MQTT.
+ * Quotes the bytes at which a parser failed, up to where credentials could begin: the arguments of
+ * a CONNECT, any JSON, and whatever follows a control character, which covers later lines and
+ * binary protocols such as MQTT.
  */
 export function redactedInput(bytes: Uint8Array): string {
   const text = String.fromCharCode(...bytes.subarray(0, maxLoggedBytes));

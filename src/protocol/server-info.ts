@@ -1,5 +1,5 @@
-// Encodes and decodes INFO, for clients and between servers. The field order and the omission of empty fields match nats-server
-// byte for byte, because clients and their tests depend on them.
+// Encodes and decodes INFO, for clients and between servers. The field order and the omission of
+// empty fields match nats-server byte for byte, because clients and their tests depend on them.
 
 import type { Result } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -51,21 +51,36 @@ export const linkProtocol = 3;
 export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" | "xkey"> {
   /** Midge only: the server can replicate streams with other servers that also set this. */
   readonly hasReplicas: boolean;
-  /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
+  /**
+   * Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while
+   * that may still change.
+   */
   readonly peer: string;
   readonly streamGroup: string;
-  /** Midge only: the server has stopped its JetStream, because another server runs with the same peer ID. */
+  /**
+   * Midge only: the server has stopped its JetStream, because another server runs with the same
+   * peer ID.
+   */
   readonly isRefusedCopy: boolean;
-  /** Midge only: the server holds messages for streams without a leader, and understands the frames of held messages. */
+  /**
+   * Midge only: the server holds messages for streams without a leader, and understands the frames
+   * of held messages.
+   */
   readonly holdsMessages: boolean;
   /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
   readonly ip: string;
   /** Subject lists of the form { allow, deny }. */
   readonly import: JsonObject | null;
   readonly export: JsonObject | null;
-  /** Midge only: the response permission (count and milliseconds) that lets a leaf node reply regardless of `export`. */
+  /**
+   * Midge only: the response permission (count and milliseconds) that lets a leaf node reply
+   * regardless of `export`.
+   */
   readonly responses: JsonObject | null;
-  /** Whether the server understands LS+, LS- with an origin cluster, and the origin cluster "_", respectively. */
+  /**
+   * Whether the server understands LS+, LS- with an origin cluster, and the origin cluster "_",
+   * respectively.
+   */
   readonly takesLeafOrigin: boolean;
   readonly takesLeafOriginBack: boolean;
   readonly takesNoLeafCluster: boolean;
@@ -171,7 +186,10 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   xkey: ["xkey", ""],
 };
 
-/** The fields that only clients use are not read from other servers, and so are never passed on by gossip. */
+/**
+ * The fields that only clients use are not read from other servers, and so are never passed on by
+ * gossip.
+ */
 const { tlsAvailable: _tlsAvailable, clientIp: _clientIp, xkey: _xkey, ...linkTable } = table;
 
 /** Default values, to be spread before the fields that the caller sets. */

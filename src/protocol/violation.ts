@@ -1,5 +1,5 @@
-// Defines the protocol errors that a client can receive: the text of each, whether it closes the connection, and the close
-// reason.
+// Defines the protocol errors that a client can receive: the text of each, whether it closes the
+// connection, and the close reason.
 
 import type { RejectionCause } from "../base/recent-rejections.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -13,7 +13,10 @@ export interface OpenViolation {
   readonly isSent: true;
 }
 
-/** An error that closes the connection. If `isSent` is false it is only logged, and the client just sees the disconnect. */
+/**
+ * An error that closes the connection. If `isSent` is false it is only logged, and the client just
+ * sees the disconnect.
+ */
 export interface ClosingViolation {
   readonly text: string;
   readonly closes: true;
@@ -58,7 +61,10 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   unknownOperation: closing("Unknown Protocol Operation", closedReason.protocolViolation),
   authorization: closing("Authorization Violation", closedReason.authenticationViolation),
   authenticationTimeout: closing("Authentication Timeout", closedReason.authenticationTimeout),
-  /** The credentials cannot be checked yet. Clients give up after two authentication errors, so the text must not resemble one. */
+  /**
+   * The credentials cannot be checked yet. Clients give up after two authentication errors, so the
+   * text must not resemble one.
+   */
   loginUnavailable: closing("Login Temporarily Unavailable", closedReason.loginUnavailable),
   /** Only sessions of the dashboard and the HTTP gateway receive it. */
   secretRequired: closing("Credentials Required", closedReason.authenticationViolation),
@@ -75,7 +81,10 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
     closedReason.maxAccountConnectionsExceeded,
   ),
   maxControlLine: closing("maximum control line exceeded", closedReason.maxControlLineExceeded),
-  /** Sent when a lowered limit is below the client's subscription count. A SUB over the limit gets `tooManySubscriptions`. */
+  /**
+   * Sent when a lowered limit is below the client's subscription count. A SUB over the limit gets
+   * `tooManySubscriptions`.
+   */
   maxSubscriptions: closing(
     "maximum subscriptions exceeded",
     closedReason.maxSubscriptionsExceeded,

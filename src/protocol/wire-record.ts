@@ -1,4 +1,5 @@
-// Encodes and decodes the JSON records of INFO and CONNECT. One table gives each field's JSON name and its default value.
+// Encodes and decodes the JSON records of INFO and CONNECT. One table gives each field's JSON name
+// and its default value.
 
 import { utf8Text } from "../base/bytes.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -6,7 +7,9 @@ import { Fields, type JsonObject, parseJsonObject } from "../formats/json-fields
 
 type WireValue = string | number | boolean | readonly string[] | JsonObject | null;
 
-/** Maps every field to its JSON name and the value it has when absent. Such values are not written. */
+/**
+ * Maps every field to its JSON name and the value it has when absent. Such values are not written.
+ */
 export type WireTable<Record_> = {
   readonly [Name in keyof Record_]: readonly [json: string, absent: Record_[Name]];
 };

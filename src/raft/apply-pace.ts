@@ -1,5 +1,6 @@
-// Limits the time that a leader or a current follower spends in one turn on applying committed entries. A burst of publishes commits
-// all at once, and is applied in steps until the time is up. Unlike in apply-slices.ts, the state is complete after each step.
+// Limits the time that a leader or a current follower spends in one turn on applying committed
+// entries. A burst of publishes commits all at once, and is applied in steps until the time is up.
+// Unlike in apply-slices.ts, the state is complete after each step.
 
 import type { TimeSlice } from "../base/scheduler.ts";
 import { type EntryCosts, endOfSlice } from "./apply-slices.ts";
@@ -9,7 +10,10 @@ import type { RaftLog } from "./log.ts";
 /** A step ends with the entry that reaches either limit. */
 export const maxStepEntries = 64;
 const maxStepBytes = 32 * 1024;
-/** No more than this is left for the next turn. A member that applies too slowly then also reads more slowly. */
+/**
+ * No more than this is left for the next turn. A member that applies too slowly then also reads
+ * more slowly.
+ */
 export const maxPostponedEntries = 8192;
 const maxPostponedBytes = 4 * 1024 * 1024;
 
@@ -22,7 +26,10 @@ export class ApplyPace {
   #isPaused = false;
   /** Set by a step that has left entries, until `continues` is called. */
   #isUnfinished = false;
-  /** The end of the last step that needed loads. A step waits only once, so applying always advances. */
+  /**
+   * The end of the last step that needed loads. A step waits only once, so applying always
+   * advances.
+   */
   #loadedIndex = 0;
   /** The number of entries whose loads are running. */
   #loading = 0;
@@ -40,7 +47,8 @@ export class ApplyPace {
 
   /** Returns the index up to which to apply now, between `applied` and `end`. */
   take(log: RaftLog, applied: number, end: number): number {
-    // A step that has waited for its loads does not grow by the entries that were committed meanwhile.
+    // A step that has waited for its loads does not grow by the entries that were committed
+    // meanwhile.
     const last = this.#loadedIndex > applied ? Math.min(this.#loadedIndex, end) : end;
     const index = this.#isPaused
       ? applied
@@ -58,7 +66,10 @@ export class ApplyPace {
     return index;
   }
 
-  /** Must be called after the member's actions were performed. Returns whether to take them again at once. */
+  /**
+   * Must be called after the member's actions were performed. Returns whether to take them again at
+   * once.
+   */
   continues(log: RaftLog, applied: number): boolean {
     if (this.#isUnfinished) {
       this.#isUnfinished = false;
@@ -76,7 +87,10 @@ export class ApplyPace {
     return false;
   }
 
-  /** Begins the loads for the step up to `index`. With too large a backlog, the step proceeds with blocking reads. */
+  /**
+   * Begins the loads for the step up to `index`. With too large a backlog, the step proceeds with
+   * blocking reads.
+   */
   #awaitsDisk(log: RaftLog, applied: number, index: number, end: number): boolean {
     if (this.#loading === 0 && this.#loadedIndex <= applied) {
       for (let at = applied + 1; at <= index; at++) {

@@ -1,4 +1,5 @@
-// Divides the committed backlog of a member that is catching up into slices, so that applying it does not make one turn long.
+// Divides the committed backlog of a member that is catching up into slices, so that applying it
+// does not make one turn long.
 
 import { noBytes } from "./entry.ts";
 import type { RaftLog } from "./log.ts";
@@ -10,11 +11,17 @@ export const maxSliceBytes: number = 256 * 1024;
 export interface EntryCosts {
   /** The fraction of a slice that the entry takes regardless of its length, from 0 to 1. */
   sliceShare?(entry: Uint8Array): number;
-  /** Returns true if applying the entry now would wait for the disk. `onLoaded` is then called once, in a later turn. */
+  /**
+   * Returns true if applying the entry now would wait for the disk. `onLoaded` is then called once,
+   * in a later turn.
+   */
   load?(entry: Uint8Array, onLoaded: () => void): boolean;
 }
 
-/** The index of the first entry after `start` that reaches either limit, or `end` if that comes first. */
+/**
+ * The index of the first entry after `start` that reaches either limit, or `end` if that comes
+ * first.
+ */
 export function endOfSlice(
   log: RaftLog,
   start: number,

@@ -1,17 +1,27 @@
-// Counts the ticks until a member without a leader campaigns. The timeout adapts to the distance of the voters and to slow disks.
+// Counts the ticks until a member without a leader campaigns. The timeout adapts to the distance of
+// the voters and to slow disks.
 
 import type { IntegerSource } from "../base/ids.ts";
 import type { MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
 import type { Paths } from "./paths.ts";
 
-/** The election timeout: a minimum number of ticks without a leader, plus a random jitter. Both grow by two round trips to a quorum. */
+/**
+ * The election timeout: a minimum number of ticks without a leader, plus a random jitter. Both grow
+ * by two round trips to a quorum.
+ */
 const minElectionTicks = 5;
 const electionJitterTicks = 10;
-/** After this many terms without a leader, each further one doubles the timeout, because a slow disk may delay every vote beyond it. */
+/**
+ * After this many terms without a leader, each further one doubles the timeout, because a slow disk
+ * may delay every vote beyond it.
+ */
 const termsBeforeBackoff = 2;
 const maxBackoff = 8;
-/** A vote whose sync takes longer than this extends the timeout, up to the limit, because the other members must sync theirs too. */
+/**
+ * A vote whose sync takes longer than this extends the timeout, up to the limit, because the other
+ * members must sync theirs too.
+ */
 const slowSyncTicks = 3;
 const maxExtendedTicks = 100;
 /** The delay between the campaigns of successive voters, in addition to two round trips. */
@@ -79,7 +89,10 @@ export class ElectionTimeout {
     this.#countedTerm = term;
   }
 
-  /** Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for little, so as not to delay a failover. */
+  /**
+   * Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for
+   * little, so as not to delay a failover.
+   */
   get #campaignTicks(): number {
     const { self, store, paths, silent } = this.#deps;
     const { voters } = store.log.members;

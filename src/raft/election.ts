@@ -1,5 +1,5 @@
-// Implements Raft elections with pre-vote, for both candidates and voters. A candidate increments its term only after winning a
-// pre-vote.
+// Implements Raft elections with pre-vote, for both candidates and voters. A candidate increments
+// its term only after winning a pre-vote.
 
 import { encodeMembers, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -21,25 +21,37 @@ export class Election {
   /** Whether the last election began because the leader transferred its leadership. */
   isTransfer = false;
   /**
-   * Every member that may have a committed entry, from a source other than this member's log; null if unknown. A recovering member may
-   * vote for a candidate whose log is at least as up to date as each of theirs, since no better log exists. Without this rule a group of
-   * two, or one whose majority is recovering, could never elect a leader.
+   * Every member that may have a committed entry, from a source other than this member's log; null
+   * if unknown. A recovering member may vote for a candidate whose log is at least as up to date as
+   * each of theirs, since no better log exists. Without this rule a group of two, or one whose
+   * majority is recovering, could never elect a leader.
    */
   electorate: readonly MemberId[] | null = null;
   /** Returns the lowest term for an election, until this member has known a leader. See era.ts. */
   minTerm: (() => number) | null = null;
-  /** While recovering: an upper bound of each member's log, reported by that member when it had no leader. */
+  /**
+   * While recovering: an upper bound of each member's log, reported by that member when it had no
+   * leader.
+   */
   readonly #logEnds: Map<MemberId, LogEnd> = new Map();
-  /** Since the last leader: whether each member that took part in an election has lost its write cache. */
+  /**
+   * Since the last leader: whether each member that took part in an election has lost its write
+   * cache.
+   */
   #lostCaches: Map<MemberId, boolean> | null = null;
-  /** The candidates that were sent this member's request along with a pre-vote, since the last poll. */
+  /**
+   * The candidates that were sent this member's request along with a pre-vote, since the last poll.
+   */
   #informed: readonly MemberId[] = [];
   readonly #self: MemberId;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   #candidacy: Candidacy | null = null;
   #wonTerm = -1;
-  /** The last pre-vote request that was rejected because of the current leader. It is reconsidered if that leader is lost. */
+  /**
+   * The last pre-vote request that was rejected because of the current leader. It is reconsidered
+   * if that leader is lost.
+   */
   #early: { readonly from: MemberId; readonly message: PreVoteRequest } | null = null;
 
   constructor(self: MemberId, store: MemberStore, outbox: Outbox) {
@@ -48,7 +60,10 @@ export class Election {
     this.#outbox = outbox;
   }
 
-  /** True if this member is needed as a voter and no missing or damaged entry prevents it from voting for itself. */
+  /**
+   * True if this member is needed as a voter and no missing or damaged entry prevents it from
+   * voting for itself.
+   */
   get mayCampaign(): boolean {
     return (
       this.#mayElect(this.#logEnd) &&
@@ -57,22 +72,26 @@ export class Election {
   }
 
   /**
-   * True for the leader of this term. When it has stepped down and its quorum returns, it campaigns before the other voters, which may
-   * lack its uncommitted entries and the requests that it has received since.
+   * True for the leader of this term. When it has stepped down and its quorum returns, it campaigns
+   * before the other voters, which may lack its uncommitted entries and the requests that it has
+   * received since.
    */
   get hasWonTerm(): boolean {
     return this.#wonTerm === this.#store.state.term;
   }
 
   /**
-   * The voters of a blank candidate, and otherwise null. It needs all of their votes, because blank members may remember different
-   * memberships, whose quorums need not overlap.
+   * The voters of a blank candidate, and otherwise null. It needs all of their votes, because blank
+   * members may remember different memberships, whose quorums need not overlap.
    */
   get #founders(): readonly MemberId[] | null {
     return this.#store.isBlank ? this.electorate : null;
   }
 
-  /** Called on the winner. If it is blank, its first entry gives the group a common membership again. */
+  /**
+   * Called on the winner. If it is blank, its first entry gives the group a common membership
+   * again.
+   */
   won(): void {
     this.#wonTerm = this.#store.state.term;
     this.minTerm = null;
@@ -89,7 +108,10 @@ export class Election {
     this.end();
   }
 
-  /** Used while recovering: sends pre-vote requests only to exchange log positions with the electorate. */
+  /**
+   * Used while recovering: sends pre-vote requests only to exchange log positions with the
+   * electorate.
+   */
   poll(): void {
     this.#informed = [];
     for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
@@ -98,12 +120,13 @@ export class Election {
   }
 
   /**
-   * Records a bound on a member's log. A pre-vote request states the log's end; a granted pre-vote implies a log no newer than
-   * the local one.
+   * Records a bound on a member's log. A pre-vote request states the log's end; a granted pre-vote
+   * implies a log no newer than the local one.
    */
   noteLogEnd(from: MemberId, term: number, end: LogEnd = this.#logEnd): void {
-    // A message of an earlier term may predate a leadership that counted on the lost entries.
-    // After a lost cache, the sender must also have left that term, or it could still receive and apply an entry that all others lost.
+    // A message of an earlier term may predate a leadership that counted on the lost entries. After
+    // a lost cache, the sender must also have left that term, or it could still receive and apply
+    // an entry that all others lost.
     if (
       this.#store.isRecovering &&
       term > this.#store.state.lostTerm + (this.#store.hasLostCache ? 1 : 0) &&
@@ -114,9 +137,9 @@ export class Election {
   }
 
   /**
-   * Returns the number of ticks until this member campaigns. All followers notice the loss at about the same time, so they
-   * campaign in the order of their fitness and of the voter list, to avoid a split vote. A pre-vote request that arrived just before the loss was
-   * noticed is handled again.
+   * Returns the number of ticks until this member campaigns. All followers notice the loss at about
+   * the same time, so they campaign in the order of their fitness and of the voter list, to avoid a
+   * split vote. A pre-vote request that arrived just before the loss was noticed is handled again.
    */
   leaderLost(silent: ReadonlySet<MemberId>, turnTicks: number, paths: Paths): number {
     if (this.#early !== null) {
@@ -132,7 +155,10 @@ export class Election {
     this.#early = null;
   }
 
-  /** Called when a leader is known. Returns whether the members that may have lost their write cache could have committed an entry. */
+  /**
+   * Called when a leader is known. Returns whether the members that may have lost their write cache
+   * could have committed an entry.
+   */
   takePossibleLoss(): boolean {
     const lost = this.#lostCaches?.set(this.#self, this.#store.hasLostCache);
     this.#lostCaches = null;
@@ -142,7 +168,10 @@ export class Election {
     );
   }
 
-  /** A member that has lost its cache sends its own request before it grants a pre-vote, so a vote alone implies no loss. */
+  /**
+   * A member that has lost its cache sends its own request before it grants a pre-vote, so a vote
+   * alone implies no loss.
+   */
   noteVoter(id: MemberId, hasLostCache: boolean = this.#lostCaches?.get(id) === true): void {
     this.#lostCaches ??= new Map();
     this.#lostCaches.set(id, hasLostCache);
@@ -155,7 +184,10 @@ export class Election {
     this.agreed(this.#self, true);
   }
 
-  /** Starts an election in a new term. `isTransfer` means that the leader requested it to transfer leadership. */
+  /**
+   * Starts an election in a new term. `isTransfer` means that the leader requested it to transfer
+   * leadership.
+   */
   startElection(isTransfer: boolean): void {
     this.isTransfer = isTransfer;
     // A sole voter may be an old copy from before its group grew, and must not outrank that group.
@@ -200,7 +232,8 @@ export class Election {
   /** `hasLeader` is true if this member is the leader or follows a live one. */
   handlePreVote(from: MemberId, message: PreVoteRequest, hasLeader: boolean): void {
     const { term } = this.#store.state;
-    // The sender's log does not bound its state. It discards that state when it receives this member's request.
+    // The sender's log does not bound its state. It discards that state when it receives this
+    // member's request.
     if (!(message.hasPartialCopy === true && this.#store.hasLostCache)) {
       this.noteLogEnd(from, message.term, message);
     }
@@ -221,15 +254,17 @@ export class Election {
   }
 
   /**
-   * True if the candidate counts this member as a voter, but this member's newer log says that it is not. No candidate may be
-   * electable without its vote, so it becomes the leader until the others have its entries, and then transfers leadership like a
-   * removed leader.
+   * True if the candidate counts this member as a voter, but this member's newer log says that it
+   * is not. No candidate may be electable without its vote, so it becomes the leader until the
+   * others have its entries, and then transfers leadership like a removed leader.
    */
   mustCampaignIn(message: PreVoteRequest): boolean {
     return this.#store.isWhole && !this.#store.isNeeded(this.#self) && this.#isAheadOf(message);
   }
 
-  /** Grants at most one vote per term, even across restarts. Returns true if the vote was granted. */
+  /**
+   * Grants at most one vote per term, even across restarts. Returns true if the vote was granted.
+   */
   handleVote(from: MemberId, message: VoteRequest, hasLeader: boolean): boolean {
     const { term, vote } = this.#store.state;
     const isFree = vote === from || (vote === noMember && !hasLeader);
@@ -241,7 +276,10 @@ export class Election {
     return isGranted;
   }
 
-  /** Whether the candidate has every entry that this member ever acknowledged and that still exists anywhere. */
+  /**
+   * Whether the candidate has every entry that this member ever acknowledged and that still exists
+   * anywhere.
+   */
   #mayElect(candidate: LogEnd): boolean {
     if (this.#isAheadOf(candidate) || this.#store.log.damaged > 0) {
       return false;

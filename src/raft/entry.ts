@@ -1,11 +1,15 @@
-// Defines Raft log entries and encodes member lists. Entries are immutable, and index and term identify an entry on every member.
+// Defines Raft log entries and encodes member lists. Entries are immutable, and index and term
+// identify an entry on every member.
 
 import { VarintReader } from "../formats/varint-reader.ts";
 import { VarintWriter } from "../formats/varint-writer.ts";
 import { type MemberId, type Members, noMember } from "./members.ts";
 
 export const entryKind = {
-  /** An entry that was stored but is unreadable. A quorum may depend on it. Its index and term are known. */
+  /**
+   * An entry that was stored but is unreadable. A quorum may depend on it. Its index and term are
+   * known.
+   */
   damaged: 0,
   /** The empty entry with which a leader starts its term. */
   first: 1,
@@ -21,7 +25,10 @@ export interface Entry {
   readonly bytes: Uint8Array;
 }
 
-/** The last entry that was compacted: the state includes all entries up to and including it, and the log no longer does. */
+/**
+ * The last entry that was compacted: the state includes all entries up to and including it, and the
+ * log no longer does.
+ */
 export interface SnapshotPoint {
   readonly index: number;
   readonly term: number;

@@ -1,6 +1,7 @@
-// Keeps terms unique when the members' disks are restored from older copies. Restored members have forgotten their later terms, and
-// would use them again for other entries. The first election after a start therefore skips to a new era: a range of terms that is
-// numbered by the wall clock, and so lies above every forgotten term.
+// Keeps terms unique when the members' disks are restored from older copies. Restored members have
+// forgotten their later terms, and would use them again for other entries. The first election after
+// a start therefore skips to a new era: a range of terms that is numbered by the wall clock, and so
+// lies above every forgotten term.
 
 /** An era lasts a second, so its first term reads as a Unix time in milliseconds. */
 const termsPerEra = 1000;

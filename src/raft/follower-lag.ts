@@ -1,4 +1,5 @@
-// Estimates how far a follower is behind, for monitoring. Replication depends on nothing in this file.
+// Estimates how far a follower is behind, for monitoring. Replication depends on nothing in this
+// file.
 
 import type { MemberId } from "./members.ts";
 import type { Paths } from "./paths.ts";
@@ -9,11 +10,17 @@ interface Follower {
 }
 
 export class FollowerLag {
-  /** Where the follower's log probably ends, from its last rejection. It is used before anything has matched. */
+  /**
+   * Where the follower's log probably ends, from its last rejection. It is used before anything has
+   * matched.
+   */
   hintedIndex = 0;
   /** The index that the confirmed parts of snapshots are worth. */
   #receivedIndex = 0;
-  /** A commit index that the follower is timed against, the ticks since then, and the ticks that it needed for the previous one. */
+  /**
+   * A commit index that the follower is timed against, the ticks since then, and the ticks that it
+   * needed for the previous one.
+   */
   #timedIndex = 0;
   #timedTicks = 0;
   #lastTimedTicks = 0;

@@ -6,8 +6,9 @@ import type { MemberId } from "./members.ts";
 import type { Append, EntryPosition, Message } from "./message.ts";
 
 /**
- * Whether a log that has this term at this index lacks an entry that the member has committed. Raft rules that out for a leader's log,
- * unless a quorum has lost entries, as in a restore from older disks.
+ * Whether a log that has this term at this index lacks an entry that the member has committed. Raft
+ * rules that out for a leader's log, unless a quorum has lost entries, as in a restore from older
+ * disks.
  */
 export function isContradiction(store: MemberStore, index: number, term: number): boolean {
   const { log } = store;
@@ -19,8 +20,9 @@ export function isContradiction(store: MemberStore, index: number, term: number)
 }
 
 /**
- * Whether a member that takes itself for the only voter is an old copy of a group that has grown: another leader has committed
- * entries that it lacks. Terms cannot decide this, because a sole voter wins every election.
+ * Whether a member that takes itself for the only voter is an old copy of a group that has grown:
+ * another leader has committed entries that it lacks. Terms cannot decide this, because a sole
+ * voter wins every election.
  */
 export function isOutgrown(store: MemberStore, self: MemberId, message: Message): boolean {
   const { log } = store;
@@ -41,8 +43,9 @@ export function isOutgrown(store: MemberStore, self: MemberId, message: Message)
 }
 
 /**
- * Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
- * ones. The log must match at `previousIndex`. Returns false if the entries contradict committed ones.
+ * Applies a leader's append request to a follower's log: keeps matching entries, truncates
+ * conflicting ones and repairs damaged ones. The log must match at `previousIndex`. Returns false
+ * if the entries contradict committed ones.
  */
 export function acceptEntries(store: MemberStore, message: Append): boolean {
   const { log } = store;
@@ -67,7 +70,10 @@ export function acceptEntries(store: MemberStore, message: Append): boolean {
   return true;
 }
 
-/** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */
+/**
+ * Finds the last position at which both logs may match. Entries with a term above the leader's
+ * `previousTerm` cannot match.
+ */
 export function hintFor(
   { log }: MemberStore,
   { previousIndex, previousTerm }: Append,

@@ -1,5 +1,6 @@
-// Implements the Raft leader: replicates the log, tracks each follower's progress and advances the commit index. An instance is
-// created on election and dropped when the leadership ends, so no leader state outlives its term.
+// Implements the Raft leader: replicates the log, tracks each follower's progress and advances the
+// commit index. An instance is created on election and dropped when the leadership ends, so no
+// leader state outlives its term.
 
 import { assert } from "../base/assert.ts";
 import { type Entry, encodeMembers, entryKind, maxMembers, noBytes, sizeOf } from "./entry.ts";
@@ -25,18 +26,32 @@ import { spareAppends } from "./spare-messages.ts";
 const maxMessageBytes = 256 * 1024;
 /** New proposals are rejected while more than this many proposed bytes are not yet applied. */
 const maxProposedBytes = 64 * 1024 * 1024;
-/** A follower outside the quorum gets its entries once there are this many, even if they do not fill a message. */
+/**
+ * A follower outside the quorum gets its entries once there are this many, even if they do not fill
+ * a message.
+ */
 const maxDeferredEntries = 64;
-/** While messages are below `maxQuietBytes`, a follower learns of commits in steps of this many, and so applies them together. */
+/**
+ * While messages are below `maxQuietBytes`, a follower learns of commits in steps of this many, and
+ * so applies them together.
+ */
 const commitStepEntries = 16;
 const maxQuietBytes = 4 * 1024;
-/** With more uncommitted entries than this, the followers that form the quorum are too slow, and no other is deferred. */
+/**
+ * With more uncommitted entries than this, the followers that form the quorum are too slow, and no
+ * other is deferred.
+ */
 const maxDeferredUncommitted = 4;
 /** A learner can be promoted to voter if it is at most this many entries behind. */
 const maxLag = 1000;
-/** The committed entries that it lacks must also fit in two windows of its path, or in this size. */
+/**
+ * The committed entries that it lacks must also fit in two windows of its path, or in this size.
+ */
 const maxLagBytes = 1024 * 1024;
-/** A leadership transfer, during which proposals are rejected, times out after this many ticks and three round trips. */
+/**
+ * A leadership transfer, during which proposals are rejected, times out after this many ticks and
+ * three round trips.
+ */
 const maxTransferTicks = 10;
 /** Transferees whose distances differ by less than this are equally near. */
 const nearTicks = 0.2;
@@ -62,13 +77,19 @@ const none: readonly number[] = [];
 
 export class Leadership {
   readonly term: number;
-  /** True once the leader has applied the first entry of its term, and therefore all entries that were committed earlier. */
+  /**
+   * True once the leader has applied the first entry of its term, and therefore all entries that
+   * were committed earlier.
+   */
   isServing = false;
   /** True once a membership change that removes the leader from the voters is committed. */
   isOver = false;
   /** True if the last `replicate` left entries unsent that the quorum does not need. */
   isDeferring = false;
-  /** Set while the leader hands over because of its disk. It then sends entries, and if possible applies them, without waiting for that disk. */
+  /**
+   * Set while the leader hands over because of its disk. It then sends entries, and if possible
+   * applies them, without waiting for that disk.
+   */
   bypassesDisk = false;
   /** The commit index at the last tick. */
   #tickCommitted = 0;
@@ -114,14 +135,20 @@ export class Leadership {
     return this.#store.isCaching ? this.#store.log.lastIndex : this.#store.storedIndex;
   }
 
-  /** Whether the follower has all committed entries, apart from deferred ones: a message in flight and the one being collected. */
+  /**
+   * Whether the follower has all committed entries, apart from deferred ones: a message in flight
+   * and the one being collected.
+   */
   isCurrent(id: MemberId): boolean {
     const progress = this.#progressOf(id);
     const allowed = progress?.isDeferred === true ? 2 * maxDeferredEntries : 0;
     return this.#store.committed - (progress?.match ?? 0) <= allowed;
   }
 
-  /** The reachable followers that are not stalled need the entries after this index. Infinity if there are none. */
+  /**
+   * The reachable followers that are not stalled need the entries after this index. Infinity if
+   * there are none.
+   */
   get neededIndex(): number {
     let index = Number.POSITIVE_INFINITY;
     for (const { id, neededIndex, stalledTicks } of this.#followers) {
@@ -163,7 +190,10 @@ export class Leadership {
     );
   }
 
-  /** True while the leader waits for a leadership transfer, a read, or a response from a reachable follower. */
+  /**
+   * True while the leader waits for a leadership transfer, a read, or a response from a reachable
+   * follower.
+   */
   get isBusy(): boolean {
     if (this.#transferee !== noMember || this.#reads.areWaiting) {
       return true;
@@ -246,8 +276,8 @@ export class Leadership {
   }
 
   /**
-   * Picks the transferee: `to`, or the most up-to-date voter if `to` is `noMember`. Returns `noMember` if that member cannot
-   * lead.
+   * Picks the transferee: `to`, or the most up-to-date voter if `to` is `noMember`. Returns
+   * `noMember` if that member cannot lead.
    */
   transfereeOf(to: MemberId = noMember): MemberId {
     const transferee = to === noMember ? this.#bestTransferee() : to;
@@ -268,7 +298,10 @@ export class Leadership {
     return transferee !== noMember;
   }
 
-  /** The round trip to the nearest quorum, which a transfer also waits for. An unfit leader may not count towards that quorum. */
+  /**
+   * The round trip to the nearest quorum, which a transfer also waits for. An unfit leader may not
+   * count towards that quorum.
+   */
   get #commitDelayTicks(): number {
     const { voters } = this.#store.log.members;
     const needed = (voters.length >> 1) + (this.#paths.handicapOf(this.#self) > 0 ? 1 : 0);
@@ -286,9 +319,10 @@ export class Leadership {
   // --- outgoing messages
 
   /**
-   * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
-   * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed and
-   * `delaysCommit` is false. If the call sets `isDeferring`, the caller must soon call again without `mayDefer`.
+   * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write
+   * in parallel with the leader. A new commit index is piggybacked on the next append, and is sent
+   * immediately only if the whole log is committed and `delaysCommit` is false. If the call sets
+   * `isDeferring`, the caller must soon call again without `mayDefer`.
    */
   replicate(maxSendableIndex: number, delaysCommit: boolean, mayDefer: boolean): void {
     const { log, committed } = this.#store;
@@ -307,7 +341,8 @@ export class Leadership {
       progress.isDeferred = isDeferred || (progress.isDeferred && progress.match < log.lastIndex);
       this.#sendDue(progress, isDeferred ? 0 : last, sent, isSteady ? sent : committed);
     }
-    // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
+    // Wait until all earlier proposals are committed, so that their proposers get the result from
+    // this leader.
     const isTransfereeReady =
       committed === log.lastIndex && this.#progressOf(this.#transferee)?.match === committed;
     if (isTransfereeReady && !this.#awaitsDisk && !this.#hasAskedTransferee) {
@@ -317,7 +352,10 @@ export class Leadership {
     }
   }
 
-  /** Some entries cannot be applied ahead of the disk. The transfer waits for them without a timeout; the caller may resign instead. */
+  /**
+   * Some entries cannot be applied ahead of the disk. The transfer waits for them without a
+   * timeout; the caller may resign instead.
+   */
   get #awaitsDisk(): boolean {
     return this.bypassesDisk && this.#store.cache.applied < this.#store.committed;
   }
@@ -334,8 +372,9 @@ export class Leadership {
   }
 
   /**
-   * Whether the leader forms a quorum with followers that are ahead of this one, or reached the same index earlier. It then gets several
-   * entries in one message, which saves socket writes and syncs.
+   * Whether the leader forms a quorum with followers that are ahead of this one, or reached the
+   * same index earlier. It then gets several entries in one message, which saves socket writes and
+   * syncs.
    */
   #isOutsideQuorum({ match, advancedAt }: Progress): boolean {
     let ahead = 0;
@@ -369,7 +408,9 @@ export class Leadership {
     }
   }
 
-  /** The message carries a commit index of at least `minCommitted`. Returns the size of its entries. */
+  /**
+   * The message carries a commit index of at least `minCommitted`. Returns the size of its entries.
+   */
   #sendNext(progress: Progress, round: number, minCommitted: number): number {
     const { id: to, sentCommitted } = progress;
     const { log } = this.#store;
@@ -385,7 +426,8 @@ export class Leadership {
       progress.snapshotSent();
       return 0;
     }
-    // On a thin line, smaller messages let the first entries commit while the later ones are being sent.
+    // On a thin line, smaller messages let the first entries commit while the later ones are being
+    // sent.
     const maxBytes = Math.min(maxMessageBytes, this.#paths.windowBytes(to));
     const message = spareAppends.take();
     const { entries } = message;
@@ -437,13 +479,15 @@ export class Leadership {
   }
 
   /**
-   * Advances the commit index. The leader counts towards the quorum only for its durable or cached entries. Only an entry of the current
-   * term is committed by counting replicas; earlier entries are committed with it.
+   * Advances the commit index. The leader counts towards the quorum only for its durable or cached
+   * entries. Only an entry of the current term is committed by counting replicas; earlier entries
+   * are committed with it.
    */
   commitAgreed(): void {
     const { log, committed } = this.#store;
     const ofQuorum = quorumIndex(log.quorumMembers, this.#matchOf, log.loweredQuorum);
-    // A leader that removes itself waits for its own disk, so that it applies the earlier proposals and answers their proposers.
+    // A leader that removes itself waits for its own disk, so that it applies the earlier proposals
+    // and answers their proposers.
     const isRemoving = log.members.leaving.length > 0 && !log.members.voters.includes(this.#self);
     const agreed = this.#withoutPartialGroup(
       isRemoving ? Math.min(ofQuorum, this.#store.storedIndex) : ofQuorum,
@@ -566,7 +610,10 @@ export class Leadership {
     );
   }
 
-  /** Picks the fittest and then most up-to-date reachable voter. Ties go to the nearest, and then to the next voter in the list, so that leadership rotates. */
+  /**
+   * Picks the fittest and then most up-to-date reachable voter. Ties go to the nearest, and then to
+   * the next voter in the list, so that leadership rotates.
+   */
   #bestTransferee(): MemberId {
     const { voters } = this.#store.log.members;
     const at = voters.indexOf(this.#self) + 1;
@@ -590,8 +637,8 @@ interface Read {
 }
 
 /**
- * Queues linearizable reads until a quorum has confirmed that this node is still the leader. All reads that arrive between two
- * rounds of messages share the next round. No clock is needed.
+ * Queues linearizable reads until a quorum has confirmed that this node is still the leader. All
+ * reads that arrive between two rounds of messages share the next round. No clock is needed.
  */
 class Reads {
   /** The most recently started round. */
@@ -615,7 +662,10 @@ class Reads {
     }
   }
 
-  /** Removes and returns the tickets of the reads that can be served. `roundOf` gives the last round that a member confirmed. */
+  /**
+   * Removes and returns the tickets of the reads that can be served. `roundOf` gives the last round
+   * that a member confirmed.
+   */
   take(
     { quorumMembers, loweredQuorum }: RaftLog,
     applied: number,

@@ -1,5 +1,5 @@
-// Keeps one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and the membership at every index,
-// but not the commit index.
+// Keeps one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and
+// the membership at every index, but not the commit index.
 
 import { assert, required } from "../base/assert.ts";
 import { decodeMembers, type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
@@ -21,13 +21,16 @@ export class RaftLog {
   /** For each entry, the value of `#appendedBytes` before it. */
   readonly #offsets: number[] = [];
   #appendedBytes = 0;
-  /** The membership at the snapshot point, followed by those of the membership entries in the log. */
+  /**
+   * The membership at the snapshot point, followed by those of the membership entries in the log.
+   */
   #memberships: Membership[];
   #damaged = 0;
   /** The total payload size of all entries. */
   bytes = 0;
   /**
-   * The quorum size that an operator set after a majority was permanently lost; 0 means a normal majority. It is not persisted.
+   * The quorum size that an operator set after a majority was permanently lost; 0 means a normal
+   * majority. It is not persisted.
    */
   loweredQuorum = 0;
   /** Members whose server is known to have lost their data. The list is not persisted. */
@@ -46,7 +49,10 @@ export class RaftLog {
     return this.#snapshotPoint.index + this.#entries.length;
   }
 
-  /** The size with the overhead of each entry, which is most of a log of removals or acknowledgements, in memory and in the journal. */
+  /**
+   * The size with the overhead of each entry, which is most of a log of removals or
+   * acknowledgements, in memory and in the journal.
+   */
   get grossBytes(): number {
     return this.bytes + this.#entries.length * entryOverhead;
   }
@@ -92,7 +98,10 @@ export class RaftLog {
       : (this.at(index)?.term ?? -1);
   }
 
-  /** Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there is any. `into` must be empty. */
+  /**
+   * Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there
+   * is any. `into` must be empty.
+   */
   from(index: number, maxBytes: number, into: Entry[] = []): readonly Entry[] {
     let bytes = 0;
     for (let at = index; at <= this.lastIndex && (at === index || bytes < maxBytes); at++) {
@@ -182,8 +191,8 @@ export class RaftLog {
   }
 
   /**
-   * Compacts the log up to a snapshot point. Later entries are kept if the log matches that point; otherwise they were never
-   * committed. Returns the entries that were dropped.
+   * Compacts the log up to a snapshot point. Later entries are kept if the log matches that point;
+   * otherwise they were never committed. Returns the entries that were dropped.
    */
   compactTo(snapshotPoint: SnapshotPoint): readonly Entry[] {
     assert(snapshotPoint.index >= this.#snapshotPoint.index, "the snapshot index cannot decrease");

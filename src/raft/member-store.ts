@@ -1,5 +1,5 @@
-// Keeps a member's persistent Raft state: term, vote and log. Changes take effect in memory immediately and are handed to the
-// caller for writing. The store tracks which of them are durable.
+// Keeps a member's persistent Raft state: term, vote and log. Changes take effect in memory
+// immediately and are handed to the caller for writing. The store tracks which of them are durable.
 
 import { assert } from "../base/assert.ts";
 import { clearList } from "../base/lists.ts";
@@ -14,13 +14,20 @@ export interface SavedState {
   /** The member that received this member's vote in this term. */
   readonly vote: MemberId;
   /**
-   * The member may have lost entries or votes of terms up to this one; 0 if it never did. It is whole again when it has an entry of a
-   * later term, because that term's leader had all committed entries.
+   * The member may have lost entries or votes of terms up to this one; 0 if it never did. It is
+   * whole again when it has an entry of a later term, because that term's leader had all committed
+   * entries.
    */
   readonly lostTerm: number;
-  /** The member may acknowledge entries before they are synced. After a crash, this stays set until it is whole again. */
+  /**
+   * The member may acknowledge entries before they are synced. After a crash, this stays set until
+   * it is whole again.
+   */
   readonly isCaching?: boolean;
-  /** The member has requested a snapshot for a discardable state, and has not caught up since. See partial-copy.ts. */
+  /**
+   * The member has requested a snapshot for a discardable state, and has not caught up since. See
+   * partial-copy.ts.
+   */
   readonly hasPartialCopy?: boolean;
 }
 
@@ -39,7 +46,10 @@ export type Write =
   | { readonly kind: "compact"; readonly snapshotPoint: SnapshotPoint };
 
 export interface Changes {
-  /** The sequence number of this set of changes, which is passed to `stored` once it and all earlier sets are durable. */
+  /**
+   * The sequence number of this set of changes, which is passed to `stored` once it and all earlier
+   * sets are durable.
+   */
   readonly change: number;
   readonly state: SavedState | null;
   readonly writes: readonly Write[];
@@ -97,7 +107,8 @@ export interface SavedMember {
 }
 
 /**
- * Each method checks its argument before it changes anything, so a member that halts on an assertion still has a sound log:
+ * Each method checks its argument before it changes anything, so a member that halts on an
+ * assertion still has a sound log:
  *
  *     log.snapshotPoint.index <= committed, storedIndex <= log.lastIndex
  *     log.lastTerm <= state.term
@@ -108,8 +119,8 @@ export class MemberStore {
   /** The commit index that the leader last reported. It may be beyond the end of the local log. */
   leaderCommitted = 0;
   /**
-   * Whether the stored state has the effect of the entry at this index or of a later one. The commit index does not show that after a
-   * restart.
+   * Whether the stored state has the effect of the entry at this index or of a later one. The
+   * commit index does not show that after a restart.
    */
   hasApplied: (index: number) => boolean = () => false;
   #committed: number;
@@ -122,7 +133,10 @@ export class MemberStore {
   #run: Entry[] | null = null;
   /** The number of the last change that was taken. */
   #change = 0;
-  /** The last index of each taken change that is not durable yet, up to `#change`. None is beyond the log. */
+  /**
+   * The last index of each taken change that is not durable yet, up to `#change`. None is beyond
+   * the log.
+   */
   readonly #unstored: number[] = [];
   #storedIndex: number;
 
@@ -134,7 +148,10 @@ export class MemberStore {
     this.#storedIndex = log.lastIndex;
   }
 
-  /** The local commit index, which never decreases. It is not persisted; after a restart it is learned from the leader. */
+  /**
+   * The local commit index, which never decreases. It is not persisted; after a restart it is
+   * learned from the leader.
+   */
   get committed(): number {
     return this.#committed;
   }
@@ -144,8 +161,8 @@ export class MemberStore {
   }
 
   /**
-   * True if `id` is a voter, or was one before an uncommitted membership change. Until that commits, it may be the only possible
-   * leader.
+   * True if `id` is a voter, or was one before an uncommitted membership change. Until that
+   * commits, it may be the only possible leader.
    */
   isNeeded(id: MemberId): boolean {
     const { members, membersIndex } = this.log;
@@ -207,8 +224,9 @@ export class MemberStore {
   }
 
   /**
-   * Starts or ends the caching. Only the voters of a stable membership cache: another member could be left with the longest log after
-   * a crash, and be unable to campaign. Changes are durable in order, so a stored end implies a complete log.
+   * Starts or ends the caching. Only the voters of a stable membership cache: another member could
+   * be left with the longest log after a crash, and be unable to campaign. Changes are durable in
+   * order, so a stored end implies a complete log.
    */
   reviewCaching(self: MemberId): void {
     const isCaching = this.cache.isWanted && this.#isStableVoter(self);
@@ -266,7 +284,9 @@ export class MemberStore {
     this.#write({ kind: "repair", entry });
   }
 
-  /** Whether compacting to this point would drop a committed entry that the point does not cover. */
+  /**
+   * Whether compacting to this point would drop a committed entry that the point does not cover.
+   */
   contradicts({ index, term }: SnapshotPoint): boolean {
     return index < this.#committed && this.log.termAt(index) !== term;
   }

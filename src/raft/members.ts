@@ -1,10 +1,12 @@
-// Defines group membership, always as lists of IDs and never as a count, and computes quorums. Membership changes use joint
-// consensus: during a change, a quorum needs a majority of both the old and the new voters.
+// Defines group membership, always as lists of IDs and never as a count, and computes quorums.
+// Membership changes use joint consensus: during a change, a quorum needs a majority of both the
+// old and the new voters.
 
 import type { Brand } from "../base/brand.ts";
 
 /**
- * Identifies one replica of a group on one server. It is generated randomly and never reused. This module treats it as opaque.
+ * Identifies one replica of a group on one server. It is generated randomly and never reused. This
+ * module treats it as opaque.
  */
 export type MemberId = Brand<string, "MemberId">;
 
@@ -12,7 +14,10 @@ export const noMember: MemberId = "" as MemberId;
 
 export interface Members {
   readonly voters: readonly MemberId[];
-  /** The old voters during joint consensus. While the list is not empty, a quorum also needs a majority of them. */
+  /**
+   * The old voters during joint consensus. While the list is not empty, a quorum also needs a
+   * majority of them.
+   */
   readonly leaving: readonly MemberId[];
   /** Members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
@@ -24,7 +29,10 @@ export function isVoter({ voters, leaving }: Members, id: MemberId): boolean {
   return voters.includes(id) || leaving.includes(id);
 }
 
-/** Whether the member is a learner, or a new voter during joint consensus. It cannot replace a failed voter yet. */
+/**
+ * Whether the member is a learner, or a new voter during joint consensus. It cannot replace a
+ * failed voter yet.
+ */
 export function isJoining({ leaving, learners }: Members, id: MemberId): boolean {
   return learners.includes(id) || (leaving.length > 0 && !leaving.includes(id));
 }
@@ -35,8 +43,9 @@ export function allOf({ voters, leaving, learners }: Members): readonly MemberId
 }
 
 /**
- * The members among which a quorum is counted. If exactly half of the voters are permanently dead, the others could never form a majority,
- * although every earlier majority included one of them. In that case, and only then, all of the others together are a quorum.
+ * The members among which a quorum is counted. If exactly half of the voters are permanently dead,
+ * the others could never form a majority, although every earlier majority included one of them. In
+ * that case, and only then, all of the others together are a quorum.
  */
 export function countedMembers(members: Members, dead: readonly MemberId[]): Members {
   if (dead.length === 0) {
@@ -55,8 +64,8 @@ function counted(ids: readonly MemberId[], dead: readonly MemberId[]): readonly 
 }
 
 /**
- * Whether the agreeing members form a quorum. `lowered` is a quorum size set after a majority was permanently lost; 0 means a
- * majority.
+ * Whether the agreeing members form a quorum. `lowered` is a quorum size set after a majority was
+ * permanently lost; 0 means a majority.
  */
 export function isQuorum(
   members: Members,

@@ -1,5 +1,5 @@
-// Encodes and decodes Raft messages: the kind, the term, then the fields in the order of message.ts as varints. Indexes and terms
-// of entries are delta-encoded. Malformed input decodes to null.
+// Encodes and decodes Raft messages: the kind, the term, then the fields in the order of message.ts
+// as varints. Indexes and terms of entries are delta-encoded. Malformed input decodes to null.
 
 import { unreachable } from "../base/assert.ts";
 import { entryBuffers } from "../base/buffer-pool.ts";
@@ -30,8 +30,8 @@ const kinds: Readonly<Record<Message["kind"], number>> = {
 };
 
 /**
- * Higher terms are invalid, since they could exhaust the range. At one term per microsecond, reaching this takes over thirty
- * years.
+ * Higher terms are invalid, since they could exhaust the range. At one term per microsecond,
+ * reaching this takes over thirty years.
  */
 const maxTerm = 2 ** 50;
 
@@ -103,7 +103,10 @@ export function readMessageFrom(reader: VarintReader, length: number): Message |
     : message;
 }
 
-/** Checks that indexes and terms are in order, and that no appended entry has a higher term than the leader. */
+/**
+ * Checks that indexes and terms are in order, and that no appended entry has a higher term than the
+ * leader.
+ */
 function isSound(message: Message): boolean {
   if (message.term > maxTerm) {
     return false;

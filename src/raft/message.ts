@@ -1,11 +1,17 @@
-// Defines the Raft messages that the members of a group exchange. A message does not change until it is recycled (spare-messages.ts).
+// Defines the Raft messages that the members of a group exchange. A message does not change until
+// it is recycled (spare-messages.ts).
 
 import type { Entry, SnapshotPoint } from "./entry.ts";
 
-/** Asks whether the receiver would vote for the sender in `term`. It changes no persistent state. */
+/**
+ * Asks whether the receiver would vote for the sender in `term`. It changes no persistent state.
+ */
 export interface PreVoteRequest {
   readonly kind: "requestPreVote";
-  /** The sender crashed with write caching on, and has not caught up since. Earlier releases ignore this. */
+  /**
+   * The sender crashed with write caching on, and has not caught up since. Earlier releases ignore
+   * this.
+   */
   readonly hasLostCache?: true;
   /** The sender's state may be ahead of this log. Earlier releases cannot decode this. */
   readonly hasPartialCopy?: true;
@@ -26,7 +32,10 @@ export interface VoteRequest {
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** True if the leader requested this election, so that voters must not reject it for having a live leader. */
+  /**
+   * True if the leader requested this election, so that voters must not reject it for having a live
+   * leader.
+   */
   readonly isTransfer: boolean;
 }
 
@@ -36,7 +45,10 @@ export interface Vote {
   readonly isGranted: boolean;
 }
 
-/** Raft's AppendEntries request. Without entries, it only probes the follower and carries the commit index. */
+/**
+ * Raft's AppendEntries request. Without entries, it only probes the follower and carries the commit
+ * index.
+ */
 export interface Append {
   readonly kind: "append";
   readonly term: number;
@@ -53,7 +65,8 @@ export interface Appended {
   readonly term: number;
   readonly isAccepted: boolean;
   /**
-   * If accepted, the index up to which the follower's durable log matches the leader's; otherwise the rejected `previousIndex`.
+   * If accepted, the index up to which the follower's durable log matches the leader's; otherwise
+   * the rejected `previousIndex`.
    */
   readonly index: number;
   /** In a rejection, the follower's last entry that may match the leader's log. */
@@ -64,7 +77,10 @@ export interface Appended {
   readonly round: number;
 }
 
-/** Tells a follower to fetch a snapshot at `snapshotPoint` or later, because the entries that it needs have been compacted. */
+/**
+ * Tells a follower to fetch a snapshot at `snapshotPoint` or later, because the entries that it
+ * needs have been compacted.
+ */
 export interface InstallSnapshot {
   readonly kind: "installSnapshot";
   readonly term: number;
@@ -94,11 +110,14 @@ export interface Fetched {
   readonly term: number;
   readonly entries: readonly Entry[];
   /**
-   * Entries that the responder does not have and can no longer accept from the leader of their term. Damaged entries are not
-   * listed.
+   * Entries that the responder does not have and can no longer accept from the leader of their
+   * term. Damaged entries are not listed.
    */
   readonly absent: readonly EntryPosition[];
-  /** Set if some requested entries have been compacted, so that they are available only as a snapshot. */
+  /**
+   * Set if some requested entries have been compacted, so that they are available only as a
+   * snapshot.
+   */
   readonly snapshotPoint: SnapshotPoint | null;
 }
 

@@ -1,5 +1,5 @@
-// Defines the actions of a Raft node, and queues its outgoing messages, each with the change that must be durable before it is
-// sent.
+// Defines the actions of a Raft node, and queues its outgoing messages, each with the change that
+// must be durable before it is sent.
 
 import { clearList } from "../base/lists.ts";
 import { Spares } from "../base/spares.ts";
@@ -27,20 +27,35 @@ export class Send {
 
 const spareSends: Spares<Send> = new Spares(() => new Send());
 
-/** The actions that a Raft node asks its caller to perform, in order. They are the node's only output. */
+/**
+ * The actions that a Raft node asks its caller to perform, in order. They are the node's only
+ * output.
+ */
 export type Action =
   /** Write and sync these changes, then call `stored`. */
   | { readonly kind: "store"; readonly changes: Changes }
   | Send
-  /** The node is no longer the leader. Its uncommitted proposals of this term may or may not be committed later. */
+  /**
+   * The node is no longer the leader. Its uncommitted proposals of this term may or may not be
+   * committed later.
+   */
   | { readonly kind: "stopLeading"; readonly term: number }
-  /** Apply all of these entries in order. They are committed and, except with write caching, locally durable. */
+  /**
+   * Apply all of these entries in order. They are committed and, except with write caching, locally
+   * durable.
+   */
   | { readonly kind: "apply"; readonly entries: readonly Entry[] }
-  /** The node is the leader and has applied all entries of earlier terms, so it can serve reads and accept proposals. */
+  /**
+   * The node is the leader and has applied all entries of earlier terms, so it can serve reads and
+   * accept proposals.
+   */
   | { readonly kind: "lead"; readonly term: number }
   /** The reads with these tickets may be served from the applied state. */
   | { readonly kind: "read"; readonly tickets: readonly number[] }
-  /** Fetch a snapshot at this point or a later one, because the log no longer has the missing entries. Then call `snapshotInstalled`. */
+  /**
+   * Fetch a snapshot at this point or a later one, because the log no longer has the missing
+   * entries. Then call `snapshotInstalled`.
+   */
   | {
       readonly kind: "fetchSnapshot";
       readonly from: MemberId;

@@ -1,5 +1,6 @@
-// Records that a snapshot may have put a member's stored state ahead of its log (decision 0081). If the other members keep their logs
-// only in memory, the entries in between can be lost everywhere, and the next leader's entries would contradict that state.
+// Records that a snapshot may have put a member's stored state ahead of its log (decision 0081). If
+// the other members keep their logs only in memory, the entries in between can be lost everywhere,
+// and the next leader's entries would contradict that state.
 
 import type { MemberStore } from "./member-store.ts";
 
@@ -32,7 +33,10 @@ export class PartialCopy {
     }
   }
 
-  /** Called before the state stores a part of the snapshot at this index. Returns false if it must not. */
+  /**
+   * Called before the state stores a part of the snapshot at this index. Returns false if it must
+   * not.
+   */
   admit(index: number): boolean {
     this.#index = Math.max(this.#index, this.isAllowed ? index : 0);
     return this.isAllowed;

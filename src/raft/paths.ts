@@ -1,5 +1,5 @@
-// Defines what a Raft node knows about the network paths to the other members. Its timeouts and windows follow these values, which
-// never affect safety.
+// Defines what a Raft node knows about the network paths to the other members. Its timeouts and
+// windows follow these values, which never affect safety.
 
 import type { MemberId } from "./members.ts";
 
@@ -13,7 +13,10 @@ export interface Paths {
   distanceTicks(id: MemberId): number;
   /** The bytes that the path can have in flight. */
   windowBytes(id: MemberId): number;
-  /** The bytes of entries that the path accepts now. 0 while earlier messages are waiting to be sent. */
+  /**
+   * The bytes of entries that the path accepts now. 0 while earlier messages are waiting to be
+   * sent.
+   */
   freeBytes(id: MemberId): number;
   /** How unfit the member's server is to lead, or 0. This also applies to the node's own ID. */
   handicapOf(id: MemberId): number;

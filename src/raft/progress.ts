@@ -1,5 +1,6 @@
-// Tracks the leader's view of one follower and limits the data in flight to it. A follower whose log position is unknown is
-// probed with one message at a time. A follower that needs compacted entries must install a snapshot first.
+// Tracks the leader's view of one follower and limits the data in flight to it. A follower whose
+// log position is unknown is probed with one message at a time. A follower that needs compacted
+// entries must install a snapshot first.
 
 import { assert } from "../base/assert.ts";
 import { FollowerLag } from "./follower-lag.ts";
@@ -10,12 +11,18 @@ import { localPaths, type Paths } from "./paths.ts";
 /** Limits on the unacknowledged entries in flight to a follower on the local network. */
 const maxWindowBytes = 4 * 1024 * 1024;
 const maxWindowMessages = 128;
-/** Each tick of distance adds this many messages to the window, and this many bytes if the path carries them. */
+/**
+ * Each tick of distance adds this many messages to the window, and this many bytes if the path
+ * carries them.
+ */
 const messagesPerTick = 512;
 const bytesPerTick = 32 * 1024 * 1024;
 /** Messages count as lost after this many ticks and two round trips without a response. */
 const responseTimeoutTicks = 5;
-/** A follower counts as stalled after this many ticks and two round trips in which it needed data and took none. */
+/**
+ * A follower counts as stalled after this many ticks and two round trips in which it needed data
+ * and took none.
+ */
 const stallTicks = 50;
 
 interface Sent {
@@ -33,18 +40,26 @@ export class Progress {
   mode: "probing" | "replicating" | "snapshot" = "probing";
   /** The last read round that the follower confirmed. */
   round = 0;
-  /** True from the time the leader keeps entries for a later message until the follower catches up or is probed. */
+  /**
+   * True from the time the leader keeps entries for a later message until the follower catches up
+   * or is probed.
+   */
   isDeferred = false;
   /** Orders the followers by when their match index last advanced. */
   advancedAt = 0;
-  /** The total size of the leader's proposals when the follower was last sent the end of the log. */
+  /**
+   * The total size of the leader's proposals when the follower was last sent the end of the log.
+   */
   sentUpToBytes = 0;
   /** The commit index in the last message. */
   sentCommitted = 0;
   #knownCommitted = 0;
   #sentRound = 0;
   #isAwaited = false;
-  /** The messages in flight, by ascending index between `match` and `next`. It is empty unless the mode is "replicating". */
+  /**
+   * The messages in flight, by ascending index between `match` and `next`. It is empty unless the
+   * mode is "replicating".
+   */
   readonly #sent: Sent[] = [];
   #sentBytes = 0;
   #ticks = 0;
@@ -105,7 +120,10 @@ export class Progress {
     );
   }
 
-  /** True if a message should be sent now: a probe, entries up to `last`, a new commit index or a new read round. */
+  /**
+   * True if a message should be sent now: a probe, entries up to `last`, a new commit index or a
+   * new read round.
+   */
   isDue(last: number, committed: number, round: number): boolean {
     if (this.mode !== "replicating") {
       return !this.#isAwaited;
@@ -157,9 +175,10 @@ export class Progress {
   }
 
   /**
-   * The follower rejected an append because it lacks the entry at `previous`; it may have the one at `common`. A rejection at or below
-   * `match` means that the follower lost entries it had acknowledged. If such a rejection was merely delayed, believing it only causes
-   * entries to be sent again.
+   * The follower rejected an append because it lacks the entry at `previous`; it may have the one
+   * at `common`. A rejection at or below `match` means that the follower lost entries it had
+   * acknowledged. If such a rejection was merely delayed, believing it only causes entries to be
+   * sent again.
    */
   refused(previous: number, common: number): void {
     const isStale = previous === 0 || (this.mode === "probing" && previous !== this.next - 1);

@@ -1,5 +1,6 @@
-// Implements one member of a Raft group as a deterministic state machine that takes events and returns actions. It has no clock,
-// disk or network, and randomness is injected. It relies on a write only after `stored` has reported it as durable.
+// Implements one member of a Raft group as a deterministic state machine that takes events and
+// returns actions. It has no clock, disk or network, and randomness is injected. It relies on a
+// write only after `stored` has reported it as durable.
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
@@ -50,22 +51,36 @@ export class RaftNode {
   #leader: MemberId = noMember;
   /** The leader's state for the current term, in which this member voted for itself. */
   #leadership: Leadership | null = null;
-  /** At most the commit index and, without write caching, the durable index. It is below the snapshot index only while the node `lacksState`. */
+  /**
+   * At most the commit index and, without write caching, the durable index. It is below the
+   * snapshot index only while the node `lacksState`.
+   */
   #applied: number;
   /** The last index that write caching allowed to be applied before it was durable. */
   #aheadIndex = 0;
-  /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
+  /**
+   * The commit index at the first contact with a leader, or when this member last fell behind; null
+   * before that contact.
+   */
   #catchUpIndex: number | null = null;
-  /** The term of that leader. Its commit index may be out of date until it has committed an entry of its own term. */
+  /**
+   * The term of that leader. Its commit index may be out of date until it has committed an entry of
+   * its own term.
+   */
   #catchUpTerm = 0;
-  /** The leader may have committed much while a snapshot was sent. Its next append shows how much. */
+  /**
+   * The leader may have committed much while a snapshot was sent. Its next append shows how much.
+   */
   #isAfterSnapshot = false;
   /** The term for which the `lead` action was emitted, or 0. */
   #announcedTerm = 0;
   #error: string | null = null;
   #isErrorReported = false;
 
-  /** The state includes the entries up to `stateIndex`. It must tolerate entries that are applied again. */
+  /**
+   * The state includes the entries up to `stateIndex`. It must tolerate entries that are applied
+   * again.
+   */
   constructor(
     id: MemberId,
     saved: SavedMember,
@@ -102,7 +117,8 @@ export class RaftNode {
       // Earlier releases installed a snapshot without adopting its term.
       this.#store.save({ term: saved.log.lastTerm, vote: noMember });
     } else if (!this.isWhole && lostTerm === term) {
-      // This member may have acknowledged the lost entries. A new term deposes any leader that still relies on that.
+      // This member may have acknowledged the lost entries. A new term deposes any leader that
+      // still relies on that.
       this.#store.save({ term: term + 1, vote: noMember });
     }
   }
@@ -154,7 +170,10 @@ export class RaftNode {
     return this.#store.isRecovering;
   }
 
-  /** True if the log is intact and the node has applied everything that was committed when it started or last fell behind. */
+  /**
+   * True if the log is intact and the node has applied everything that was committed when it
+   * started or last fell behind.
+   */
   get hasCaughtUp(): boolean {
     const target = this.#catchUpIndex ?? Number.POSITIVE_INFINITY;
     const hasApplied =
@@ -167,7 +186,10 @@ export class RaftNode {
     this.#election.electorate = ids;
   }
 
-  /** True if the state is older than the start of the log. The node cannot lead until it has installed a snapshot. */
+  /**
+   * True if the state is older than the start of the log. The node cannot lead until it has
+   * installed a snapshot.
+   */
   get lacksState(): boolean {
     return this.#applied < this.log.snapshotPoint.index;
   }
@@ -226,7 +248,10 @@ export class RaftNode {
     }
   }
 
-  /** Reports that a member's server has missed its heartbeats. With `keepsLeader`, only a later report can end the leadership. */
+  /**
+   * Reports that a member's server has missed its heartbeats. With `keepsLeader`, only a later
+   * report can end the leadership.
+   */
   silent(id: MemberId, keepsLeader = false): void {
     this.#silent.add(id);
     if (keepsLeader) {
@@ -277,7 +302,10 @@ export class RaftNode {
     this.#election.minTerm = (): number => firstTermOfNewEra(term, wallMillis());
   }
 
-  /** Reports the terms of a snapshot's entries before it is stored. Entries of the log that conflict with them are truncated. */
+  /**
+   * Reports the terms of a snapshot's entries before it is stored. Entries of the log that conflict
+   * with them are truncated.
+   */
   compareHistory(history: TermHistory): void {
     const conflict = this.#error === null ? history.firstConflictWith(this.log) : null;
     if (conflict === null) {
@@ -312,15 +340,18 @@ export class RaftNode {
     this.#isAfterSnapshot = true;
     this.#applied = snapshotPoint.index;
     if (this.#leadership !== null) {
-      // The snapshot was requested before the election. Step down, since the leadership waits for entries that will now never be
-      // applied.
+      // The snapshot was requested before the election. Step down, since the leadership waits for
+      // entries that will now never be applied.
       this.#follow(noMember);
     } else if (this.#leader !== noMember) {
       this.#outbox.answer(this.#leader, true, snapshotPoint.index);
     }
   }
 
-  /** Compacts the log up to `index`, and returns the entries that were dropped. The state must be durable up to that index. */
+  /**
+   * Compacts the log up to `index`, and returns the entries that were dropped. The state must be
+   * durable up to that index.
+   */
   compact(index: number): readonly Entry[] {
     const { log } = this;
     const isKnown = index > log.snapshotPoint.index && index <= this.#applied && log.damaged === 0;
@@ -329,7 +360,10 @@ export class RaftNode {
       : [];
   }
 
-  /** After a disk failure, appends again the entries up to `index` that the previous node applied and the disk did not keep. */
+  /**
+   * After a disk failure, appends again the entries up to `index` that the previous node applied
+   * and the disk did not keep.
+   */
   restoreTail(previous: RaftLog, index: number): void {
     const { log } = this;
     while (log.lastIndex < index) {
@@ -392,27 +426,37 @@ export class RaftNode {
     return this.#leadership === null ? "notLeading" : this.#leadership.refusal;
   }
 
-  /** Returns the index of the new entry, which may or may not be committed. The caller must not modify `bytes` afterwards. */
+  /**
+   * Returns the index of the new entry, which may or may not be committed. The caller must not
+   * modify `bytes` afterwards.
+   */
   propose(bytes: Uint8Array): number | ProposalRefusal {
     return this.refusal ?? this.append(bytes);
   }
 
   /**
-   * Like `propose`, for entries that result from committed entries and must not be rejected. If this node has just lost the
-   * leadership, nothing is appended and the returned index is never committed for this proposal.
+   * Like `propose`, for entries that result from committed entries and must not be rejected. If
+   * this node has just lost the leadership, nothing is appended and the returned index is never
+   * committed for this proposal.
    */
   append(bytes: Uint8Array): number {
     return this.#leadership?.isServing ? this.#leadership.propose(bytes) : this.log.lastIndex + 1;
   }
 
-  /** Starts a membership change; only one can be in progress. New voters must be learners that have nearly caught up. */
+  /**
+   * Starts a membership change; only one can be in progress. New voters must be learners that have
+   * nearly caught up.
+   */
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     return this.#leadership === null
       ? "notLeading"
       : this.#leadership.changeMembers(voters, learners);
   }
 
-  /** Starts a leadership transfer to `to`, or by default to the most up-to-date voter. Returns false if that is not possible. */
+  /**
+   * Starts a leadership transfer to `to`, or by default to the most up-to-date voter. Returns false
+   * if that is not possible.
+   */
   transferLeadership(to: MemberId = noMember): boolean {
     return this.#leadership?.transferLeadership(to) ?? false;
   }
@@ -421,7 +465,10 @@ export class RaftNode {
     return this.#election.isTransfer;
   }
 
-  /** Steps down in favour of `to` without waiting for anything. Proposals that are not applied yet have an unknown outcome. */
+  /**
+   * Steps down in favour of `to` without waiting for anything. Proposals that are not applied yet
+   * have an unknown outcome.
+   */
   resign(to: MemberId): void {
     if (this.#leadership !== null) {
       this.#outbox.send(to, { kind: "timeoutNow", term: this.term });
@@ -430,8 +477,8 @@ export class RaftNode {
   }
 
   /**
-   * Starts a linearizable read. Returns a ticket that a later `read` action releases, or null if this node is not a serving
-   * leader.
+   * Starts a linearizable read. Returns a ticket that a later `read` action releases, or null if
+   * this node is not a serving leader.
    */
   read(): number | null {
     return this.#leadership?.read() ?? null;
@@ -456,7 +503,10 @@ export class RaftNode {
     return this.#applied < this.#applicableIndex;
   }
 
-  /** The stored state must never be ahead of the stored log. A state that allows applying ahead ensures that by itself. */
+  /**
+   * The stored state must never be ahead of the stored log. A state that allows applying ahead
+   * ensures that by itself.
+   */
   get #applicableIndex(): number {
     if (this.#leadership?.bypassesDisk && this.#store.cache.allowsBypass) {
       return this.committed;
@@ -467,10 +517,12 @@ export class RaftNode {
   }
 
   /**
-   * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are delayed for batching. With
-   * `delaysCommit`, a new commit index waits for the next entries or the next tick. With `mayDefer`, followers that the quorum does not
-   * need get entries in larger batches, and the others get the commit index in steps. With `storesFirst`, a follower that has changes to
-   * store leaves its committed entries for the next call. The result is `actions`, which must be empty.
+   * Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are
+   * delayed for batching. With `delaysCommit`, a new commit index waits for the next entries or the
+   * next tick. With `mayDefer`, followers that the quorum does not need get entries in larger
+   * batches, and the others get the commit index in steps. With `storesFirst`, a follower that has
+   * changes to store leaves its committed entries for the next call. The result is `actions`, which
+   * must be empty.
    */
   takeActions(
     maxSendableIndex: number = Number.POSITIVE_INFINITY,
@@ -497,7 +549,8 @@ export class RaftNode {
       this.#outbox.clear();
     }
     if (this.#leadership?.isOver && this.#store.storedIndex >= this.committed) {
-      // The remaining voters may have committed entries before this disk had them. Their proposers must still get the result.
+      // The remaining voters may have committed entries before this disk had them. Their proposers
+      // must still get the result.
       this.#apply(actions);
       this.#follow(noMember);
     }
@@ -555,7 +608,10 @@ export class RaftNode {
     return isQuorum(quorumMembers, (id) => !this.#silent.has(id), loweredQuorum);
   }
 
-  /** Adopts a higher term from the message. Returns false if the message is stale or must be ignored. */
+  /**
+   * Adopts a higher term from the message. Returns false if the message is stale or must be
+   * ignored.
+   */
   #isOfThisTerm(from: MemberId, message: Exclude<Message, Fetch | Fetched>): boolean {
     const { term } = this;
     if (message.kind === "requestPreVote") {
@@ -588,7 +644,10 @@ export class RaftNode {
     return message.term === term;
   }
 
-  /** With write caching, every follower that crashed returns in a new term. The leader then campaigns again without a timeout. */
+  /**
+   * With write caching, every follower that crashed returns in a new term. The leader then
+   * campaigns again without a timeout.
+   */
   #enterTerm(term: number, isFromFollower: boolean): void {
     const campaigns = isFromFollower && this.isLeading && this.#store.state.isCaching === true;
     this.#store.save({ term, vote: noMember });
@@ -617,7 +676,8 @@ export class RaftNode {
         if (this.#election.handleVote(from, message, hasLeader)) {
           this.#restartTimeout();
         } else if (message.isTransfer && !hasLeader && this.#store.state.vote === noMember) {
-          // The leader appended an entry after it had asked the transferee, which may therefore lose.
+          // The leader appended an entry after it had asked the transferee, which may therefore
+          // lose.
           this.#loseLeader();
         }
         break;
@@ -792,7 +852,10 @@ export class RaftNode {
     }
   }
 
-  /** The index up to which this call applies. A leader that is about to step down postpones nothing, so that proposers get their results. */
+  /**
+   * The index up to which this call applies. A leader that is about to step down postpones nothing,
+   * so that proposers get their results.
+   */
   #applyLimit(end: number): number {
     const { log, hasCaughtUp } = this;
     const applied = this.#applied;

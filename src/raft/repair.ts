@@ -1,5 +1,6 @@
-// Repairs damaged log entries by fetching them from peers. An entry is truncated only if a quorum reports that it does not have
-// the entry and can never accept it. A member whose own log is damaged never makes such a report.
+// Repairs damaged log entries by fetching them from peers. An entry is truncated only if a quorum
+// reports that it does not have the entry and can never accept it. A member whose own log is
+// damaged never makes such a report.
 
 import { type Entry, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -21,7 +22,10 @@ export class Repair {
     this.#store = store;
   }
 
-  /** Returns the next peer to ask, in rotation, once every `askedTicks` ticks and one round trip; otherwise null. */
+  /**
+   * Returns the next peer to ask, in rotation, once every `askedTicks` ticks and one round trip;
+   * otherwise null.
+   */
   tick(peers: readonly MemberId[], delayTicks: number): MemberId | null {
     this.#ticks++;
     if (this.#ticks < askedTicks + Math.floor(delayTicks)) {

@@ -1,5 +1,6 @@
-// Reuses the two messages of a steady group, the append request and its response. The caller that has encoded or handled a message
-// recycles it. A message that is never recycled is an ordinary immutable object.
+// Reuses the two messages of a steady group, the append request and its response. The caller that
+// has encoded or handled a message recycles it. A message that is never recycled is an ordinary
+// immutable object.
 
 import { clearList } from "../base/lists.ts";
 import { Spares } from "../base/spares.ts";

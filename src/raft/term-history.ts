@@ -1,5 +1,6 @@
-// Remembers at which index each recent term began, after the log has been compacted. A state stores its history and sends it with
-// its snapshots, so that the receiver can tell whether its own entries belong to the same log.
+// Remembers at which index each recent term began, after the log has been compacted. A state stores
+// its history and sends it with its snapshots, so that the receiver can tell whether its own
+// entries belong to the same log.
 
 import type { VarintReader } from "../formats/varint-reader.ts";
 import type { VarintWriter } from "../formats/varint-writer.ts";
@@ -45,7 +46,10 @@ export class TermHistory {
     }
   }
 
-  /** Records an applied entry. An entry that is applied again replaces the history from its index on. */
+  /**
+   * Records an applied entry. An entry that is applied again replaces the history from its index
+   * on.
+   */
   add(index: number, term: number): void {
     if (index > this.#lastIndex + 1) {
       this.#starts = [];
@@ -64,7 +68,9 @@ export class TermHistory {
     return start === undefined || index > this.#lastIndex ? null : start.term;
   }
 
-  /** The first position of this history at which the log has another term, or null if there is none. */
+  /**
+   * The first position of this history at which the log has another term, or null if there is none.
+   */
   firstConflictWith(log: RaftLog): EntryPosition | null {
     for (const [at, { index: first, term }] of this.#starts.entries()) {
       const end = Math.min(this.#starts[at + 1]?.index ?? this.#lastIndex + 1, log.lastIndex + 1);

@@ -1,5 +1,6 @@
-// Decides when a member may acknowledge entries that it has not synced yet (decision 0081). The member first stores `isCaching`, so
-// that it knows after a crash that its log may have lost its tail.
+// Decides when a member may acknowledge entries that it has not synced yet (decision 0081). The
+// member first stores `isCaching`, so that it knows after a crash that its log may have lost its
+// tail.
 
 import { type Entry, entryKind } from "./entry.ts";
 
@@ -15,9 +16,15 @@ export interface CachePolicy {
   readonly mayApplyAhead: boolean;
   /** If all members have lost their whole log, one with the highest rank is elected. */
   readonly blankRank: number;
-  /** True if the state is on disk, but the other members may keep theirs only in memory. See partial-copy.ts. */
+  /**
+   * True if the state is on disk, but the other members may keep theirs only in memory. See
+   * partial-copy.ts.
+   */
   readonly isDiscardable: boolean;
-  /** Whether this entry may be acknowledged before it is synced. It must be false for an entry that can change `isWanted`. */
+  /**
+   * Whether this entry may be acknowledged before it is synced. It must be false for an entry that
+   * can change `isWanted`.
+   */
   covers(entry: Uint8Array): boolean;
 }
 
@@ -27,11 +34,20 @@ export class WriteCache {
   isClosed = false;
   /** The member's applied index, as of its last actions. */
   applied = 0;
-  /** The last change with a term, a vote, a truncation, a repair or a snapshot. Every acknowledgement waits for it. */
+  /**
+   * The last change with a term, a vote, a truncation, a repair or a snapshot. Every
+   * acknowledgement waits for it.
+   */
   barrierChange = 0;
-  /** The last entry that must be synced. Nothing is cached until it has been applied, because it may end the caching. */
+  /**
+   * The last entry that must be synced. Nothing is cached until it has been applied, because it may
+   * end the caching.
+   */
   #uncoveredIndex: number;
-  /** The total size of the appended entries: now, at each change that is not durable yet, and at the last durable one. */
+  /**
+   * The total size of the appended entries: now, at each change that is not durable yet, and at the
+   * last durable one.
+   */
   #appendedBytes = 0;
   readonly #takenBytes: number[] = [];
   #storedBytes = 0;
@@ -47,7 +63,9 @@ export class WriteCache {
     return !this.isClosed && this.policy?.isWanted === true;
   }
 
-  /** Whether the unsynced entries are of a kind, a size and an age that allow their acknowledgement. */
+  /**
+   * Whether the unsynced entries are of a kind, a size and an age that allow their acknowledgement.
+   */
   get acceptsTail(): boolean {
     return (
       this.isWanted &&
@@ -57,7 +75,10 @@ export class WriteCache {
     );
   }
 
-  /** Whether a leader that bypasses its disk may apply what the other members have committed, even if caching is not wanted. */
+  /**
+   * Whether a leader that bypasses its disk may apply what the other members have committed, even
+   * if caching is not wanted.
+   */
   get allowsBypass(): boolean {
     return (
       this.applied >= this.#uncoveredIndex &&
@@ -81,7 +102,10 @@ export class WriteCache {
     this.#storedBytes = this.#takenBytes.shift() ?? this.#storedBytes;
   }
 
-  /** Called periodically. An entry that stays unsynced for a whole period suspends the caching until it is synced. */
+  /**
+   * Called periodically. An entry that stays unsynced for a whole period suspends the caching until
+   * it is synced.
+   */
   age(): void {
     this.#overdueBytes = this.#agedBytes;
     this.#agedBytes = this.#appendedBytes;

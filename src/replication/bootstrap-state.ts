@@ -10,7 +10,10 @@ export interface Beginning {
   readonly index: number;
   /** The term at that index, if the state comes from a lost log of the same group. */
   readonly knownTerm?: number | null;
-  /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
+  /**
+   * The highest term in which a lost predecessor with the same id may have voted; 0 if there was
+   * none.
+   */
   readonly lostTerm: number;
 }
 

@@ -1,11 +1,15 @@
-// Buffers the snapshot chunks that arrive while the disk's queue is stalled. Written at once, they would fill that queue, which then blocks
-// the event loop. A buffered chunk is not confirmed, so its sender pauses, and its transfer times out if the stall lasts.
+// Buffers the snapshot chunks that arrive while the disk's queue is stalled. Written at once, they
+// would fill that queue, which then blocks the event loop. A buffered chunk is not confirmed, so
+// its sender pauses, and its transfer times out if the stall lasts.
 
 import type { Timers } from "../ports/timers.ts";
 import type { AwaitedQueue } from "../storage/file/group-commit.ts";
 import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
 
-/** The snapshot chunks that wait for a stalled disk. A transfer that loses a further one resumes later. */
+/**
+ * The snapshot chunks that wait for a stalled disk. A transfer that loses a further one resumes
+ * later.
+ */
 const maxBufferedChunkBytes = 32 * 1024 * 1024;
 /** The cost of buffering a chunk, beside its data. */
 const chunkOverheadBytes = 1024;

@@ -13,26 +13,42 @@ import { RestartTurns } from "./restart-turns.ts";
 /** A disk is stalled after this long without progress, and slow if its syncs take this long. */
 const stalledMillis = 1000;
 const slowMillis = 100;
-/** A disk that is known to be slow gets more time, up to this, so that its state does not alternate. */
+/**
+ * A disk that is known to be slow gets more time, up to this, so that its state does not alternate.
+ */
 const maxStalledMillis = 4000;
 /** Another disk is better only if it is this many times faster. */
 const betterRatio = 4;
 const minBetterServers = 2;
-/** Slow syncs and missing peers must last this long. Servers notice a crash or a restart of another at different times. */
+/**
+ * Slow syncs and missing peers must last this long. Servers notice a crash or a restart of another
+ * at different times.
+ */
 const confirmMillis = 3000;
-/** A disk that has recovered counts as slow for this long. The time doubles with each relapse within `relapseMillis`. */
+/**
+ * A disk that has recovered counts as slow for this long. The time doubles with each relapse within
+ * `relapseMillis`.
+ */
 const minProbationMillis = 5000;
 const maxProbationMillis = 320_000;
 const relapseMillis = 600_000;
-/** An idle disk is probed this often while it is compared with a suspect one, and this often while it is unfit itself. */
+/**
+ * An idle disk is probed this often while it is compared with a suspect one, and this often while
+ * it is unfit itself.
+ */
 const compareProbeMillis = 250;
 const recoveryProbeMillis = 1000;
 
-/** "failed" means that the journal cannot be written. Heartbeats carry the position in this list. */
+/**
+ * "failed" means that the journal cannot be written. Heartbeats carry the position in this list.
+ */
 const diskStates = ["ok", "slow", "stalled", "failed"] as const;
 type DiskState = (typeof diskStates)[number];
 
-/** A leader with a slow disk serves all clients, one that misses servers serves some, and one without a disk serves none. */
+/**
+ * A leader with a slow disk serves all clients, one that misses servers serves some, and one
+ * without a disk serves none.
+ */
 const diskHandicaps: Readonly<Record<DiskState, number>> = {
   ok: 0,
   slow: 1,
@@ -57,7 +73,10 @@ export interface Fitness extends DiskStatus {
   readonly bucket: number;
 }
 
-/** The numbers in a heartbeat. While no server is suspect, only the first is sent. New ones go at the end. */
+/**
+ * The numbers in a heartbeat. While no server is suspect, only the first is sent. New ones go at
+ * the end.
+ */
 const reportFields = [
   "reached",
   "state",
@@ -75,7 +94,10 @@ const maxReportedNumber = 2 ** 30;
 
 type Numbers = Readonly<Record<(typeof reportFields)[number], number>>;
 
-/** Stands for the numbers that a heartbeat omits. Its disk is neither suspect nor better than another. */
+/**
+ * Stands for the numbers that a heartbeat omits. Its disk is neither suspect nor better than
+ * another.
+ */
 const omitted: Numbers = {
   reached: 0,
   state: 0,
@@ -92,7 +114,10 @@ const omitted: Numbers = {
 
 interface Report extends Fitness, Numbers {
   readonly receivedMillis: number;
-  /** The heartbeat had only the first number. Such a report does not age, so an equal one need not replace it. */
+  /**
+   * The heartbeat had only the first number. Such a report does not age, so an equal one need not
+   * replace it.
+   */
   readonly isBrief: boolean;
 }
 
@@ -112,7 +137,10 @@ export class ServerFitness {
   /** Called when this server's handicap has changed. */
   onChanged: () => void = () => undefined;
   isMetaLeader: () => boolean = () => false;
-  /** Set when the streams have no space left. The journal may still work, because it overwrites its own files. */
+  /**
+   * Set when the streams have no space left. The journal may still work, because it overwrites its
+   * own files.
+   */
   isDiskFull = false;
   readonly restarts: RestartTurns;
   readonly bucket: BucketFitness;
@@ -151,7 +179,10 @@ export class ServerFitness {
     };
   }
 
-  /** Null for a server that is down or runs an earlier release. Another server's times may be 0 while they are short. */
+  /**
+   * Null for a server that is down or runs an earlier release. Another server's times may be 0
+   * while they are short.
+   */
   of(peer: PeerId): Fitness | null {
     return peer === this.#deps.self ? this.own : (this.#reports.get(peer) ?? null);
   }
@@ -177,7 +208,10 @@ export class ServerFitness {
     return isChanged;
   }
 
-  /** 0 for a server that is not known to be unfit. The lower the number, the better the server is as a leader. */
+  /**
+   * 0 for a server that is not known to be unfit. The lower the number, the better the server is as
+   * a leader.
+   */
   handicapOf(peer: PeerId): number {
     const report = this.#reports.get(peer);
     const reported =
@@ -253,7 +287,9 @@ export class ServerFitness {
     }
   }
 
-  /** Called on every tick, or batch of ticks. Returns whether this server's handicap has changed. */
+  /**
+   * Called on every tick, or batch of ticks. Returns whether this server's handicap has changed.
+   */
   review(now: number): boolean {
     const neighbours = this.#deps.neighbours();
     this.#reached = neighbours.length;
@@ -295,7 +331,8 @@ export class ServerFitness {
 
   #compareWith(neighbours: readonly PeerId[], now: number): void {
     const reports = neighbours.flatMap((peer) => this.#reports.get(peer) ?? []);
-    // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for its meta leader.
+    // A cluster of one or two servers cannot rate a disk, but the other clusters must not wait for
+    // its meta leader.
     const isRatedByAll = neighbours.length < minBetterServers && this.isMetaLeader();
     const compared = isRatedByAll ? [...this.#reports.values()] : reports;
     const disk = this.#hasFailed ? "failed" : this.#reviewDisk(compared, now);
@@ -310,7 +347,10 @@ export class ServerFitness {
     this.#unreached = unreached;
   }
 
-  /** Compares what is certainly this disk's fault with all that the others have observed, so any doubt leaves this server fit. */
+  /**
+   * Compares what is certainly this disk's fault with all that the others have observed, so any
+   * doubt leaves this server fit.
+   */
   #reviewDisk(reports: readonly Report[], now: number): DiskState {
     const { waitMillis, syncMillis, delayMillis } = this.#deps.storage.progress;
     const isSlow =
@@ -332,7 +372,10 @@ export class ServerFitness {
     return isStalled ? "stalled" : rest;
   }
 
-  /** The other disks must have completed a sync during the wait. If all of them have had such waits lately, the load is the cause. */
+  /**
+   * The other disks must have completed a sync during the wait. If all of them have had such waits
+   * lately, the load is the cause.
+   */
   #hasStalled(reports: readonly Report[], waitMillis: number, now: number): boolean {
     const hasAdvanced = ({ delayMillis, receivedMillis, sinceSyncMillis }: Report): boolean =>
       betterRatio * delayMillis <= waitMillis &&
@@ -345,7 +388,10 @@ export class ServerFitness {
     );
   }
 
-  /** By default, at least two and half of the servers must be better. With fewer, the quorums would be no faster without this one. */
+  /**
+   * By default, at least two and half of the servers must be better. With fewer, the quorums would
+   * be no faster without this one.
+   */
   #isOutdone(
     reports: readonly Report[],
     isBetter: (other: Report) => boolean,

@@ -1,5 +1,6 @@
-// Queues the items that wait for a peer's window, cuts them into fragments, and joins the fragments that a peer sends. Each lane
-// keeps its order, and the lanes take turns, so that one group's transfer does not delay another group.
+// Queues the items that wait for a peer's window, cuts them into fragments, and joins the fragments
+// that a peer sends. Each lane keeps its order, and the lanes take turns, so that one group's
+// transfer does not delay another group.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Fragment } from "./frame.ts";
@@ -8,7 +9,10 @@ import type { Fragment } from "./frame.ts";
 const maxPartialItems = 8;
 /** A receiver drops an item that grows beyond this size. */
 const maxItemBytes = 256 * 1024 * 1024;
-/** A lane of this size drops further items, as a lost connection would. Log entries and snapshots wait for an empty lane instead. */
+/**
+ * A lane of this size drops further items, as a lost connection would. Log entries and snapshots
+ * wait for an empty lane instead.
+ */
 const maxLaneBytes = 32 * 1024 * 1024;
 
 interface Lane {

@@ -1,5 +1,5 @@
-// Encodes and decodes the frames that servers exchange for replication. A frame contains typed items for many groups. Decoding stops
-// at the first invalid item.
+// Encodes and decodes the frames that servers exchange for replication. A frame contains typed
+// items for many groups. Decoding stops at the first invalid item.
 
 import { copyBytes } from "../base/bytes.ts";
 import { Spares } from "../base/spares.ts";
@@ -21,12 +21,16 @@ import { noMessage } from "../raft/spare-messages.ts";
 const frameVersion = 1;
 /** Further numbers in a heartbeat's fitness report are ignored. */
 const maxFitnessNumbers = 32;
-/** An entry or a snapshot chunk of this size is sent from where it is, and not copied into the frame. */
+/**
+ * An entry or a snapshot chunk of this size is sent from where it is, and not copied into the
+ * frame.
+ */
 const minBorrowedBytes = 32 * 1024;
 
 /**
- * A server ignores the rest of a frame after an unknown item, so newer items go only to peers that have their feature. Heartbeats
- * carry the protocol level as an entry for a group without a name, which servers of level 0 skip.
+ * A server ignores the rest of a frame after an unknown item, so newer items go only to peers that
+ * have their feature. Heartbeats carry the protocol level as an entry for a group without a name,
+ * which servers of level 0 skip.
  */
 const itemKind = {
   heartbeat: 1,
@@ -64,9 +68,15 @@ export interface Heartbeat {
   readonly kind: "heartbeat";
   readonly incarnation: number;
   readonly level: number;
-  /** The sender's wall clock, or 0 from an earlier release. Like the level, it is encoded as a group without a name. */
+  /**
+   * The sender's wall clock, or 0 from an earlier release. Like the level, it is encoded as a group
+   * without a name.
+   */
   readonly wallMillis: number;
-  /** The sender's fitness (fitness.ts). It takes the place of the member in the level's entry, which earlier releases leave empty and ignore. */
+  /**
+   * The sender's fitness (fitness.ts). It takes the place of the member in the level's entry, which
+   * earlier releases leave empty and ignore.
+   */
   readonly fitness: readonly number[];
   /** Groups that the sender used to lead and whose current leader it does not know. */
   readonly notLeading: readonly NotLeading[];
@@ -203,7 +213,9 @@ export function raftItem(group: string, from: MemberId, to: MemberId, message: M
   return item;
 }
 
-/** May be called once for an item that has been encoded or delivered. Its message is not recycled. */
+/**
+ * May be called once for an item that has been encoded or delivered. Its message is not recycled.
+ */
 export function recycleItem(item: RaftItem): void {
   const spare: ReturnType<typeof spareItems.take> = item;
   spare.message = noMessage;
@@ -221,7 +233,10 @@ export class FrameWriter {
     return this.#writer.length;
   }
 
-  /** True if the frame refers to the bytes of an item, so that it must be sent before they are reused. `length` omits them. */
+  /**
+   * True if the frame refers to the bytes of an item, so that it must be sent before they are
+   * reused. `length` omits them.
+   */
   get hasBorrowed(): boolean {
     return this.#writer.hasBorrowed;
   }
@@ -316,7 +331,10 @@ export class FrameWriter {
 
 const frameReader: VarintReader = new VarintReader(noBytes);
 
-/** Adds the items of a frame to `items`, up to the first one that cannot be decoded, and returns that list. */
+/**
+ * Adds the items of a frame to `items`, up to the first one that cannot be decoded, and returns
+ * that list.
+ */
 export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly FrameItem[] {
   const reader = frameReader;
   reader.open(bytes);
@@ -332,10 +350,16 @@ export function readFrame(bytes: Uint8Array, items: FrameItem[] = []): readonly 
   return items;
 }
 
-/** Every item repeats the names of its group and members. The cache is created on first use, because only clusters need it. */
+/**
+ * Every item repeats the names of its group and members. The cache is created on first use, because
+ * only clusters need it.
+ */
 let names: TextCache | null = null;
 
-/** The names of the previous item, which usually repeat. The cache would need a new DataView for each frame. */
+/**
+ * The names of the previous item, which usually repeat. The cache would need a new DataView for
+ * each frame.
+ */
 const lastNames: string[] = ["", "", ""];
 
 function readName(reader: VarintReader, bytes: Uint8Array, position: number): string {

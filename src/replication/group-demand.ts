@@ -28,8 +28,8 @@ export class GroupDemand {
   }
 
   /**
-   * Returns the `missed` groups among those shared with a peer. If there are too many, successive heartbeats take turns reporting
-   * them.
+   * Returns the `missed` groups among those shared with a peer. If there are too many, successive
+   * heartbeats take turns reporting them.
    */
   notLeadingAmong(groups: ReadonlySet<ReplicaGroup> | undefined): readonly NotLeading[] {
     const reported: NotLeading[] = [];

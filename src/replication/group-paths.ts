@@ -42,7 +42,10 @@ export class GroupPaths implements Paths {
     return this.#group.peers.reduce((max, id) => Math.max(max, this.to(id).delayMillis), 0);
   }
 
-  /** Like `maxDelayMillis`, but limited, because the first round trip after a freeze includes that freeze. */
+  /**
+   * Like `maxDelayMillis`, but limited, because the first round trip after a freeze includes that
+   * freeze.
+   */
   get maxAwaitedDelayMillis(): number {
     return Math.min(this.maxDelayMillis, this.maxRoundTripMillis + maxAwaitedQueueMillis);
   }

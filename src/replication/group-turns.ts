@@ -1,10 +1,13 @@
-// Queues the Raft groups that have work, and limits the time that one turn spends on all of them. After a slow sync, every busy group
-// has entries to send and to apply at once.
+// Queues the Raft groups that have work, and limits the time that one turn spends on all of them.
+// After a slow sync, every busy group has entries to send and to apply at once.
 
 import { required } from "../base/assert.ts";
 import { type Scheduler, TimeSlice } from "../base/scheduler.ts";
 
-/** Work for one group can cause more work. At most this many rounds run in one turn, and the rest in the next. */
+/**
+ * Work for one group can cause more work. At most this many rounds run in one turn, and the rest in
+ * the next.
+ */
 const maxRounds = 8;
 
 interface QueuedGroup {
@@ -13,13 +16,21 @@ interface QueuedGroup {
 }
 
 export class GroupTurns<Group extends QueuedGroup> {
-  /** When it is spent, the remaining groups wait for the next turn. It is renewed before the journal's write, and after it. */
+  /**
+   * When it is spent, the remaining groups wait for the next turn. It is renewed before the
+   * journal's write, and after it.
+   */
   readonly slice: TimeSlice;
   readonly #work: (group: Group, storesFirst: boolean) => void;
   readonly #touched: Group[] = [];
-  /** Followers that apply committed entries while the disk syncs their new ones, for which the leader is waiting. */
+  /**
+   * Followers that apply committed entries while the disk syncs their new ones, for which the
+   * leader is waiting.
+   */
   readonly #unapplied: Group[] = [];
-  /** How many of the first groups in `#touched` were already waiting when the journal became free. */
+  /**
+   * How many of the first groups in `#touched` were already waiting when the journal became free.
+   */
   #awaited = 0;
 
   constructor(scheduler: Scheduler, work: (group: Group, storesFirst: boolean) => void) {
@@ -31,7 +42,10 @@ export class GroupTurns<Group extends QueuedGroup> {
     return this.#touched.length === 0;
   }
 
-  /** The next batch must wait. A leader sends entries only while the journal is free, so the last groups might never get to. */
+  /**
+   * The next batch must wait. A leader sends entries only while the journal is free, so the last
+   * groups might never get to.
+   */
   get blocksJournal(): boolean {
     return this.#awaited > 0;
   }

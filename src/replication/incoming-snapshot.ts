@@ -1,5 +1,6 @@
-// Receives a snapshot from another replica. Each request for a chunk confirms the earlier ones. A pipelined transfer that has lost a
-// chunk is abandoned, and the next one resumes from what the state has by then.
+// Receives a snapshot from another replica. Each request for a chunk confirms the earlier ones. A
+// pipelined transfer that has lost a chunk is abandoned, and the next one resumes from what the
+// state has by then.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type {
@@ -13,7 +14,10 @@ import type { PeerPath } from "./peer-channel.ts";
 import type { ReplicatedState, SnapshotTarget, TermHistory } from "./replicated-state.ts";
 import { raftTickMillis } from "./ticker.ts";
 
-/** The request is repeated every `retryTicks`. The transfer is abandoned after `timeoutTicks` and two round trips without a response. */
+/**
+ * The request is repeated every `retryTicks`. The transfer is abandoned after `timeoutTicks` and
+ * two round trips without a response.
+ */
 const retryTicks = 10;
 const timeoutTicks = 50;
 /** A request for a chunk that cannot be due tells the sender to end the transfer. */
@@ -53,8 +57,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
-   * snapshot.
+   * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the
+   * local state has overtaken the snapshot.
    */
   take(
     chunk: SnapshotChunk,

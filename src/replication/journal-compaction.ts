@@ -1,5 +1,6 @@
-// Reclaims the space of the Raft logs, which share one journal: it trims the groups' logs, copies idle logs out of old segments, and
-// rewrites the journal when entries must disappear from its files.
+// Reclaims the space of the Raft logs, which share one journal: it trims the groups' logs, copies
+// idle logs out of old segments, and rewrites the journal when entries must disappear from its
+// files.
 
 import { entryBuffers } from "../base/buffer-pool.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -19,7 +20,10 @@ const maxRewriteBytes = 4 * 1024 * 1024;
 export interface JournalCompactionDeps {
   /** The journal is replaced after a disk failure. */
   readonly journal: () => Journal;
-  /** The groups whose logs can be compacted now or later. `trim` removes those that have nothing left. */
+  /**
+   * The groups whose logs can be compacted now or later. `trim` removes those that have nothing
+   * left.
+   */
   readonly untrimmed: Set<ReplicaGroup>;
   readonly memory: Pick<LogMemory, "retainedBytes">;
   /** Returns a group's log, if the journal has seen all of its changes. */

@@ -1,5 +1,5 @@
-// Keeps what must wait until a replica's changes are durable in the journal: the Raft messages that promise those changes, and the
-// buffers of compacted entries.
+// Keeps what must wait until a replica's changes are durable in the journal: the Raft messages that
+// promise those changes, and the buffers of compacted entries.
 
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Entry, sizeOf } from "../raft/entry.ts";
@@ -19,7 +19,10 @@ export class JournalWaits {
   storedChange = 0;
   readonly #group: Group;
   #delayed: Send[] = [];
-  /** Compacted entries. A journal write or a delayed message may refer to them until the compaction is durable. */
+  /**
+   * Compacted entries. A journal write or a delayed message may refer to them until the compaction
+   * is durable.
+   */
   readonly #compacted: TicketQueue<readonly Entry[]> = new TicketQueue();
   #compactedBytes = 0;
 
@@ -47,7 +50,9 @@ export class JournalWaits {
     this.#compacted.add(change, entries);
   }
 
-  /** Sends the messages, and releases the entries, that waited for this change or an earlier one. */
+  /**
+   * Sends the messages, and releases the entries, that waited for this change or an earlier one.
+   */
   release(change: number): void {
     // The messages are in the order of their changes.
     for (

@@ -1,10 +1,13 @@
-// Counts how long a group has had no serving leader, and times the early campaign of a replica that may have regained a quorum.
+// Counts how long a group has had no serving leader, and times the early campaign of a replica that
+// may have regained a quorum.
 
 export class LeaderWait {
   #leaderlessTicks = 0;
   /** The ticks until this replica campaigns, unless there is a leader by then. */
   #turnTicks = 0;
-  /** The term when that wait began. A later one means an election, which a campaign would interrupt. */
+  /**
+   * The term when that wait began. A later one means an election, which a campaign would interrupt.
+   */
   #turnTerm = 0;
 
   get ticks(): number {

@@ -1,14 +1,19 @@
-// Tracks how recently a quorum has confirmed one leadership. An entry that commits shows that no other leader had been elected when it
-// was appended, so a busy leader renews its lease without extra messages. Commits never rely on the lease.
+// Tracks how recently a quorum has confirmed one leadership. An entry that commits shows that no
+// other leader had been elected when it was appended, so a busy leader renews its lease without
+// extra messages. Commits never rely on the lease.
 
 import type { ProposalRefusal } from "../raft/leadership.ts";
 
 /**
- * How long after a confirmed moment no other leader can be serving. It is below the 50 ms for which followers, also those of earlier
- * releases, keep a leader whose connection has closed (`nearGoneMillis` in jetstream/meta-group/system-transport.ts).
+ * How long after a confirmed moment no other leader can be serving. It is below the 50 ms for which
+ * followers, also those of earlier releases, keep a leader whose connection has closed
+ * (`nearGoneMillis` in jetstream/meta-group/system-transport.ts).
  */
 const leaseMillis = 40;
-/** If a commit takes this much longer than a round trip, this process may have been frozen while the responses waited, so they prove nothing about the present. */
+/**
+ * If a commit takes this much longer than a round trip, this process may have been frozen while the
+ * responses waited, so they prove nothing about the present.
+ */
 const slowCommitMillis = 250;
 
 export interface LeaseGroup {
@@ -47,20 +52,26 @@ export class Lease {
     return this.#clock.monotonicMillis;
   }
 
-  /** True during a leadership transfer, because the transferee is elected without any delay, and after the leadership. */
+  /**
+   * True during a leadership transfer, because the transferee is elected without any delay, and
+   * after the leadership.
+   */
   get isLeaving(): boolean {
     const { refusal } = this.#group;
     return this.hasEnded || (refusal !== null && refusal !== "full");
   }
 
-  /** Whether no other leader can be serving at this time, provided that the monotonic clock has kept running. */
+  /**
+   * Whether no other leader can be serving at this time, provided that the monotonic clock has kept
+   * running.
+   */
   isValidAt(millis: number): boolean {
     return millis < this.#endMillis && !this.isLeaving;
   }
 
   /**
-   * Calls back once the leadership is known to have lasted until `sinceMillis`, and never if it ends first. Callbacks run in the order
-   * of the calls.
+   * Calls back once the leadership is known to have lasted until `sinceMillis`, and never if it
+   * ends first. Callbacks run in the order of the calls.
    */
   whenConfirmed(sinceMillis: number, onConfirmed: () => void): void {
     if (this.#waiting.length === 0 && sinceMillis < this.#endMillis) {

@@ -1,11 +1,15 @@
-// Decides when a busy leader lets work that no reply depends on wait for its next entry: a new commit index, changes such as
-// unconfirmed acknowledgements, and entries for a follower outside the quorum. Each would otherwise cost a round of messages of its
-// own. A group with little traffic never waits.
+// Decides when a busy leader lets work that no reply depends on wait for its next entry: a new
+// commit index, changes such as unconfirmed acknowledgements, and entries for a follower outside
+// the quorum. Each would otherwise cost a round of messages of its own. A group with little traffic
+// never waits.
 
 /** A group is busy after this many commits, each within `maxGapMillis` of the previous one. */
 const minCommits = 32;
 const maxGapMillis = 50;
-/** The replicator looks at waiting groups at this interval, and releases those that have waited for half as long. */
+/**
+ * The replicator looks at waiting groups at this interval, and releases those that have waited for
+ * half as long.
+ */
 export const lingerMillis = 10;
 
 /** The weight of the latest gap between commits in their moving average. */
@@ -23,7 +27,10 @@ export class Linger {
     return this.#sinceMillis !== null;
   }
 
-  /** Whether the next entry usually comes before a wait expires. Otherwise entries that wait are only delayed, and not batched. */
+  /**
+   * Whether the next entry usually comes before a wait expires. Otherwise entries that wait are
+   * only delayed, and not batched.
+   */
   get isRapid(): boolean {
     return this.#meanGapMillis < lingerMillis / 2;
   }
@@ -38,7 +45,10 @@ export class Linger {
     return mayWait;
   }
 
-  /** Called after a round has delayed or sent the new commit index, so the first commit after a pause is waiting too. */
+  /**
+   * Called after a round has delayed or sent the new commit index, so the first commit after a
+   * pause is waiting too.
+   */
   committed(nowMillis: number): void {
     if (this.#commits >= minCommits) {
       this.wait(nowMillis);

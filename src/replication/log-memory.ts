@@ -10,7 +10,10 @@ import type { ReplicaGroup } from "./replica-group.ts";
 const retainedShare = 1 / 4;
 /** Above this fraction of the share, logs are compacted on every tick. */
 const compactedShare = 1 / 3;
-/** While a log suspends its publishers, it keeps entries for a lagging follower for only this many ticks. That follower then needs a snapshot. */
+/**
+ * While a log suspends its publishers, it keeps entries for a lagging follower for only this many
+ * ticks. That follower then needs a snapshot.
+ */
 const laggingTicks = 3;
 
 export class LogMemory {
@@ -43,7 +46,10 @@ export class LogMemory {
     }
   }
 
-  /** The applied entries that each of so many logs may keep. They alone must never make a stream suspend its publishers. */
+  /**
+   * The applied entries that each of so many logs may keep. They alone must never make a stream
+   * suspend its publishers.
+   */
   retainedBytes(groupCount: number): number {
     const even =
       (Math.min(this.#budget.share("writes"), this.#diskBytes) * retainedShare) /
@@ -74,8 +80,9 @@ export class LogMemory {
   }
 
   /**
-   * Whether a follower must ignore a message, as if it had been lost, because its disk cannot keep up with the other replicas. The
-   * leader sends the entries again. A log that only the leader's next message can shorten always takes that message.
+   * Whether a follower must ignore a message, as if it had been lost, because its disk cannot keep
+   * up with the other replicas. The leader sends the entries again. A log that only the leader's
+   * next message can shorten always takes that message.
    */
   mustDrop(group: ReplicaGroup, message: Message): boolean {
     return (

@@ -1,10 +1,14 @@
-// Compacts entries that must not stay on disk, such as those of an erased message, without waiting for the usual retention.
+// Compacts entries that must not stay on disk, such as those of an erased message, without waiting
+// for the usual retention.
 
 import type { RaftLog } from "../raft/log.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
-/** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
+/**
+ * How long a leader keeps entries that are due for purging, so that a slow follower need not take a
+ * snapshot.
+ */
 const maxPurgeDelayTicks = 50;
 
 /** The parts of a `ReplicaGroup` that are used here. */
@@ -35,13 +39,19 @@ export class LogPurge {
     return this.index > 0;
   }
 
-  /** Removes the applied entries up to `index` from the log and from the journal's files within a few seconds. */
+  /**
+   * Removes the applied entries up to `index` from the log and from the journal's files within a
+   * few seconds.
+   */
   upTo(index: number): void {
     this.index = Math.max(this.index, index);
     this.#group.wantFlush();
   }
 
-  /** Takes the next step. Returns true if entries were compacted that must now be removed from the journal's files. */
+  /**
+   * Takes the next step. Returns true if entries were compacted that must now be removed from the
+   * journal's files.
+   */
   advance(ticks: number): boolean {
     const group = this.#group;
     if (this.index === 0 || group.error !== null) {

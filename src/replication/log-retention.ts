@@ -7,38 +7,42 @@ import type { PeerLevels } from "./member-levels.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /**
- * The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. If many groups
- * are busy, they share `maxSharedBytes` instead, unless a member is down or lags.
+ * The bytes of applied entries that are retained after compaction, so that slightly lagging
+ * followers need no snapshot. If many groups are busy, they share `maxSharedBytes` instead, unless
+ * a member is down or lags.
  */
 const maxRetainedBytes = 1024 * 1024;
 const minRetainedBytes = 64 * 1024;
 const maxSharedBytes = 16 * 1024 * 1024;
 /**
- * Retained entries expire after one to two such periods, unless a member is down or lags. The log of a group with light traffic would
- * otherwise grow for an hour or more. Below `minRetainedBytes`, expiry does not justify a sync of the state.
+ * Retained entries expire after one to two such periods, unless a member is down or lags. The log
+ * of a group with light traffic would otherwise grow for an hour or more. Below `minRetainedBytes`,
+ * expiry does not justify a sync of the state.
  */
 const expiryTicks = 600;
 /**
- * A log of this size is compacted as soon as the state allows, without waiting for the periodic check. If it outgrew the journal's
- * segments, the journal would have to write it again.
+ * A log of this size is compacted as soon as the state allows, without waiting for the periodic
+ * check. If it outgrew the journal's segments, the journal would have to write it again.
  */
 const largeLogBytes = 8 * 1024 * 1024;
 /**
- * Making the state durable takes several syncs, which delay those of the journal. A group that keeps applying entries therefore does it
- * at this interval, as long as its log stays below `maxUnsavedBytes`.
+ * Making the state durable takes several syncs, which delay those of the journal. A group that
+ * keeps applying entries therefore does it at this interval, as long as its log stays below
+ * `maxUnsavedBytes`.
  */
 const saveTicks = 50;
 const maxUnsavedBytes = 4 * 1024 * 1024;
 /**
- * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not justify a sync of the state.
+ * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not
+ * justify a sync of the state.
  */
 const idleTicks = 100;
 const maxIdleBytes = 16 * 1024;
 /** A log that a follower keeps large is checked again after it has grown by this much. */
 const largeLogStepBytes = 512 * 1024;
 /**
- * The entries that a leader keeps for a follower that is catching up, if the memory budget allows. A follower that needs more gets
- * another snapshot, which continues where the previous one ended.
+ * The entries that a leader keeps for a follower that is catching up, if the memory budget allows.
+ * A follower that needs more gets another snapshot, which continues where the previous one ended.
  */
 const maxCatchUpBytes = 64 * 1024 * 1024;
 
@@ -60,7 +64,10 @@ export class LogRetention {
   #appliedAtTrim = 0;
   #shortenedBytes = 0;
   #ticksUntilExpiry = 0;
-  /** The applied index at the start of the previous period of `expiryTicks`, and at the start of the current one. */
+  /**
+   * The applied index at the start of the previous period of `expiryTicks`, and at the start of the
+   * current one.
+   */
   #expiredIndex = 0;
   #nextExpiredIndex = 0;
 
@@ -70,7 +77,10 @@ export class LogRetention {
     this.#compact = compact;
   }
 
-  /** True if no entry has been applied for a while. An idle group's log is checked for compaction less often. */
+  /**
+   * True if no entry has been applied for a while. An idle group's log is checked for compaction
+   * less often.
+   */
   get isIdle(): boolean {
     return this.#idleTicks > idleTicks;
   }
@@ -122,8 +132,8 @@ export class LogRetention {
   }
 
   /**
-   * Compacts the log to `keptBytes` between two calls of `trim`, but keeps all entries that an advancing follower still needs. Syncs the
-   * state if that keeps more than `maxBytes` in the log.
+   * Compacts the log to `keptBytes` between two calls of `trim`, but keeps all entries that an
+   * advancing follower still needs. Syncs the state if that keeps more than `maxBytes` in the log.
    */
   shorten(keptBytes: number, maxBytes: number): void {
     const { log, state, applied } = this.#group;

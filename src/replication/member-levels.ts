@@ -1,8 +1,10 @@
-// Tracks the protocol levels of a group's members, so that the leader proposes only entries that all of them can apply.
+// Tracks the protocol levels of a group's members, so that the leader proposes only entries that
+// all of them can apply.
 //
-// A member of an earlier release may appear after such entries were committed: it was rolled back, or is new. It can store them and
-// counts towards the quorum, but would halt if it applied them. The leader therefore hides the commit index from it until it has
-// installed a snapshot that covers them.
+// A member of an earlier release may appear after such entries were committed: it was rolled back,
+// or is new. It can store them and counts towards the quorum, but would halt if it applied them.
+// The leader therefore hides the commit index from it until it has installed a snapshot that covers
+// them.
 
 import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
 import { entryKind, type SnapshotPoint } from "../raft/entry.ts";
@@ -39,7 +41,10 @@ export class MemberLevels {
   /** The members and the owner's `levelChanges` from which these two were computed. */
   #peers: readonly MemberId[] | null = null;
   #levelChanges = 0;
-  /** The level that the committed entries seen by this process need, and the index of the last one that needs any. */
+  /**
+   * The level that the committed entries seen by this process need, and the index of the last one
+   * that needs any.
+   */
   #needed = 0;
   #neededUpTo = 0;
   #scanned = 0;
@@ -51,22 +56,28 @@ export class MemberLevels {
     this.#owner = owner;
   }
 
-  /** The lowest level. A member that is down counts with its last known level, and with 0 if this process has never seen it. */
+  /**
+   * The lowest level. A member that is down counts with its last known level, and with 0 if this
+   * process has never seen it.
+   */
   get common(): number {
     this.#update();
     return this.#common;
   }
 
   /**
-   * The index up to which the log should be compacted because a member is of an earlier release, or 0. This server may be rolled back
-   * next, and that release must then be able to replay the log.
+   * The index up to which the log should be compacted because a member is of an earlier release, or
+   * 0. This server may be rolled back next, and that release must then be able to replay the log.
    */
   get dueForCompaction(): number {
     this.#update();
     return this.#lowestKnown < this.#needed ? this.#neededUpTo : 0;
   }
 
-  /** Must be called after the commit index has advanced, before any message is sent or the log is compacted. */
+  /**
+   * Must be called after the commit index has advanced, before any message is sent or the log is
+   * compacted.
+   */
   scan(): void {
     const { log, committed, state } = this.#group;
     const last = Math.min(committed, log.lastIndex);
@@ -81,7 +92,10 @@ export class MemberLevels {
     this.#scanned = Math.max(this.#scanned, last);
   }
 
-  /** Returns the message as this member may see it, or null if it must be dropped until a heartbeat shows the member's level. */
+  /**
+   * Returns the message as this member may see it, or null if it must be dropped until a heartbeat
+   * shows the member's level.
+   */
   outgoing(to: MemberId, message: Message): Message | null {
     if (message.kind === "requestPreVote" && message.hasPartialCopy === true) {
       const { hasPartialCopy: _, ...plain } = message;
@@ -99,7 +113,10 @@ export class MemberLevels {
     return isSafe ? message : { ...message, committed: 0 };
   }
 
-  /** Called with the commit index in a member's response to the leader. Returns a snapshot request to send to it, or null. */
+  /**
+   * Called with the commit index in a member's response to the leader. Returns a snapshot request
+   * to send to it, or null.
+   */
   responded(from: MemberId, committed: number): Message | null {
     const group = this.#group;
     const level = this.#needed === 0 ? null : this.#owner.currentLevelOf(from);

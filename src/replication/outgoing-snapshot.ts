@@ -1,23 +1,39 @@
-// Serves a snapshot of the local state to another replica, with as many chunks in flight as the distance calls for.
+// Serves a snapshot of the local state to another replica, with as many chunks in flight as the
+// distance calls for.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
 import type { PeerPath } from "./peer-channel.ts";
 import type { SnapshotSource } from "./replicated-state.ts";
 
-/** The transfer is closed after this long without a request. The receiver repeats its request every second. */
+/**
+ * The transfer is closed after this long without a request. The receiver repeats its request every
+ * second.
+ */
 const timeoutTicks = 100;
-/** How long a transfer to an earlier release stays open after the final chunk, which may have been lost. */
+/**
+ * How long a transfer to an earlier release stays open after the final chunk, which may have been
+ * lost.
+ */
 const sentTicks = 15;
-/** The chunks in flight on a local network. More would delay new entries at a receiver that is the bottleneck. */
+/**
+ * The chunks in flight on a local network. More would delay new entries at a receiver that is the
+ * bottleneck.
+ */
 const minChunksInFlight = 2;
-/** One more chunk may be in flight for each such part of the round trip. It is about the time that a receiver needs for one. */
+/**
+ * One more chunk may be in flight for each such part of the round trip. It is about the time that a
+ * receiver needs for one.
+ */
 const chunkMillis = 1;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class OutgoingSnapshot {
   isOver = false;
-  /** The request that opened the transfer. A `chunkRequest` comes from an earlier release, which requests every chunk. */
+  /**
+   * The request that opened the transfer. A `chunkRequest` comes from an earlier release, which
+   * requests every chunk.
+   */
   readonly request: ChunkRequest | SnapshotRequest;
   readonly snapshotPoint: SnapshotPoint;
   readonly #source: SnapshotSource;
@@ -26,7 +42,10 @@ export class OutgoingSnapshot {
   #sent = 0;
   #confirmed = 0;
   #ticks = 0;
-  /** The source's `remaining` after the last chunk that was reported as confirmed, and after each later one. */
+  /**
+   * The source's `remaining` after the last chunk that was reported as confirmed, and after each
+   * later one.
+   */
   readonly #remaining: number[];
 
   constructor(
@@ -44,7 +63,10 @@ export class OutgoingSnapshot {
     return this.request.kind === "snapshotRequest";
   }
 
-  /** Handles a request for this chunk. Returns the response to a receiver that has been waiting, or null. */
+  /**
+   * Handles a request for this chunk. Returns the response to a receiver that has been waiting, or
+   * null.
+   */
   requested(chunk: number, path: PeerPath): SnapshotChunk | SnapshotStatus | null {
     if (chunk > this.#sent) {
       // The receiver has no space for the rest.
@@ -68,7 +90,10 @@ export class OutgoingSnapshot {
     return { kind: "snapshotStatus", group, from: to, to: from, snapshotId, position };
   }
 
-  /** The share of the previously unconfirmed data that the receiver has confirmed since the last call. */
+  /**
+   * The share of the previously unconfirmed data that the receiver has confirmed since the last
+   * call.
+   */
   takeConfirmedShare(): number {
     const remaining = this.#remaining;
     const [before = 0] = remaining;

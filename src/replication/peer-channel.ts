@@ -1,5 +1,6 @@
-// Sends this server's frames to one peer, and measures the path with pings. Bulk data waits here instead of in the socket, where
-// heartbeats and votes could not pass it. It leaves in fragments that take a fraction of a second each, which show that the sender is alive.
+// Sends this server's frames to one peer, and measures the path with pings. Bulk data waits here
+// instead of in the socket, where heartbeats and votes could not pass it. It leaves in fragments
+// that take a fraction of a second each, which show that the sender is alive.
 
 import { assert } from "../base/assert.ts";
 import { concatBytes } from "../base/bytes.ts";
@@ -17,45 +18,68 @@ import {
 
 /** A frame is sent as soon as it reaches this size. */
 const maxFrameBytes = 256 * 1024;
-/** The largest frame buffer that is kept after a heartbeat. It fits a full frame and the item that filled it. */
+/**
+ * The largest frame buffer that is kept after a heartbeat. It fits a full frame and the item that
+ * filled it.
+ */
 const maxIdleBytes = 1024 * 1024;
-/** The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than copying data into them. */
+/**
+ * The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than
+ * copying data into them.
+ */
 const maxBusyBytes = 16 * 1024 * 1024;
 /** Beyond this many unanswered pings, the oldest is forgotten. */
 const maxPings = 256;
 /** A measured round trip counts as at most this long. */
 const maxRoundTripMillis = 10_000;
-/** The distance is the shortest round trip in the current period of this length and the one before. */
+/**
+ * The distance is the shortest round trip in the current period of this length and the one before.
+ */
 const distanceMillis = 30_000;
 /** The peer counts as having a backlog for this long after its last fragment. */
 const backlogMillis = 1500;
 /** While a backlog is arriving, a response may be part of it, and is awaited this much longer. */
 const maxQueuedMillis = 120_000;
-/** A heartbeat that may have been under way for longer than this says nothing about the peer's clock. */
+/**
+ * A heartbeat that may have been under way for longer than this says nothing about the peer's
+ * clock.
+ */
 const maxClockSampleMillis = 5000;
 
 export interface PeerChannelDeps {
   readonly clock: { readonly monotonicMillis: number };
   readonly maxWindowBytes: number;
-  /** Pings and fragments are numbered from here, so that those of an earlier process do not match. */
+  /**
+   * Pings and fragments are numbered from here, so that those of an earlier process do not match.
+   */
   readonly incarnation: number;
   readonly send: (parts: readonly Uint8Array[]) => void;
   /** The group's queued items have all been sent. */
   readonly onDrained: (group: string) => void;
-  /** The first ping since a restart was answered. A heartbeat now lets the peer compare the clocks. */
+  /**
+   * The first ping since a restart was answered. A heartbeat now lets the peer compare the clocks.
+   */
   readonly onFirstPong: () => void;
 }
 
-/** What this server knows about the path to a peer. Both times are 0 until measured, and for a peer of an earlier release. */
+/**
+ * What this server knows about the path to a peer. Both times are 0 until measured, and for a peer
+ * of an earlier release.
+ */
 export interface PeerPath {
   /** The shortest recent round trip. */
   readonly roundTripMillis: number;
   /** The latest round trip, including queues. */
   readonly delayMillis: number;
-  /** How far the peer's wall clock is behind the local one, or 0 if unknown. It is at most `maxClockSampleMillis` too high. */
+  /**
+   * How far the peer's wall clock is behind the local one, or 0 if unknown. It is at most
+   * `maxClockSampleMillis` too high.
+   */
   readonly clockBehindMillis: number;
   readonly windowBytes: number;
-  /** Whether a response that was awaited this long is lost, given its timeout on a local network. */
+  /**
+   * Whether a response that was awaited this long is lost, given its timeout on a local network.
+   */
   isOverdue(waitedMillis: number, timeoutMillis: number): boolean;
   /** How much bulk data the group should post now. 0 while its earlier items are queued. */
   freeBytes(group: string): number;
@@ -72,12 +96,18 @@ export class PeerChannel implements PeerPath {
   readonly #joiner: FragmentJoiner = new FragmentJoiner();
   /** False unless the peer is known to support pings and fragments. Items are then sent at once. */
   #isPaced = false;
-  /** True if everything that was posted has been sent, so that a turn need not examine the frame and the queue. */
+  /**
+   * True if everything that was posted has been sent, so that a turn need not examine the frame and
+   * the queue.
+   */
   #isFlushed = true;
   /** The marks of the unanswered pings, of which the last has the ID `#pingId`. */
   readonly #pings: FlowMark[] = [];
   #pingId: number;
-  /** When the last answered ping was sent. The peer wrote every item that arrives now after that time. */
+  /**
+   * When the last answered ping was sent. The peer wrote every item that arrives now after that
+   * time.
+   */
   #confirmedMillis = Number.NEGATIVE_INFINITY;
   #hasAnswered = false;
   #bytesSincePing = 0;
@@ -249,7 +279,10 @@ export class PeerChannel implements PeerPath {
     return this.#deps.clock.monotonicMillis - this.#confirmedMillis <= maxClockSampleMillis;
   }
 
-  /** Takes the difference between the local wall clock and a heartbeat's, unless a delay could explain it. */
+  /**
+   * Takes the difference between the local wall clock and a heartbeat's, unless a delay could
+   * explain it.
+   */
   compareClocks(behindMillis: number): void {
     this.clockBehindMillis = this.isInputRecent
       ? behindMillis
@@ -293,7 +326,10 @@ export class PeerChannel implements PeerPath {
   }
 }
 
-/** Responses have their own queue, so that a repair does not delay the log of its group. No group has a space in its name. */
+/**
+ * Responses have their own queue, so that a repair does not delay the log of its group. No group
+ * has a space in its name.
+ */
 export function responseLaneOf(group: string): string {
   return `${group} `;
 }

@@ -1,4 +1,5 @@
-// Indexes the Raft groups by the servers of their members, so that an event of one peer visits only the groups that it shares.
+// Indexes the Raft groups by the servers of their members, so that an event of one peer visits only
+// the groups that it shares.
 
 import type { MemberId } from "../raft/members.ts";
 import type { Peers } from "./peers.ts";
@@ -28,7 +29,10 @@ export class PeerGroups {
     }
   }
 
-  /** After a membership change, starts tracking the members' servers and reports their liveness to the group. */
+  /**
+   * After a membership change, starts tracking the members' servers and reports their liveness to
+   * the group.
+   */
   update(group: ReplicaGroup): void {
     const { peers } = group;
     if (this.#peersOf.get(group) !== peers) {

@@ -1,4 +1,5 @@
-// Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per server, not per group.
+// Tracks the liveness of peer servers, and owns the channel to each. Heartbeats are exchanged per
+// server, not per group.
 
 import { FreezeDetector, missedElection, missedHeartbeats } from "../base/freeze-detector.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
@@ -15,18 +16,27 @@ const maxWindowBytes = 32 * 1024 * 1024;
 const windowShare = 1 / 8;
 /** The heartbeat interval. */
 export const heartbeatTicks = 4;
-/** Other data on the link excuses missing frames only if it is this recent, so that a failure is detected no later. */
+/**
+ * Other data on the link excuses missing frames only if it is this recent, so that a failure is
+ * detected no later.
+ */
 const maxInputGapMillis = 1000;
 /** After a freeze of this process, the peers' frames are read within this time. */
 const catchUpMillis = 150;
-/** Ticks that are this close together belong to one batch of a server at rest, which needs only one review. */
+/**
+ * Ticks that are this close together belong to one batch of a server at rest, which needs only one
+ * review.
+ */
 const batchMillis = 10;
 
 interface Peer {
   readonly channel: PeerChannel;
   incarnation: number;
   level: number | null;
-  /** False from the time the peer was down until its next heartbeat, because it may have come back with another release. */
+  /**
+   * False from the time the peer was down until its next heartbeat, because it may have come back
+   * with another release.
+   */
   isLevelCurrent: boolean;
   /** The tick before the last frame, and the exact time of that frame. */
   lastSeenMillis: number;
@@ -48,9 +58,15 @@ export interface PeersOwner {
   readonly fitness: ServerFitness;
   /** The group may post more data to a peer. */
   onDrained(group: string): void;
-  /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
+  /**
+   * The groups shared with `peer` that this server used to lead and whose current leader it does
+   * not know.
+   */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
-  /** After a call with `mayReturn`, the peer becomes active or overdue: it reaches `electionGraceMillis`, or its connection closes. */
+  /**
+   * After a call with `mayReturn`, the peer becomes active or overdue: it reaches
+   * `electionGraceMillis`, or its connection closes.
+   */
   silent(peer: PeerId, mayReturn: boolean): void;
   onPeerActive(peer: PeerId): void;
 }
@@ -58,7 +74,9 @@ export interface PeersOwner {
 export class Peers {
   /** Counts the changes of any peer's protocol level. */
   levelChanges = 0;
-  /** Whether a silent peer was not overdue at the last tick. The end of its grace needs every tick. */
+  /**
+   * Whether a silent peer was not overdue at the last tick. The end of its grace needs every tick.
+   */
   isInGrace = false;
   readonly #transport: PeerTransport;
   readonly #owner: PeersOwner;

@@ -1,5 +1,6 @@
-// Raft's ReadIndex for any replica: finds an index that covers every entry committed before the request. A replica that has applied
-// that index can serve a read that misses no acknowledged write.
+// Raft's ReadIndex for any replica: finds an index that covers every entry committed before the
+// request. A replica that has applied that index can serve a read that misses no acknowledged
+// write.
 
 import type { IntegerSource } from "../base/ids.ts";
 import { hasFeature } from "../formats/peer-features.ts";
@@ -45,8 +46,9 @@ export class ReadIndex {
   }
 
   /**
-   * Replaces any earlier request. `onIndex` is called at most once, and never while there is no leader with a quorum. With
-   * `allowsEstimate`, the local log's last index is used if the leader runs a release that cannot respond.
+   * Replaces any earlier request. `onIndex` is called at most once, and never while there is no
+   * leader with a quorum. With `allowsEstimate`, the local log's last index is used if the leader
+   * runs a release that cannot respond.
    */
   request(allowsEstimate: boolean, onIndex: (index: number) => void): void {
     // A random start keeps a late response to an earlier process from matching.
@@ -55,7 +57,10 @@ export class ReadIndex {
     this.retry();
   }
 
-  /** Sends the open request again. Messages can be lost and leaders change, so the caller repeats this until it has the index. */
+  /**
+   * Sends the open request again. Messages can be lost and leaders change, so the caller repeats
+   * this until it has the index.
+   */
   retry(): void {
     const group = this.#group;
     const { leader } = group;
@@ -91,7 +96,8 @@ export class ReadIndex {
     const respond = (): void => this.#send("readIndex", from, id, group.committed);
     const isInThisTerm = (member: MemberId): boolean =>
       member === group.id || (member === from && term === group.term);
-    // With three replicas, the leader and the requester are a quorum, which rules out a newer leader without another round trip.
+    // With three replicas, the leader and the requester are a quorum, which rules out a newer
+    // leader without another round trip.
     if (isQuorum(group.members, isInThisTerm, group.log.loweredQuorum)) {
       respond();
     } else {

@@ -22,7 +22,10 @@ export function hasAppliedFrom(saved: SavedMember, state: ReplicatedState, index
   return state.hasApplied?.(index, dataEntriesOf(log, index), followsRestart) === true;
 }
 
-/** A member that has given up its log keeps its term and vote, and is recovering until it has an entry of a later term. */
+/**
+ * A member that has given up its log keeps its term and vote, and is recovering until it has an
+ * entry of a later term.
+ */
 export function withoutLog(
   { state, log }: SavedMember,
   initialMembers: readonly MemberId[],
@@ -39,7 +42,10 @@ export function withoutLog(
   };
 }
 
-/** Detects a log that was once longer although the journal shows no loss, as when the journal and its watermark were both rolled back. */
+/**
+ * Detects a log that was once longer although the journal shows no loss, as when the journal and
+ * its watermark were both rolled back.
+ */
 export function endsBeforeState(saved: SavedMember, state: ReplicatedState): boolean {
   const { log } = saved;
   const { lostTerm } = saved.state;

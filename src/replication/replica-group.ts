@@ -1,4 +1,5 @@
-// Runs one group's replica on this server: performs the Raft node's actions against the journal, the peers and the state machine.
+// Runs one group's replica on this server: performs the Raft node's actions against the journal,
+// the peers and the state machine.
 
 import { assert, unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
@@ -89,9 +90,15 @@ export class ReplicaGroup {
   readonly #actions: Action[] = [];
   /** True during the state's `flush`, after which the node's actions are taken anyway. */
   #isFlushing = false;
-  /** True while a busy leader's state collects its changes in one entry, because the journal could not write them yet. */
+  /**
+   * True while a busy leader's state collects its changes in one entry, because the journal could
+   * not write them yet.
+   */
   #isCollecting = false;
-  /** Later entries are delayed until the current journal write completes, and are then sent as one batch. */
+  /**
+   * Later entries are delayed until the current journal write completes, and are then sent as one
+   * batch.
+   */
   #maxSendableIndex = 0;
   /** The state includes all entries up to this index. */
   #stateIndex: number;
@@ -101,10 +108,16 @@ export class ReplicaGroup {
   readonly #leaderWait: LeaderWait = new LeaderWait();
   /** The most recent serving leader since this process started; initially `noMember`. */
   lastLeader: MemberId = noMember;
-  /** True if this replica has been the leader since this process started, so that peers may still believe that it is. */
+  /**
+   * True if this replica has been the leader since this process started, so that peers may still
+   * believe that it is.
+   */
   #hasBeenLeader = false;
 
-  /** `isIntact` means that the state includes all compacted entries. Otherwise the replica needs a snapshot from a peer. */
+  /**
+   * `isIntact` means that the state includes all compacted entries. Otherwise the replica needs a
+   * snapshot from a peer.
+   */
   constructor(
     name: string,
     id: MemberId,
@@ -138,7 +151,10 @@ export class ReplicaGroup {
     return node;
   }
 
-  /** Declares that the group is older than this process, so that a restored disk may lack some of its terms. */
+  /**
+   * Declares that the group is older than this process, so that a restored disk may lack some of
+   * its terms.
+   */
   mayBeRestored(): void {
     this.#node.mayBeRestored(() => Number(this.#owner.wallNanos / 1_000_000n));
   }
@@ -190,7 +206,9 @@ export class ReplicaGroup {
     return this.#node.log;
   }
 
-  /** The size of the entries in memory, including compacted ones that the journal still refers to. */
+  /**
+   * The size of the entries in memory, including compacted ones that the journal still refers to.
+   */
   get memoryBytes(): number {
     return this.#node.log.bytes + this.#waits.compactedBytes;
   }
@@ -205,7 +223,10 @@ export class ReplicaGroup {
     return this.#node.applied;
   }
 
-  /** True between the slices of a backlog. After a restart, parts of the state may then be ahead of `applied`. */
+  /**
+   * True between the slices of a backlog. After a restart, parts of the state may then be ahead of
+   * `applied`.
+   */
   get isBetweenSlices(): boolean {
     return this.hasUnapplied && this.#slices?.hasRest(this.applied) === true;
   }
@@ -220,7 +241,10 @@ export class ReplicaGroup {
     return lag <= maxLagEntries && !this.#node.lacksState;
   }
 
-  /** True if another replica is the leader, or this one is and has applied all entries of earlier terms. */
+  /**
+   * True if another replica is the leader, or this one is and has applied all entries of earlier
+   * terms.
+   */
   get isServed(): boolean {
     const { leader } = this.#node;
     return leader === this.id ? this.leaderSinceNanos !== null : leader !== noMember;
@@ -241,12 +265,18 @@ export class ReplicaGroup {
     return this.#node.isRecovering;
   }
 
-  /** True if the log is intact and the replica has applied everything that was committed when it started or last fell behind. */
+  /**
+   * True if the log is intact and the replica has applied everything that was committed when it
+   * started or last fell behind.
+   */
   get hasCaughtUp(): boolean {
     return this.#node.hasCaughtUp;
   }
 
-  /** Lists every replica that may have a committed entry; null if that is unknown. A recovering replica votes only after hearing from all. */
+  /**
+   * Lists every replica that may have a committed entry; null if that is unknown. A recovering
+   * replica votes only after hearing from all.
+   */
   set electorate(ids: readonly MemberId[] | null) {
     this.#node.electorate = ids;
   }
@@ -262,9 +292,10 @@ export class ReplicaGroup {
   }
 
   /**
-   * Appends an entry unconditionally and returns its index. The state must check `refusal` before it accepts new requests;
-   * entries that result from other entries are never rejected. If the leadership has been lost, the state is notified in the same
-   * turn and the entry is never applied.
+   * Appends an entry unconditionally and returns its index. The state must check `refusal` before
+   * it accepts new requests; entries that result from other entries are never rejected. If the
+   * leadership has been lost, the state is notified in the same turn and the entry is never
+   * applied.
    */
   append(bytes: Uint8Array): number {
     this.linger.appended();
@@ -289,7 +320,10 @@ export class ReplicaGroup {
     }
   }
 
-  /** The lowest protocol level among the members. The state must propose no entry that needs a higher one. */
+  /**
+   * The lowest protocol level among the members. The state must propose no entry that needs a
+   * higher one.
+   */
   get commonLevel(): number {
     return this.#levels.common;
   }
@@ -299,20 +333,26 @@ export class ReplicaGroup {
     return this.#owner.currentLevelOf(id);
   }
 
-  /** This leader commits the entries from `first` to `last` in one step, so its state never shows only some of them. */
+  /**
+   * This leader commits the entries from `first` to `last` in one step, so its state never shows
+   * only some of them.
+   */
   commitTogether(first: number, last: number): void {
     this.#node.followers?.commitTogether(first, last);
   }
 
-  /** Returns the index of the new entry, or the reason for rejecting it. The caller must not modify `bytes` afterwards. */
+  /**
+   * Returns the index of the new entry, or the reason for rejecting it. The caller must not modify
+   * `bytes` afterwards.
+   */
   propose(bytes: Uint8Array): number | ProposalRefusal {
     this.#owner.touch(this);
     return this.#node.propose(bytes);
   }
 
   /**
-   * Starts a linearizable read. `onReady` gets true if this replica is still the leader and has applied everything committed
-   * before the call.
+   * Starts a linearizable read. `onReady` gets true if this replica is still the leader and has
+   * applied everything committed before the call.
    */
   read(onReady: (isGood: boolean) => void): void {
     const ticket = this.#node.read();
@@ -328,15 +368,18 @@ export class ReplicaGroup {
     return (this.#node.followers?.transfereeOf(to) ?? noMember) !== noMember;
   }
 
-  /** Starts a leadership transfer. Returns false if this replica is not the leader or there is no eligible transferee. */
+  /**
+   * Starts a leadership transfer. Returns false if this replica is not the leader or there is no
+   * eligible transferee.
+   */
   transferLeadership(to: MemberId = noMember): boolean {
     this.#owner.touch(this);
     return this.#node.transferLeadership(to);
   }
 
   /**
-   * Starts a membership change, which completes by itself. New voters must already be learners. Returns null, or the reason for a
-   * rejection.
+   * Starts a membership change, which completes by itself. New voters must already be learners.
+   * Returns null, or the reason for a rejection.
    */
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     this.#owner.touch(this);
@@ -344,8 +387,9 @@ export class ReplicaGroup {
   }
 
   /**
-   * Sets the quorum size after a majority was permanently lost; 0 restores the normal majority. Entries that only the lost
-   * members had are lost, and doing this on both sides of a partition splits the group, so only an operator may request it.
+   * Sets the quorum size after a majority was permanently lost; 0 restores the normal majority.
+   * Entries that only the lost members had are lost, and doing this on both sides of a partition
+   * splits the group, so only an operator may request it.
    */
   lowerQuorum(needed: number): void {
     if (this.log.loweredQuorum !== needed) {
@@ -377,8 +421,8 @@ export class ReplicaGroup {
   }
 
   /**
-   * Delivers a message to the state. Requests are dropped while it is halted or waits for a snapshot, because the response could
-   * be wrong.
+   * Delivers a message to the state. Requests are dropped while it is halted or waits for a
+   * snapshot, because the response could be wrong.
    */
   receive(message: ReplicaMessage): void {
     if (message.kind === "response" || (this.error === null && !this.#node.lacksState)) {
@@ -401,7 +445,10 @@ export class ReplicaGroup {
     return this.#node.followers?.matchOf(id) ?? 0;
   }
 
-  /** For how long a follower has needed data and taken none, or 0 unless that is unusually long. Only the leader knows. */
+  /**
+   * For how long a follower has needed data and taken none, or 0 unless that is unusually long.
+   * Only the leader knows.
+   */
   stalledMillisOf(id: MemberId): number {
     return (this.#node.followers?.stalledTicksOf(id) ?? 0) * raftTickMillis;
   }
@@ -418,7 +465,10 @@ export class ReplicaGroup {
     );
   }
 
-  /** Whether every reachable follower has applied the log up to `index`. Only meaningful on the leader. */
+  /**
+   * Whether every reachable follower has applied the log up to `index`. Only meaningful on the
+   * leader.
+   */
   isAppliedByAll(index: number): boolean {
     return this.#node.followers?.isAppliedByAll(index) ?? false;
   }
@@ -448,7 +498,10 @@ export class ReplicaGroup {
     return this.#peers;
   }
 
-  /** Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted after a journal failure. */
+  /**
+   * Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted
+   * after a journal failure.
+   */
   restart(saved: SavedMember): void {
     this.#waits.reset();
     const stateIndex = Math.min(this.#stateIndex, saved.log.lastIndex);
@@ -465,14 +518,20 @@ export class ReplicaGroup {
     }
   }
 
-  /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at staggered times. */
+  /**
+   * Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at
+   * staggered times.
+   */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
     const position = Math.max(this.members.voters.indexOf(this.id), 0);
     this.#leaderWait.campaignAfter(1 + position * this.#node.turnTicks, this.term);
   }
 
-  /** Reports that a member is down. A leader may step down now, so it first appends the changes that it has accepted. */
+  /**
+   * Reports that a member is down. A leader may step down now, so it first appends the changes that
+   * it has accepted.
+   */
   silent(id: MemberId, mayReturn = false): void {
     if (this.isLeading) {
       this.#flushState(false);
@@ -480,7 +539,10 @@ export class ReplicaGroup {
     this.withNode((node) => node.silent(id, mayReturn && this.state.electionGrace?.begin(id)));
   }
 
-  /** Passes an event to the Raft node and schedules the resulting work. An exception halts the replica, as in `guard`. */
+  /**
+   * Passes an event to the Raft node and schedules the resulting work. An exception halts the
+   * replica, as in `guard`.
+   */
   withNode(event: (node: RaftNode) => void): void {
     try {
       event(this.#node);
@@ -530,7 +592,10 @@ export class ReplicaGroup {
     this.#waits.release(change);
   }
 
-  /** Ends write caching before a clean stop, so that the replica may vote at once when it is resumed. */
+  /**
+   * Ends write caching before a clean stop, so that the replica may vote at once when it is
+   * resumed.
+   */
   closeCache(): void {
     this.cache.isClosed = true;
     if (this.saved.state.isCaching === true) {
@@ -538,7 +603,10 @@ export class ReplicaGroup {
     }
   }
 
-  /** Halts the replica on request. Pending changes are passed to the journal, and the state is notified before this returns. */
+  /**
+   * Halts the replica on request. Pending changes are passed to the journal, and the state is
+   * notified before this returns.
+   */
   halt(reason: string): void {
     this.closeCache();
     this.stopLingering();
@@ -547,15 +615,18 @@ export class ReplicaGroup {
     this.work(false);
   }
 
-  /** Halts a replica whose state differs from that of a quorum. A leader first names a successor. */
+  /**
+   * Halts a replica whose state differs from that of a quorum. A leader first names a successor.
+   */
   diverge(successor: MemberId): void {
     this.withNode((node) => node.resign(successor));
     this.halt(diverged);
   }
 
   /**
-   * Performs the node's actions. While the journal is busy, new entries are sent when their own write can start, unless they are cached.
-   * With `storesFirst`, the caller must call again after the journal's write if `hasUnapplied` is set.
+   * Performs the node's actions. While the journal is busy, new entries are sent when their own
+   * write can start, unless they are cached. With `storesFirst`, the caller must call again after
+   * the journal's write if `hasUnapplied` is set.
    */
   work(isJournalBusy: boolean, storesFirst = false): void {
     const isWriting = isJournalBusy && !this.#node.saved.isCaching && !this.followers?.bypassesDisk;
@@ -624,7 +695,9 @@ export class ReplicaGroup {
     return hasKept;
   }
 
-  /** Runs code of the state machine. An exception halts this replica, if the state can contain it. */
+  /**
+   * Runs code of the state machine. An exception halts this replica, if the state can contain it.
+   */
   guard(work: () => void): void {
     try {
       work();
@@ -658,7 +731,9 @@ export class ReplicaGroup {
     return this.log.snapshotPoint.index < this.log.lastIndex || this.purge.isPending;
   }
 
-  /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
+  /**
+   * The snapshot point of the current state, or null if the state cannot serve as a snapshot now.
+   */
   currentSnapshotPoint(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
     return lacksState || this.error !== null || this.#stateIndex !== applied || this.isBetweenSlices
@@ -675,7 +750,10 @@ export class ReplicaGroup {
     }
   }
 
-  /** Called before each chunk. A snapshot must not take the state back, perhaps before another one that is still being synced. */
+  /**
+   * Called before each chunk. A snapshot must not take the state back, perhaps before another one
+   * that is still being synced.
+   */
   admitSnapshot(index: number): boolean {
     return index > this.applied && index >= this.#stateIndex && this.#node.copy.admit(index);
   }

@@ -1,5 +1,5 @@
-// Defines replica IDs, which consist of the server's peer ID and a random suffix. The peer ID is stored in the journal, so a
-// server whose disk was wiped returns as a new peer with new replicas.
+// Defines replica IDs, which consist of the server's peer ID and a random suffix. The peer ID is
+// stored in the journal, so a server whose disk was wiped returns as a new peer with new replicas.
 
 import type { Brand } from "../base/brand.ts";
 import { type IntegerSource, newToken } from "../base/ids.ts";

@@ -1,5 +1,5 @@
-// Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
-// sync and one frame per peer. Idle groups cost nothing.
+// Drives all Raft groups of a server. At the end of each turn it performs their actions together,
+// with one journal write, one sync and one frame per peer. Idle groups cost nothing.
 
 import { containedError } from "../base/input-guard.ts";
 import { clearList } from "../base/lists.ts";
@@ -58,7 +58,10 @@ export interface ReplicatorOptions {
   readonly segmentBytes?: number;
   /** Whether a server is in this server's cluster. By default, all are. */
   readonly isNeighbour?: (peer: PeerId) => boolean;
-  /** Requests calls to `endTurn` and `writeJournal` at the end of this turn. If omitted, the replicator schedules them itself. */
+  /**
+   * Requests calls to `endTurn` and `writeJournal` at the end of this turn. If omitted, the
+   * replicator schedules them itself.
+   */
   readonly wantTurnEnd?: () => void;
 }
 
@@ -86,7 +89,10 @@ export class Replicator {
   readonly #unstored: UnstoredChanges = new UnstoredChanges();
   /** New groups that are not yet durable, with their bootstrap parameters. */
   readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
-  /** Groups that asked for a snapshot and have not caught up since. Their state may be ahead of their log. */
+  /**
+   * Groups that asked for a snapshot and have not caught up since. Their state may be ahead of
+   * their log.
+   */
   readonly #receiving: Set<string>;
   #ticks = 0;
   #failedTicks = 0;
@@ -95,7 +101,10 @@ export class Replicator {
   readonly #lingerTimer = new Timer();
   #isStopped = false;
 
-  /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
+  /**
+   * Throws ServerError if the journal cannot be read; an unreadable journal is never treated as
+   * empty.
+   */
   constructor(options: ReplicatorOptions) {
     const { storage, transport } = options;
     this.#options = options;
@@ -172,7 +181,10 @@ export class Replicator {
     return [...new Set([...this.#journal.found.keys(), ...this.#groups.keys()])];
   }
 
-  /** True if a replica that the journal does not list never existed here. False after the journal lost batches, until `confirmGroups`. */
+  /**
+   * True if a replica that the journal does not list never existed here. False after the journal
+   * lost batches, until `confirmGroups`.
+   */
   get isComplete(): boolean {
     return !this.#journal.mayLackGroups;
   }
@@ -193,7 +205,10 @@ export class Replicator {
     return log !== undefined && allOf(log.members).join() === this.replicaOf(name);
   }
 
-  /** The index up to which the group's recovered log is compacted. A state below that index is not intact. */
+  /**
+   * The index up to which the group's recovered log is compacted. A state below that index is not
+   * intact.
+   */
   snapshotIndex(name: string): number {
     return this.#journal.found.get(name)?.saved.log.snapshotPoint.index ?? 0;
   }
@@ -204,9 +219,9 @@ export class Replicator {
   }
 
   /**
-   * Creates a replica. The replicas that bootstrap a group all pass the same `initialMembers`. A replica that joins later passes
-   * none and learns the membership from the leader. A replica with existing state bootstraps the group alone, and that state is
-   * the initial snapshot.
+   * Creates a replica. The replicas that bootstrap a group all pass the same `initialMembers`. A
+   * replica that joins later passes none and learns the membership from the leader. A replica with
+   * existing state bootstraps the group alone, and that state is the initial snapshot.
    */
   begin(
     name: string,
@@ -220,8 +235,8 @@ export class Replicator {
   }
 
   /**
-   * Begins a replica that may have existed here before the journal lost batches. It does not vote until it has caught up. `index` is
-   * where the group's log began; the state may be further.
+   * Begins a replica that may have existed here before the journal lost batches. It does not vote
+   * until it has caught up. `index` is where the group's log began; the state may be further.
    */
   beginRecovering(
     name: string,
@@ -244,7 +259,10 @@ export class Replicator {
     return this.#add(group);
   }
 
-  /** Resumes a replica from the journal. `isIntact` means that the state has at least what it had reported as durable. */
+  /**
+   * Resumes a replica from the journal. `isIntact` means that the state has at least what it had
+   * reported as durable.
+   */
   resume(name: string, state: ReplicatedState, isIntact: boolean): ReplicaGroup | "unknown" {
     const found = this.#journal.found.get(name);
     if (found === undefined) {
@@ -278,8 +296,8 @@ export class Replicator {
   }
 
   /**
-   * Empties the log of a halted replica whose state has been set aside. The replica can then be resumed with an empty state.
-   * `initialMembers` is as for `begin`.
+   * Empties the log of a halted replica whose state has been set aside. The replica can then be
+   * resumed with an empty state. `initialMembers` is as for `begin`.
    */
   discardLog(group: ReplicaGroup, initialMembers: readonly MemberId[]): void {
     if (this.#has(group)) {
@@ -303,8 +321,9 @@ export class Replicator {
   }
 
   /**
-   * Deletes a replica, including the entries that it acknowledged, so this requires an authorized request. `onGone` is called
-   * once the removal is durable, and not at all if the disk fails first.
+   * Deletes a replica, including the entries that it acknowledged, so this requires an authorized
+   * request. `onGone` is called once the removal is durable, and not at all if the disk fails
+   * first.
    */
   remove(name: string, onGone: () => void): void {
     const group = this.#groups.get(name);
@@ -327,8 +346,8 @@ export class Replicator {
   }
 
   /**
-   * Makes a replica that was halted on request available to `resume`, as at startup. Returns false while its changes are not yet
-   * durable.
+   * Makes a replica that was halted on request available to `resume`, as at startup. Returns false
+   * while its changes are not yet durable.
    */
   putBack(name: string): boolean {
     const group = this.#groups.get(name);
@@ -471,7 +490,10 @@ export class Replicator {
     }
   }
 
-  /** True if this process has received a frame from the server, and the server has not fallen silent since. */
+  /**
+   * True if this process has received a frame from the server, and the server has not fallen silent
+   * since.
+   */
   isActive(peer: PeerId): boolean {
     return peer === this.peer || this.#peers.isActive(peer);
   }
@@ -489,7 +511,10 @@ export class Replicator {
 
   // --- internals
 
-  /** A removed group may still be notified of its last changes, and a new group may have taken its name. */
+  /**
+   * A removed group may still be notified of its last changes, and a new group may have taken its
+   * name.
+   */
   #has(group: ReplicaGroup): boolean {
     return this.#groups.get(group.name) === group;
   }
@@ -525,7 +550,8 @@ export class Replicator {
   }
 
   #frame(from: PeerId, bytes: Uint8Array): void {
-    // An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it yet.
+    // An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it
+    // yet.
     const channel = this.#peers.know(from);
     this.#peers.markActive(from);
     const items = this.#items.length === 0 ? this.#items : [];
@@ -638,7 +664,10 @@ export class Replicator {
     this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
   }
 
-  /** Runs `work` at the end of a turn, then flushes the resulting changes together with all other pending work. */
+  /**
+   * Runs `work` at the end of a turn, then flushes the resulting changes together with all other
+   * pending work.
+   */
   endTurn(work: () => void): void {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
@@ -653,7 +682,10 @@ export class Replicator {
     }
   }
 
-  /** Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait for the disk. */
+  /**
+   * Must follow `endTurn`, after the sockets are written, so that frames and replies do not wait
+   * for the disk.
+   */
   writeJournal(): void {
     if (!this.#turns.blocksJournal) {
       this.#journal.flush();
@@ -744,7 +776,10 @@ export class Replicator {
     this.#unstored.add(ticket, () => this.#beginning.delete(group));
   }
 
-  /** Halts all groups after a journal failure. Written data may be lost, so no replica may vote or lead based on it. */
+  /**
+   * Halts all groups after a journal failure. Written data may be lost, so no replica may vote or
+   * lead based on it.
+   */
   #onFailed(reason: string): void {
     this.#unstored.clear();
     this.#failedTicks = 0;
@@ -754,7 +789,10 @@ export class Replicator {
     }
   }
 
-  /** Periodically tries to reopen the failed journal, and restarts the groups from the state on disk. */
+  /**
+   * Periodically tries to reopen the failed journal, and restarts the groups from the state on
+   * disk.
+   */
   #reopen(): void {
     this.#failedTicks++;
     if (this.#failedTicks % reopenTicks !== 0) {
@@ -767,7 +805,8 @@ export class Replicator {
       this.#options.storage.log.error(`Replication: ${failure.message}`);
       return;
     }
-    // The new journal's tickets start from zero, so a leftover ticket of the old journal would block all later ones.
+    // The new journal's tickets start from zero, so a leftover ticket of the old journal would
+    // block all later ones.
     this.#unstored.clear();
     for (const group of this.#groups.values()) {
       this.#snapshots.forget(group);
@@ -780,7 +819,10 @@ export class Replicator {
     }
   }
 
-  /** Recreates a replica that never became durable. This is safe because it cannot have acknowledged anything. */
+  /**
+   * Recreates a replica that never became durable. This is safe because it cannot have acknowledged
+   * anything.
+   */
   #beginAgain(group: ReplicaGroup): SavedMember | null {
     const beginning = this.#beginning.get(group);
     if (beginning === undefined) {

@@ -1,13 +1,20 @@
-// Lets the servers of a volatile group restart JetStream one at a time after a full disk, because a restart empties their replicas.
-// Each server advertises its phase in its heartbeats. Among those that wait, the lowest peer ID goes first.
+// Lets the servers of a volatile group restart JetStream one at a time after a full disk, because a
+// restart empties their replicas. Each server advertises its phase in its heartbeats. Among those
+// that wait, the lowest peer ID goes first.
 
 import type { PeerId } from "./replica-id.ts";
 
-/** "restarting" lasts until the server's memory streams have caught up. Earlier releases count as "running". */
+/**
+ * "restarting" lasts until the server's memory streams have caught up. Earlier releases count as
+ * "running".
+ */
 const phases = { running: 0, waiting: 1, restarting: 2 } as const;
 /** A server waits at least this long, so that heartbeats have travelled both ways. */
 const announceMillis = 2000;
-/** How long a restart after a full disk waits for the other replicas of memory streams with write caching. */
+/**
+ * How long a restart after a full disk waits for the other replicas of memory streams with write
+ * caching.
+ */
 const maxRestartWaitMillis = 300_000;
 
 export class RestartTurns {
@@ -34,7 +41,10 @@ export class RestartTurns {
     this.#phases.set(peer, phase);
   }
 
-  /** Returns whether this server may restart now. `groups` lists the other servers of each volatile group. */
+  /**
+   * Returns whether this server may restart now. `groups` lists the other servers of each volatile
+   * group.
+   */
   request(
     groups: readonly (readonly PeerId[])[],
     isActive: (peer: PeerId) => boolean,

@@ -1,4 +1,5 @@
-// Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
+// Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do
+// not delay new entries.
 
 import type { IntegerSource } from "../base/ids.ts";
 import { hasFeature } from "../formats/peer-features.ts";
@@ -19,8 +20,9 @@ import type { ReplicaGroup } from "./replica-group.ts";
 import { type PeerId, peerOf } from "./replica-id.ts";
 
 /**
- * Limits on concurrent incoming transfers from a near and from a distant server, where small snapshots mostly wait for the round trip.
- * Twice as many may go out. Requests beyond them are dropped, and the replica retries shortly.
+ * Limits on concurrent incoming transfers from a near and from a distant server, where small
+ * snapshots mostly wait for the round trip. Twice as many may go out. Requests beyond them are
+ * dropped, and the replica retries shortly.
  */
 const maxNearTransfers = 2;
 const maxDistantTransfers = 16;
@@ -54,7 +56,8 @@ export class SnapshotTransfers {
 
   want(group: ReplicaGroup, from: MemberId): void {
     const isBusy = this.#incoming.has(group) || this.#installing.has(group);
-    // On a stalled disk, the chunks would fill the queue of file changes, which then blocks the event loop.
+    // On a stalled disk, the chunks would fill the queue of file changes, which then blocks the
+    // event loop.
     const isStalled = group.paths.hasStalledDisk(group.id);
     if (
       !(isBusy || isStalled) &&
@@ -218,7 +221,10 @@ export class SnapshotTransfers {
     return snapshot;
   }
 
-  /** The receiver writes a chunk to its files, so the entries that the chunk reflects must be synced here first. */
+  /**
+   * The receiver writes a chunk to its files, so the entries that the chunk reflects must be synced
+   * here first.
+   */
   #post({ state: { caching } }: ReplicaGroup, item: SnapshotChunk | SnapshotStatus): void {
     const post = (): void => this.#owner.post(item.to, item);
     if (caching === undefined) {
@@ -238,7 +244,8 @@ export class SnapshotTransfers {
 
   #sendChunks(): void {
     let left = maxChunksPerTurn;
-    // A transfer that has sent a chunk moves to the end of the map, where this loop reaches it again.
+    // A transfer that has sent a chunk moves to the end of the map, where this loop reaches it
+    // again.
     for (const [snapshot, group] of this.#outgoing) {
       const { from: to } = snapshot.request;
       if (group.error !== null) {

@@ -1,5 +1,6 @@
-// Compares each replica's state with those of its peers once after a start. This finds a state that has diverged although its log
-// shows no conflict, as after a restore under an earlier release. Only digests of the same log index are compared.
+// Compares each replica's state with those of its peers once after a start. This finds a state that
+// has diverged although its log shows no conflict, as after a restore under an earlier release.
+// Only digests of the same log index are compared.
 
 import { backoffMillis } from "../base/backoff.ts";
 import { hasFeature } from "../formats/peer-features.ts";
@@ -99,7 +100,10 @@ export class StateComparison {
   }
 }
 
-/** Whether the state reflects exactly the applied entries. It can be ahead of them while the replica replays its log or catches up. */
+/**
+ * Whether the state reflects exactly the applied entries. It can be ahead of them while the replica
+ * replays its log or catches up.
+ */
 function isSettled(group: ReplicaGroup): boolean {
   return (
     group.isServed &&

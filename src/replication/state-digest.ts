@@ -1,5 +1,6 @@
-// Computes the digest by which replicas compare their states. It guards against accidents, not against attackers. Servers of different
-// releases compare digests, so a change to the function or to its inputs needs a new peer feature.
+// Computes the digest by which replicas compare their states. It guards against accidents, not
+// against attackers. Servers of different releases compare digests, so a change to the function or
+// to its inputs needs a new peer feature.
 
 import { fnvOfCodeUnits, fnvPrime } from "../base/fnv.ts";
 

@@ -1,5 +1,5 @@
-// Generates the replication ticks. While nothing needs them, several are delivered at once so that an idle server wakes up less
-// often.
+// Generates the replication ticks. While nothing needs them, several are delivered at once so that
+// an idle server wakes up less often.
 
 import type { Timers } from "../ports/timers.ts";
 
@@ -11,7 +11,10 @@ export interface TickerOptions {
   readonly tickMillis: number;
   /** The number of ticks that are delivered at once while at rest. */
   readonly restTicks: number;
-  /** With "shared", ticks at rest use the timer that all periodic tasks share, so the first batch may come early. See `Timers.every`. */
+  /**
+   * With "shared", ticks at rest use the timer that all periodic tasks share, so the first batch
+   * may come early. See `Timers.every`.
+   */
   readonly restSchedule?: "shared";
   readonly isAtRest: () => boolean;
   readonly onTick: () => void;

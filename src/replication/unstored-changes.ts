@@ -9,7 +9,9 @@ interface StoringGroup {
 
 export class UnstoredChanges {
   readonly #waiting: TicketQueue<Changes | (() => void)> = new TicketQueue();
-  /** The group of each waiting `Changes`. A callback that knew both would be garbage in every turn. */
+  /**
+   * The group of each waiting `Changes`. A callback that knew both would be garbage in every turn.
+   */
   readonly #groups: StoringGroup[] = [];
 
   add(ticket: number, onDurable: () => void): void {

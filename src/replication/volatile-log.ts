@@ -1,5 +1,6 @@
-// Keeps the entries of volatile groups out of the journal. For such a group the journal has only a blank: the term, the vote and the
-// membership of a member that has lost its whole log. The replica restarts from that, and votes as any recovering member does.
+// Keeps the entries of volatile groups out of the journal. For such a group the journal has only a
+// blank: the term, the vote and the membership of a member that has lost its whole log. The replica
+// restarts from that, and votes as any recovering member does.
 
 import { RaftLog } from "../raft/log.ts";
 import { type Changes, recycleChanges, type SavedMember } from "../raft/member-store.ts";
@@ -13,7 +14,10 @@ import type { UnstoredChanges } from "./unstored-changes.ts";
 export const incompleteCopy =
   "an election has interrupted the copying of its messages to this server; the copy starts again";
 
-/** Has a replica on disk discard its partial copy, if this message shows that the copied entries may be lost from every log. */
+/**
+ * Has a replica on disk discard its partial copy, if this message shows that the copied entries may
+ * be lost from every log.
+ */
 export function haltEndangeredCopy(group: ReplicaGroup, message: Message): void {
   const isLoss = message.kind === "requestPreVote" && message.hasLostCache === true;
   if (isLoss && group.saved.state.hasPartialCopy === true) {
@@ -38,7 +42,10 @@ export function blankOf(
   };
 }
 
-/** The state from which a replica on disk restarts after it has discarded a partial copy. Only an uncompacted log can rebuild it. */
+/**
+ * The state from which a replica on disk restarts after it has discarded a partial copy. Only an
+ * uncompacted log can rebuild it.
+ */
 export function withoutCopy(saved: SavedMember): SavedMember {
   const { state, log } = saved;
   return log.snapshotPoint.index === 0 && log.damaged === 0
@@ -55,9 +62,15 @@ export class VolatileLog {
   #isBlankDurable = false;
   /** The last change that is not reported as stored yet, or 0. */
   #change = 0;
-  /** The term in which the replica began to copy the leader's state; 0 unless that copy is incomplete. */
+  /**
+   * The term in which the replica began to copy the leader's state; 0 unless that copy is
+   * incomplete.
+   */
   #copyTerm = 0;
-  /** The copy is complete at this index. A snapshot can reflect later entries than its own, so the append after it sets this. */
+  /**
+   * The copy is complete at this index. A snapshot can reflect later entries than its own, so the
+   * append after it sets this.
+   */
   #copyEnd = 0;
 
   constructor(group: ReplicaGroup, journal: () => Journal, unstored: UnstoredChanges) {
@@ -105,8 +118,8 @@ export class VolatileLog {
   }
 
   /**
-   * Performs the group's actions. An incomplete copy does not outlive its term: all complete ones may be gone, and the next leader would
-   * then continue from a state that the copy contradicts.
+   * Performs the group's actions. An incomplete copy does not outlive its term: all complete ones
+   * may be gone, and the next leader would then continue from a state that the copy contradicts.
    */
   work(): void {
     const group = this.#group;

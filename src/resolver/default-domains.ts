@@ -1,12 +1,15 @@
-// Implements default_js_domain: for an account without local JetStream, API requests that name no domain go to the configured
-// domain.
+// Implements default_js_domain: for an account without local JetStream, API requests that name no
+// domain go to the configured domain.
 
 import type { AccountOptions, MappingOptions, Options } from "../config/options/options.ts";
 import { domainNames } from "../jetstream/public/api-routing.ts";
 
 const globalAccount = "$G";
 
-/** Adds mappings that insert the domain into JetStream API subjects. A configured mapping of the same subject overrides them. */
+/**
+ * Adds mappings that insert the domain into JetStream API subjects. A configured mapping of the
+ * same subject overrides them.
+ */
 export function withDefaultDomains(options: Options): Options {
   const domains = options.defaultJetStreamDomains;
   if (Object.keys(domains).length === 0) {

@@ -1,5 +1,5 @@
-// Manages a resolver's directory, with one file per account (`A....jwt`), the layout that nats-server and its tools use. A JWT is
-// synced to disk before its push is acknowledged.
+// Manages a resolver's directory, with one file per account (`A....jwt`), the layout that
+// nats-server and its tools use. A JWT is synced to disk before its push is acknowledged.
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { issueTimeOf, previewJwt } from "../auth/jwt/jwt.ts";
@@ -13,7 +13,10 @@ import type { Host } from "../ports/host.ts";
 export type JwtDirectoryOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
 
 const ending = ".jwt";
-/** Suffixes added to an account's file name, for the JWT it had when deleted and for the request that deleted it. */
+/**
+ * Suffixes added to an account's file name, for the JWT it had when deleted and for the request
+ * that deleted it.
+ */
 const deletedEnding = ".deleted";
 const requestEnding = ".deletion";
 /** How long after a deletion other servers may still have the JWT. */
@@ -48,7 +51,10 @@ export class JwtDirectory implements AccountResolver {
     this.#digest = new JwtDigest(crypto);
   }
 
-  /** Nothing is written before this call, so that a configuration check leaves no files behind. Throws DiskError. */
+  /**
+   * Nothing is written before this call, so that a configuration check leaves no files behind.
+   * Throws DiskError.
+   */
   open(): void {
     const { directory } = this.#options;
     const early = this.#early ?? [];
@@ -62,7 +68,9 @@ export class JwtDirectory implements AccountResolver {
     }
   }
 
-  /** Rescans the directory, because files may have been added or removed by hand. Throws DiskError. */
+  /**
+   * Rescans the directory, because files may have been added or removed by hand. Throws DiskError.
+   */
   recount(): void {
     const names = this.names();
     this.#count = names.length;
@@ -86,7 +94,10 @@ export class JwtDirectory implements AccountResolver {
     return this.#options.kind === "full" ? this.#options.intervalMillis : 0;
   }
 
-  /** Whether the directory is meant to store all accounts (full resolver) rather than a cached subset. */
+  /**
+   * Whether the directory is meant to store all accounts (full resolver) rather than a cached
+   * subset.
+   */
   get isComplete(): boolean {
     return this.#options.kind === "full";
   }
@@ -132,7 +143,8 @@ export class JwtDirectory implements AccountResolver {
   }
 
   /**
-   * Stores a JWT from another server unless one is already stored. Returns the stored JWT, or null if the account was deleted.
+   * Stores a JWT from another server unless one is already stored. Returns the stored JWT, or null
+   * if the account was deleted.
    */
   async add(publicKey: string, jwt: string): Promise<string | null> {
     await this.#inTurn(async () => {
@@ -144,7 +156,9 @@ export class JwtDirectory implements AccountResolver {
     return this.fetch(publicKey);
   }
 
-  /** Whether the account was deleted and this JWT is not newer than the deletion. Throws DiskError. */
+  /**
+   * Whether the account was deleted and this JWT is not newer than the deletion. Throws DiskError.
+   */
   isDeleted(publicKey: string, jwt: string): boolean {
     if (!isNkeyId(publicKey, "account") || this.fetch(publicKey) !== null) {
       return false;
@@ -158,8 +172,8 @@ export class JwtDirectory implements AccountResolver {
   }
 
   /**
-   * Returns the issue time of the JWT in a file, or -1. Any kind is accepted, because other servers store the delete request in
-   * place of the deleted JWT.
+   * Returns the issue time of the JWT in a file, or -1. Any kind is accepted, because other servers
+   * store the delete request in place of the deleted JWT.
    */
   #issueTimeIn(path: string): number {
     const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
@@ -167,7 +181,10 @@ export class JwtDirectory implements AccountResolver {
     return jwt.ok ? jwt.value.issuedAt : -1;
   }
 
-  /** Whether the account was deleted so recently that a JWT from another server may predate the deletion. */
+  /**
+   * Whether the account was deleted so recently that a JWT from another server may predate the
+   * deletion.
+   */
   wasJustDeleted(publicKey: string): boolean {
     const now = this.#clock.monotonicMillis();
     for (const [name, at] of this.#deleted) {
@@ -199,14 +216,19 @@ export class JwtDirectory implements AccountResolver {
     this.#disk.syncDirectoryNow(this.#options.directory);
   }
 
-  /** Deletes the account and, for `deletionMillis`, ignores copies of its JWT from other servers. */
+  /**
+   * Deletes the account and, for `deletionMillis`, ignores copies of its JWT from other servers.
+   */
   delete(publicKey: string): Promise<void> {
     this.#deleted.delete(publicKey);
     this.#deleted.set(publicKey, this.#clock.monotonicMillis());
     return this.remove(publicKey);
   }
 
-  /** Stores the request that deleted an account, unless a later one is stored or the resolver does not keep deleted files. */
+  /**
+   * Stores the request that deleted an account, unless a later one is stored or the resolver does
+   * not keep deleted files.
+   */
   keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
     return this.#inTurn(async () => {
       const path = `${this.#pathOf(publicKey)}${requestEnding}`;
@@ -288,8 +310,8 @@ export class JwtDirectory implements AccountResolver {
 }
 
 /**
- * Computes the digest with which servers compare their sets of JWTs. It is the XOR of the SHA-256 of each JWT, so order does not
- * matter and removing a JWT is the same operation as adding it.
+ * Computes the digest with which servers compare their sets of JWTs. It is the XOR of the SHA-256
+ * of each JWT, so order does not matter and removing a JWT is the same operation as adding it.
  */
 class JwtDigest {
   readonly #crypto: Pick<Crypto, "sha256">;

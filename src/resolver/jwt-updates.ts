@@ -1,4 +1,5 @@
-// Validates and applies account JWT updates and deletions received through the system account, and produces the responses.
+// Validates and applies account JWT updates and deletions received through the system account, and
+// produces the responses.
 
 import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt, previewJwt } from "../auth/jwt/jwt.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -35,7 +36,10 @@ export const olderJwtError = "jwt is older than the stored jwt, it must be re-is
 const deletedJwtError = "jwt was deleted, it must be re-issued";
 const olderRemovalError = "jwt was re-issued after the delete";
 
-/** The maximum number of JWTs from other servers waiting to be merged. Any excess is received again at the next sync. */
+/**
+ * The maximum number of JWTs from other servers waiting to be merged. Any excess is received again
+ * at the next sync.
+ */
 const maxMerges = 10_000;
 
 export class JwtUpdates implements ClaimsStore {
@@ -157,7 +161,10 @@ export class JwtUpdates implements ClaimsStore {
     }
   }
 
-  /** If two JWTs were issued in the same second, their text breaks the tie, so that all servers keep the same one. */
+  /**
+   * If two JWTs were issued in the same second, their text breaks the tie, so that all servers keep
+   * the same one.
+   */
   #isNewer(text: string, there: string | null): boolean {
     const { crypto } = this.#host;
     const later = there === null ? 1 : issueTimeOf(text, crypto) - issueTimeOf(there, crypto);
@@ -168,7 +175,10 @@ export class JwtUpdates implements ClaimsStore {
     return this.#tolerating(false, () => this.#target.directory?.isDeleted(account, text) ?? false);
   }
 
-  /** Whether the stored JWT was issued later. It counts even if expired, but not if its issuer is no longer trusted. */
+  /**
+   * Whether the stored JWT was issued later. It counts even if expired, but not if its issuer is no
+   * longer trusted.
+   */
   #keepsLater(account: string, issuedAt: number): boolean {
     const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto, this.#keyOf);
     return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);

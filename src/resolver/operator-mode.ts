@@ -1,5 +1,5 @@
-// Manages accounts defined by JWTs: it fetches them on demand, validates them and adds them to the account registry. JwtUsers
-// authenticates clients and looks up their accounts here.
+// Manages accounts defined by JWTs: it fetches them on demand, validates them and adds them to the
+// account registry. JwtUsers authenticates clients and looks up their accounts here.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
@@ -38,7 +38,10 @@ export interface AccountTarget {
   applyChanges(changes: AccountChanges): Promise<void>;
   /** Revalidates the account's connections after its JWT changed or expired. */
   renewUsers(account: Account): void;
-  /** Requests the account's JWT from other servers through the system account. Null if no request can be sent. */
+  /**
+   * Requests the account's JWT from other servers through the system account. Null if no request
+   * can be sent.
+   */
   ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
@@ -82,7 +85,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   #options: OperatorModeOptions;
   readonly #defaultDomains: Options["defaultJetStreamDomains"];
   readonly #algorithms: Options["allowedAlgorithms"];
-  /** The loaded accounts that have ML-DSA activations, which are verified again whenever their exporter changes. */
+  /**
+   * The loaded accounts that have ML-DSA activations, which are verified again whenever their
+   * exporter changes.
+   */
   readonly #mlDsaImporters: Map<string, KnownAccount> = new Map();
   #target: AccountTarget | null = null;
   #lastNumber = 0;
@@ -115,7 +121,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
   }
 
-  /** Returns null if the configuration does not use operator mode. On failure, returns a configuration error. */
+  /**
+   * Returns null if the configuration does not use operator mode. On failure, returns a
+   * configuration error.
+   */
   static open(
     options: Options,
     host: Host,
@@ -135,7 +144,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return error === null ? accepted(mode) : refused(`error resolving system account: ${error}`);
   }
 
-  /** Adds the system account, as defined by its JWT, to the options. That account must exist from startup. */
+  /**
+   * Adds the system account, as defined by its JWT, to the options. That account must exist from
+   * startup.
+   */
   withSystemAccount(options: Options): Options {
     const name = this.systemAccount;
     const known = this.#known.get(name);
@@ -204,13 +216,19 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.get(publicKey) ?? null;
   }
 
-  /** Loads an account, which is in effect once the promise resolves successfully. Returns null if it is already loaded. */
+  /**
+   * Loads an account, which is in effect once the promise resolves successfully. Returns null if it
+   * is already loaded.
+   */
   fetch(publicKey: string): Promise<Lookup> | null {
     const isKnown = this.#known.has(publicKey);
     return this.#loading.get(publicKey) ?? (isKnown ? null : this.#load(publicKey));
   }
 
-  /** Does the setup that had to wait until after construction. Returns a startup error or null. Rejects with DiskError. */
+  /**
+   * Does the setup that had to wait until after construction. Returns a startup error or null.
+   * Rejects with DiskError.
+   */
   async start(): Promise<string | null> {
     this.directory?.open();
     const name = this.systemAccount;
@@ -224,8 +242,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /**
-   * Loads accounts that have local state, such as streams, without waiting for a login. Yields to the event loop between
-   * accounts.
+   * Loads accounts that have local state, such as streams, without waiting for a login. Yields to
+   * the event loop between accounts.
    */
   async loadAll(names: Iterable<string>): Promise<void> {
     const { timers } = this.#host;
@@ -241,7 +259,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /**
-   * Validates the operator JWTs of a reload and returns a function that applies them. On failure, returns a configuration error.
+   * Validates the operator JWTs of a reload and returns a function that applies them. On failure,
+   * returns a configuration error.
    */
   prepareTrust({ operators }: OperatorModeOptions): Result<() => void, string> {
     const renewed = this.#trust.renewed(operators, trustContextOf(this.#host, this.#algorithms));
@@ -253,7 +272,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     });
   }
 
-  /** Applies reloaded options, such as pinned accounts and preloaded JWTs, and refreshes all loaded accounts. */
+  /**
+   * Applies reloaded options, such as pinned accounts and preloaded JWTs, and refreshes all loaded
+   * accounts.
+   */
   applyOptions(options: OperatorModeOptions): Promise<void> {
     this.#options = options;
     this.#jwts = this.#sources.jwtsWith(options);
@@ -312,7 +334,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
   }
 
-  /** Replaces the JWT in effect, and rolls back if `keep` fails to store the new one. Returns an error or null. */
+  /**
+   * Replaces the JWT in effect, and rolls back if `keep` fails to store the new one. Returns an
+   * error or null.
+   */
   async exchange(
     publicKey: string,
     text: string,
@@ -327,7 +352,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     try {
       await keep();
       if (!isInUse && this.#known.has(publicKey)) {
-        // A login has loaded the account while the new JWT was being stored, possibly from the former one.
+        // A login has loaded the account while the new JWT was being stored, possibly from the
+        // former one.
         await this.#take(publicKey, text);
       }
       return null;
@@ -497,7 +523,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
     const { subject } = claims;
     if (subject === this.systemAccount) {
-      // The system account never has streams, and lets every account import the requests about itself.
+      // The system account never has streams, and lets every account import the requests about
+      // itself.
       const own = defined.options.exports;
       const implied = ownRequestExports.filter(
         (one) => !own.some((other) => other.subject === one.subject),
@@ -548,7 +575,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   // --- The system account
 
   /**
-   * Returns an error if the system account cannot be loaded. Null if it was loaded, will be fetched later, or is not configured.
+   * Returns an error if the system account cannot be loaded. Null if it was loaded, will be fetched
+   * later, or is not configured.
    */
   #openSystemAccount(): string | null {
     const name = this.systemAccount;
@@ -580,7 +608,10 @@ function trustContextOf(
   };
 }
 
-/** Determines the trusted operators and the system account. On failure, returns a configuration error. */
+/**
+ * Determines the trusted operators and the system account. On failure, returns a configuration
+ * error.
+ */
 function operatorTrustOf(
   mode: OperatorModeOptions,
   { systemAccount: configuredSystem, allowedAlgorithms }: Options,
@@ -606,8 +637,9 @@ function operatorTrustOf(
 }
 
 /**
- * Validates default_sentinel, the JWT used for clients that present none. It must be a bearer JWT, because those clients cannot
- * sign the nonce. Returns a configuration error, or null if the JWT is usable.
+ * Validates default_sentinel, the JWT used for clients that present none. It must be a bearer JWT,
+ * because those clients cannot sign the nonce. Returns a configuration error, or null if the JWT is
+ * usable.
  */
 function sentinelError(text: string, crypto: Crypto): string | null {
   const jwt = previewJwt("user", text, crypto);

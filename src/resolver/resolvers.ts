@@ -1,5 +1,6 @@
-// Implements the account resolvers, and creates the configured one. JWTs come from the configuration file, a directory, an
-// account server, or other servers reached through the system account.
+// Implements the account resolvers, and creates the configured one. JWTs come from the
+// configuration file, a directory, an account server, or other servers reached through the system
+// account.
 
 import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-resolver.ts";
 import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
@@ -57,8 +58,8 @@ export class Resolvers {
   }
 
   /**
-   * Creates the resolver. With a directory, preloaded JWTs are saved to it unless a newer one is stored or the account was
-   * deleted since.
+   * Creates the resolver. With a directory, preloaded JWTs are saved to it unless a newer one is
+   * stored or the account was deleted since.
    */
   jwtsWith({ preload, resolver: reloaded }: OperatorModeOptions): AccountResolver {
     const resolver = reloaded?.kind === "url" ? reloaded : this.#deps.resolver;
@@ -89,7 +90,10 @@ export class Resolvers {
   }
 }
 
-/** Fetches account JWTs from an account server, with one GET of the base URL followed by the account's public key. */
+/**
+ * Fetches account JWTs from an account server, with one GET of the base URL followed by the
+ * account's public key.
+ */
 class UrlResolver implements AccountResolver {
   readonly #client: HttpClient;
   readonly #url: string;
@@ -121,13 +125,19 @@ class UrlResolver implements AccountResolver {
   }
 }
 
-/** Implements the cache resolver, which requests account JWTs from other servers and keeps each for a limited time. */
+/**
+ * Implements the cache resolver, which requests account JWTs from other servers and keeps each for
+ * a limited time.
+ */
 class CacheResolver implements AccountResolver {
   readonly #directory: JwtDirectory;
   readonly #options: CacheOptions;
   readonly #others: JwtLookup;
   readonly #clock: Pick<Clock, "monotonicMillis">;
-  /** The time each JWT was fetched, least recently used first. JWTs found at startup count as just fetched. */
+  /**
+   * The time each JWT was fetched, least recently used first. JWTs found at startup count as just
+   * fetched.
+   */
   readonly #had: Map<string, number>;
 
   constructor(
@@ -179,8 +189,8 @@ class CacheResolver implements AccountResolver {
 }
 
 /**
- * Implements the full resolver, which stores all account JWTs in a directory. A missing JWT is requested from other servers,
- * because it may have just been pushed to one of them.
+ * Implements the full resolver, which stores all account JWTs in a directory. A missing JWT is
+ * requested from other servers, because it may have just been pushed to one of them.
  */
 export class FullResolver implements AccountResolver {
   readonly #directory: JwtDirectory;

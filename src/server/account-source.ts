@@ -1,5 +1,6 @@
-// Manages the source of accounts and users, which is either the configuration file or operator JWTs. Creates the authenticator
-// and the accounts for both, and applies JWT updates to the running server.
+// Manages the source of accounts and users, which is either the configuration file or operator
+// JWTs. Creates the authenticator and the accounts for both, and applies JWT updates to the running
+// server.
 
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import { Authenticator } from "../auth/authenticator.ts";
@@ -149,7 +150,10 @@ export class AccountSource implements Service {
     return this.#users.prepare(options);
   }
 
-  /** Returns a function that activates the renewed operator JWTs, or the reason why the reload must be rejected. */
+  /**
+   * Returns a function that activates the renewed operator JWTs, or the reason why the reload must
+   * be rejected.
+   */
   prepareOperators({ operatorMode }: Options): Result<() => void, string> {
     return (
       (operatorMode && this.#operators?.prepareTrust(operatorMode)) ?? accepted(() => undefined)
@@ -164,11 +168,15 @@ export class AccountSource implements Service {
     }
   }
 
-  /** Loads or refreshes the keys of the OIDC issuers in the background, so that a provider's outage delays nothing. */
+  /**
+   * Loads or refreshes the keys of the OIDC issuers in the background, so that a provider's outage
+   * delays nothing.
+   */
   loadOidcKeys(): void {
     const options = this.#modules?.options;
     const store = options && storeDirectoryOf(options.jetStream, this.#host);
-    // Other users of the machine can write to the temporary directory, and could add a key of their own there.
+    // Other users of the machine can write to the temporary directory, and could add a key of their
+    // own there.
     const cacheDirectory = store?.isTemporary === false ? `${store.parent}/oidc-keys` : null;
     this.#oidcTokens.load(options?.oidc ?? [], cacheDirectory);
   }
@@ -199,8 +207,9 @@ export class AccountSource implements Service {
   }
 
   /**
-   * Like `prefetch`, for a caller that must wait for the account. The promise never rejects. Returns null if there is nothing to wait
-   * for: the account is already loaded, or a recent fetch failed.
+   * Like `prefetch`, for a caller that must wait for the account. The promise never rejects.
+   * Returns null if there is nothing to wait for: the account is already loaded, or a recent fetch
+   * failed.
    */
   fetch(publicKey: string): Promise<unknown> | null {
     const operators = this.#operators;
@@ -217,7 +226,10 @@ export class AccountSource implements Service {
     return found?.then(({ ok }) => ok || miss(), miss) ?? null;
   }
 
-  /** Starts loading a JWT-defined account in the background. If the fetch succeeds, the account is registered later. */
+  /**
+   * Starts loading a JWT-defined account in the background. If the fetch succeeds, the account is
+   * registered later.
+   */
   prefetch(publicKey: string): void {
     const operators = this.#operators;
     const found = operators?.isPinned(publicKey) ? operators.find(publicKey) : undefined;
@@ -251,7 +263,10 @@ export class AccountSource implements Service {
       : this.#loadAccounts(this.#operators, options);
   }
 
-  /** Loads the accounts that have streams in the store, so that those streams are available from startup. */
+  /**
+   * Loads the accounts that have streams in the store, so that those streams are available from
+   * startup.
+   */
   async #loadAccounts(operators: OperatorMode, { jetStream }: Options): Promise<void> {
     const error = await operators.start();
     if (error !== null) {
@@ -277,7 +292,10 @@ function applyChanges(modules: AccountModules, changes: AccountChanges): Promise
   return modules.jetStream.applyAccounts(changes);
 }
 
-/** Sends auth callout requests to the callout service, as NATS requests in the account where it subscribes. */
+/**
+ * Sends auth callout requests to the callout service, as NATS requests in the account where it
+ * subscribes.
+ */
 function calloutTransport({
   options,
   name,

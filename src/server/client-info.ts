@@ -1,4 +1,5 @@
-// Builds the INFO that clients receive, with the addresses at which they can reach this server and the rest of its cluster.
+// Builds the INFO that clients receive, with the addresses at which they can reach this server and
+// the rest of its cluster.
 
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
@@ -28,7 +29,9 @@ export class ClientInfoService implements Service {
     this.#deps = deps;
   }
 
-  /** The INFO for TCP clients, from the current options and the port that the listener is bound to. */
+  /**
+   * The INFO for TCP clients, from the current options and the port that the listener is bound to.
+   */
   current(): ServerInfo {
     const { id, name, options, tls, clusterName, links, jetStream } = this.#deps;
     const { client, clientAdvertise } = options;
@@ -79,7 +82,9 @@ export class ClientInfoService implements Service {
     };
   }
 
-  /** A server that listens on a wildcard address advertises each reachable address of its machine. */
+  /**
+   * A server that listens on a wildcard address advertises each reachable address of its machine.
+   */
   #urls(advertise: string | null, { host, port }: ListenOptions): readonly string[] {
     if (advertise !== null) {
       const advertised = splitAddress(advertise);
@@ -97,8 +102,8 @@ export class ClientInfoService implements Service {
   }
 
   /**
-   * Rebuilds INFO and sends it to connected clients. Skipped during shutdown, so that clients keep the addresses they need to
-   * fail over.
+   * Rebuilds INFO and sends it to connected clients. Skipped during shutdown, so that clients keep
+   * the addresses they need to fail over.
    */
   broadcast(): void {
     if (!this.#deps.isStopping) {

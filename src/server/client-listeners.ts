@@ -1,4 +1,5 @@
-// Runs the two listeners for NATS clients: TCP and WebSocket. Stopping a listener leaves its connections open.
+// Runs the two listeners for NATS clients: TCP and WebSocket. Stopping a listener leaves its
+// connections open.
 
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";

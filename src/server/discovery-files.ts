@@ -1,4 +1,5 @@
-// Writes and removes the pid file and the ports file, which let other programs find a running server.
+// Writes and removes the pid file and the ports file, which let other programs find a running
+// server.
 
 import { messageOf } from "../base/server-error.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";

@@ -1,5 +1,6 @@
-// Connects the holding of messages for streams without a leader (jetstream/failover/hold/) to the server's accounts and links. It also
-// runs on a server without JetStream, whose clients use the streams of the others.
+// Connects the holding of messages for streams without a leader (jetstream/failover/hold/) to the
+// server's accounts and links. It also runs on a server without JetStream, whose clients use the
+// streams of the others.
 
 import { TimerSet } from "../base/timer.ts";
 import { importsFrom } from "../broker/imports/return-address.ts";

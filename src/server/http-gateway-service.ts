@@ -1,4 +1,5 @@
-// Runs the HTTP gateway's listener, and connects its callers to the broker. The gateway's code is loaded only if it is configured.
+// Runs the HTTP gateway's listener, and connects its callers to the broker. The gateway's code is
+// loaded only if it is configured.
 
 import { previewJwt } from "../auth/jwt/jwt.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -147,7 +148,10 @@ export class HttpGatewayService implements Service {
   }
 }
 
-/** Unless the gateway has its own no_auth_user, an anonymous caller gets no access that the client port would not give it. */
+/**
+ * Unless the gateway has its own no_auth_user, an anonymous caller gets no access that the client
+ * port would not give it.
+ */
 export function httpCallerNeedsSecret(
   { tls, httpGateway }: Options,
   { authorization, isDirect }: Pick<Caller, "authorization" | "isDirect">,

@@ -1,5 +1,5 @@
-// Reads and writes the files that an import leaves next to the imported streams: the fingerprint of the original, and the state of
-// a cluster's import.
+// Reads and writes the files that an import leaves next to the imported streams: the fingerprint of
+// the original, and the state of a cluster's import.
 
 import { utf8Text } from "../base/bytes.ts";
 import { ServerError } from "../base/server-error.ts";
@@ -34,7 +34,10 @@ export function readFingerprint(host: Host, directory: string): Fingerprint | nu
   return isJsonObject(paths) ? (paths as Fingerprint) : null;
 }
 
-/** The files with which a cluster completes its import. They contain configurations, so they are encrypted like streams. */
+/**
+ * The files with which a cluster completes its import. They contain configurations, so they are
+ * encrypted like streams.
+ */
 export function clusterImportFiles(
   host: Host,
   options: JetStreamOptions,
@@ -72,7 +75,9 @@ export function clusterImportFiles(
   };
 }
 
-/** Lets the next start apply the cluster's plan although it may lose messages. Throws ServerError. */
+/**
+ * Lets the next start apply the cluster's plan although it may lose messages. Throws ServerError.
+ */
 export function acceptClusterPlan(host: Host, parent: string): void {
   replaceFileNow(
     openClusterStorage(host),
@@ -110,7 +115,10 @@ function isPlanPending({ disk }: Host, directory: string): boolean {
   return disk.exists(`${directory}/inventory`) && !disk.exists(`${directory}/remainder`);
 }
 
-/** A standalone server changes the imported replicas, so a cluster must never choose among them afterwards. */
+/**
+ * A standalone server changes the imported replicas, so a cluster must never choose among them
+ * afterwards.
+ */
 export function abandonClusterImport(host: Host, parent: string): void {
   const { disk, log } = host;
   const directory = `${parent}/${clusterName}`;

@@ -1,4 +1,5 @@
-// Imports a nats-server store before JetStream starts, and on later starts checks that the original has not changed.
+// Imports a nats-server store before JetStream starts, and on later starts checks that the original
+// has not changed.
 
 import { concatBytes } from "../base/bytes.ts";
 import { DiskError, failureOf, ServerError } from "../base/server-error.ts";
@@ -103,7 +104,10 @@ export class ImportService implements Service {
     );
   }
 
-  /** nats-server does not lock its store, but with the same configuration it occupies the client port. */
+  /**
+   * nats-server does not lock its store, but with the same configuration it occupies the client
+   * port.
+   */
   #requireFreePort(): void {
     const { host, port } = this.#deps.options.client;
     const failure = failureOf(() =>
@@ -151,9 +155,10 @@ function ignore(): void {
 }
 
 /**
- * Finds a nats-server with JetStream among the configured routes and gateways, by reading the INFO that each sends first. Midge
- * cannot replicate streams with such a server, so a cluster's store must not be imported while one is running. Returns the
- * addresses of such servers. A server that does not respond is taken to be stopped.
+ * Finds a nats-server with JetStream among the configured routes and gateways, by reading the INFO
+ * that each sends first. Midge cannot replicate streams with such a server, so a cluster's store
+ * must not be imported while one is running. Returns the addresses of such servers. A server that
+ * does not respond is taken to be stopped.
  */
 async function findNatsPeers(
   host: Host,

@@ -1,5 +1,5 @@
-// Chooses and creates JetStream's store directory, and measures its free space. If another server has locked the default directory, this
-// server uses a private one until JetStream stops.
+// Chooses and creates JetStream's store directory, and measures its free space. If another server
+// has locked the default directory, this server uses a private one until JetStream stops.
 
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import type { Options } from "../config/options/options.ts";
@@ -10,7 +10,10 @@ import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
 import { clusterEnding, ownDirectoryOf, storeDirectoryOf } from "./jetstream-settings.ts";
 
-/** Below this much free space, a failed write means that storage is full for all streams, not just one. */
+/**
+ * Below this much free space, a failed write means that storage is full for all streams, not just
+ * one.
+ */
 const minFreeBytes = 64 * 1024 * 1024;
 
 /** JetStream cannot start. */
@@ -43,7 +46,10 @@ export class StoreDirectory {
     return this.#ownDirectory !== null;
   }
 
-  /** Returns the configured path, and creates it unless JetStream runs in memory. Throws JetStreamError. */
+  /**
+   * Returns the configured path, and creates it unless JetStream runs in memory. Throws
+   * JetStreamError.
+   */
   prepare(options: Options["jetStream"]): string {
     const { disk, log } = this.#host;
     const { path, isTemporary } = storeDirectoryOf(options, this.#host);
@@ -66,7 +72,10 @@ export class StoreDirectory {
     return path;
   }
 
-  /** Calls `openAt` with the prepared directory, and again with a private one if another server has locked the default directory. */
+  /**
+   * Calls `openAt` with the prepared directory, and again with a private one if another server has
+   * locked the default directory.
+   */
   open<T>(options: Options["jetStream"], serverId: string, openAt: (path: string) => T): T {
     try {
       return openAt(this.#path);
@@ -95,7 +104,10 @@ export class StoreDirectory {
     }
   }
 
-  /** False means that a write failed because of a quota, or because a volume that contains only some streams is full. */
+  /**
+   * False means that a write failed because of a quota, or because a volume that contains only some
+   * streams is full.
+   */
   isFull(): boolean {
     return (this.space()?.free ?? 0) < minFreeBytes;
   }

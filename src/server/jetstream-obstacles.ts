@@ -62,7 +62,10 @@ function* excessiveLimits(server: Server): Iterable<JetStreamObstacle> {
   }
 }
 
-/** A store that does not exist yet will be on the volume of its nearest parent. Returns Infinity if that cannot be read. */
+/**
+ * A store that does not exist yet will be on the volume of its nearest parent. Returns Infinity if
+ * that cannot be read.
+ */
 function expectedMaxStore({ options: { jetStream }, host }: Server): number {
   let bytes = Infinity;
   failureOf(() => {

@@ -43,9 +43,13 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
   };
 }
 
-/** Creates the gate that delays the replies to API requests which this server has relayed to another. */
+/**
+ * Creates the gate that delays the replies to API requests which this server has relayed to
+ * another.
+ */
 export function relayedReplies(deps: JetStreamPeersDeps): RelayedReplies {
-  // nats-server keeps the interest in JetStream subjects off the leaf node links of ordinary accounts.
+  // nats-server keeps the interest in JetStream subjects off the leaf node links of ordinary
+  // accounts.
   const isNatsHub = (slot: SlotIndex): boolean =>
     [...(deps.links?.leafnodes.leafnodes.dialled ?? [])].some(
       ({ connection, isHubNatsServer }) => isHubNatsServer && connection.slot === slot,
@@ -54,7 +58,10 @@ export function relayedReplies(deps: JetStreamPeersDeps): RelayedReplies {
   return new RelayedReplies({ broker: deps.broker, timers: deps.host.timers, bringsInterest });
 }
 
-/** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
+/**
+ * Returns all other JetStream servers, given those that are reachable; null if some server is still
+ * missing.
+ */
 function othersAmong(
   deps: JetStreamPeersDeps,
   reached: readonly PeerId[],
@@ -66,7 +73,10 @@ function othersAmong(
   return isKnown && unanswered(deps).length === 0 ? reached : null;
 }
 
-/** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */
+/**
+ * Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could
+ * form its own meta group.
+ */
 function unanswered({ cluster, gateways, leafnodes }: JetStreamPeersDeps): readonly string[] {
   // A refused copy has stopped its JetStream, but its store belongs to a cluster.
   const refused = [...cluster.mesh.servers]

@@ -1,5 +1,5 @@
-// Connects the JetStream engine to the rest of the server: its accounts, its store directory and the end of each turn. Starts and
-// stops the engine, at startup and shutdown or on a reload.
+// Connects the JetStream engine to the rest of the server: its accounts, its store directory and
+// the end of each turn. Starts and stops the engine, at startup and shutdown or on a reload.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
@@ -75,7 +75,10 @@ export interface JetStreamPeers extends Pick<ClusteredEngineDeps, "onDuplicate">
   readonly hasReplicas: () => boolean;
   /** Whether servers of the named cluster vote in the meta group. Leaf node servers do not. */
   readonly isVotingCluster: (cluster: string) => boolean;
-  /** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
+  /**
+   * Returns all other JetStream servers, given those that are reachable; null if some server is
+   * still missing.
+   */
   readonly others: (reached: readonly PeerId[]) => readonly PeerId[] | null;
   /** Addresses that have not responded, where a missing server may be. */
   readonly unanswered: () => readonly string[];
@@ -96,7 +99,9 @@ export interface JetStreamServiceDeps
   readonly serverName: string;
   readonly serverId: string;
   readonly options: () => Options;
-  /** Fetches an unknown account through the resolver. Returns null if there is nothing to wait for. */
+  /**
+   * Fetches an unknown account through the resolver. Returns null if there is nothing to wait for.
+   */
   readonly fetchAccount: (name: string) => Promise<unknown> | null;
   /** Called when INFO must be sent again, because JetStream was enabled or disabled. */
   readonly onChanged: () => void;
@@ -126,7 +131,10 @@ export class JetStreamService implements Service {
   readonly #spaceWatch: SpaceWatch;
   /** Set once the server is shutting down. */
   #isLeaving = false;
-  /** The default storage limit before a full disk. Computed again, it could be below the streams' size. */
+  /**
+   * The default storage limit before a full disk. Computed again, it could be below the streams'
+   * size.
+   */
   #formerMaxStore = 0;
   #pausedPeer: string | null = null;
   /** Links outlast a restart of JetStream, so the peer ID may change only at the first start. */
@@ -166,12 +174,18 @@ export class JetStreamService implements Service {
     return this.#engine;
   }
 
-  /** The peer ID with which JetStream will restart when its disk has space again; null if no such restart is pending. */
+  /**
+   * The peer ID with which JetStream will restart when its disk has space again; null if no such
+   * restart is pending.
+   */
   get pausedPeer(): string | null {
     return this.#engine === null && !this.#isLeaving ? this.#pausedPeer : null;
   }
 
-  /** Whether JetStream is waiting for space on a full disk, or restarting because there is space again. */
+  /**
+   * Whether JetStream is waiting for space on a full disk, or restarting because there is space
+   * again.
+   */
   get spaceOutage(): "full" | "resuming" | null {
     if (this.#kept !== undefined && !this.#isLeaving) {
       return "resuming";
@@ -190,8 +204,8 @@ export class JetStreamService implements Service {
   }
 
   /**
-   * Resolves when recovery is complete, or when JetStream is stopped before that. Returns null if there is nothing to wait for.
-   * Throws JetStreamError.
+   * Resolves when recovery is complete, or when JetStream is stopped before that. Returns null if
+   * there is nothing to wait for. Throws JetStreamError.
    */
   start(): Pending {
     if (!this.#deps.options().jetStream.isEnabled) {
@@ -270,7 +284,10 @@ export class JetStreamService implements Service {
     return this.stop();
   }
 
-  /** A clustered engine keeps running after it has handed over, so that the clients' last requests get their replies. */
+  /**
+   * A clustered engine keeps running after it has handed over, so that the clients' last requests
+   * get their replies.
+   */
   leave(): Pending {
     this.#isLeaving = true;
     const engine = this.#engine;
@@ -300,8 +317,9 @@ export class JetStreamService implements Service {
   }
 
   /**
-   * Clients stay connected for their last PubAcks while the stores close. These subscriptions last until the broker stops, so that a request
-   * ends with its connection. Clients take "no responders" to mean that their consumer, or JetStream, does not exist.
+   * Clients stay connected for their last PubAcks while the stores close. These subscriptions last
+   * until the broker stops, so that a request ends with its connection. Clients take "no
+   * responders" to mean that their consumer, or JetStream, does not exist.
    */
   #absorbRequests(): void {
     const { accounts, broker, options } = this.#deps;
@@ -357,8 +375,9 @@ export class JetStreamService implements Service {
   // --- a full disk
 
   /**
-   * JetStream serves what it can until there is space. No failed write or sync is retried: the restart recovers the files as after a
-   * crash, and rewrites what may be unsynced. A private directory prevents the restart, which would delete it.
+   * JetStream serves what it can until there is space. No failed write or sync is retried: the
+   * restart recovers the files as after a crash, and rewrites what may be unsynced. A private
+   * directory prevents the restart, which would delete it.
    */
   #restartWhenSpace(): void {
     const engine = this.#engine;
@@ -378,7 +397,8 @@ export class JetStreamService implements Service {
         this.#progress.waitMillis < maxProbeWaitMillis &&
         this.#spaceWatch.hasSpace() &&
         hasSpaceAfter(this.#deps.host.disk, this.#directory.path, reason);
-      // After a failure of the queue the journal cannot reopen, so no peer could copy this server's replicas.
+      // After a failure of the queue the journal cannot reopen, so no peer could copy this server's
+      // replicas.
       return engine.mayRestart(hasSpace) || (hasSpace && Boolean(this.#disk.queue?.failure));
     };
     this.#spaceWatch.wait(isDue, () => {
@@ -468,7 +488,10 @@ export class JetStreamService implements Service {
     }
   }
 
-  /** Must be called after the broker has applied these changes. Resolves when the accounts' streams are available. */
+  /**
+   * Must be called after the broker has applied these changes. Resolves when the accounts' streams
+   * are available.
+   */
   applyAccounts({ added, changed, rerouted }: AccountChanges): Promise<void> {
     // Whether the global account gets JetStream by default depends on which other accounts exist.
     const { global } = this.#deps.accounts;
@@ -669,7 +692,10 @@ export class JetStreamService implements Service {
     return system === null ? nullAccountClient : this.#deps.broker.internalClient(system);
   }
 
-  /** Falls back to an internal client, because streams also send requests to create their mirror and source consumers. */
+  /**
+   * Falls back to an internal client, because streams also send requests to create their mirror and
+   * source consumers.
+   */
   #requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo {
     const { broker, serverName, clusterName } = this.#deps;
     const requester = broker.requesters.requesterOf(message.origin);

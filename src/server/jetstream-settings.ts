@@ -1,4 +1,5 @@
-// Converts the JetStream configuration into engine settings. Unset limits are derived from the machine's resources.
+// Converts the JetStream configuration into engine settings. Unset limits are derived from the
+// machine's resources.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { atOnce } from "../base/gradual.ts";
@@ -21,7 +22,10 @@ import type { Host } from "../ports/host.ts";
 import { treeBytes } from "../storage/file/tree-size.ts";
 import { reserveBytesOf } from "../storage/space/reserve-size.ts";
 
-/** The directory within `store_dir` into which a nats-server store is imported. It has the layout of a `store_dir` itself. */
+/**
+ * The directory within `store_dir` into which a nats-server store is imported. It has the layout of
+ * a `store_dir` itself.
+ */
 export const importedName = "midge-data";
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
@@ -30,7 +34,10 @@ export const clusterEnding = "-cluster";
 /** Default limits, as a fraction of the machine's memory and free disk space. */
 const shareOfMachine = 0.75;
 
-/** The JetStream store directory. `isTemporary` means that none was configured and the default is used. */
+/**
+ * The JetStream store directory. `isTemporary` means that none was configured and the default is
+ * used.
+ */
 export interface StoreDirectory {
   /** The absolute `store_dir`. */
   readonly parent: string;
@@ -54,8 +61,8 @@ export function isImported({ parent, path }: StoreDirectory): boolean {
 }
 
 /**
- * Whether JetStream is clustered: with this cluster, with other clusters, or with a hub if `requiresHub` is set. Replication
- * traffic uses the system account, so there must be one.
+ * Whether JetStream is clustered: with this cluster, with other clusters, or with a hub if
+ * `requiresHub` is set. Replication traffic uses the system account, so there must be one.
  */
 export function hasReplicas(
   options: Options,
@@ -70,7 +77,10 @@ export function systemAccountProblem({ system }: Pick<AccountRegistry, "system">
   return system?.options.jetStream ? "Not allowed to enable JetStream on the system account" : null;
 }
 
-/** Like `hasReplicas`, but without the accounts, which decide whether a leaf node joins the meta group of its hub. */
+/**
+ * Like `hasReplicas`, but without the accounts, which decide whether a leaf node joins the meta
+ * group of its hub.
+ */
 export function mayBeClustered(options: Options): boolean {
   return listensForPeers(options) || options.jetStream.extensionHint === "will_extend";
 }
@@ -80,8 +90,8 @@ function listensForPeers({ cluster, gateway }: Options): boolean {
 }
 
 /**
- * Whether a leaf node and its hub, only one of which runs JetStream, may share a domain. This requires a domain name or, without
- * one, the extension hint.
+ * Whether a leaf node and its hub, only one of which runs JetStream, may share a domain. This
+ * requires a domain name or, without one, the extension hint.
  */
 export function maybeShared(options: Options): boolean {
   const { domain, extensionHint } = options.jetStream;
@@ -157,8 +167,9 @@ function usageLimitsOf(options: JetStreamLimitOptions): AccountUsageLimits {
 }
 
 /**
- * The storage limit at startup. The default counts the server's own files as usable space, so that it does not shrink as streams
- * grow. The directory must exist, unless everything is kept in memory.
+ * The storage limit at startup. The default counts the server's own files as usable space, so that
+ * it does not shrink as streams grow. The directory must exist, unless everything is kept in
+ * memory.
  */
 export function maxStoreOf(options: JetStreamOptions, directory: string, host: Host): number {
   const { disk, process } = host;

@@ -1,4 +1,5 @@
-// Opens stream storage: file stores under the JetStream store directory, and memory stores for memory streams.
+// Opens stream storage: file stores under the JetStream store directory, and memory stores for
+// memory streams.
 
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -89,8 +90,8 @@ function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" |
 }
 
 /**
- * Encrypts the Raft journal and the other files in the cluster directory. Their readers re-encrypt whatever predates the key. Throws
- * SealError if the directory was encrypted with another key.
+ * Encrypts the Raft journal and the other files in the cluster directory. Their readers re-encrypt
+ * whatever predates the key. Throws SealError if the directory was encrypted with another key.
  */
 export function clusterSealer(
   { host, options, directory }: Omit<StoresDeps, "wake">,
@@ -121,7 +122,10 @@ export function sealingOf(
   return { ciphers, random, key, previousKey, cipher };
 }
 
-/** A memory store never uses released pages again, so the gigabytes of a purge can be released over several turns. */
+/**
+ * A memory store never uses released pages again, so the gigabytes of a purge can be released over
+ * several turns.
+ */
 function slabPages({ memory, timers }: StoresDeps["host"]): Pages {
   const turns = timers.scheduler.background;
   return {

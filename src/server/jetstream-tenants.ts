@@ -1,4 +1,5 @@
-// Describes the server's accounts to the JetStream engine, and decides whether the global account gets JetStream by default.
+// Describes the server's accounts to the JetStream engine, and decides whether the global account
+// gets JetStream by default.
 
 import type { Account } from "../accounts/account.ts";
 import type { Options } from "../config/options/options.ts";

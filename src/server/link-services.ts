@@ -1,5 +1,6 @@
-// Connects routes, gateways and leaf nodes (src/links/) to the other modules of the server, and gives each the lifecycle of a
-// service. A server loads this file only if its configuration has links.
+// Connects routes, gateways and leaf nodes (src/links/) to the other modules of the server, and
+// gives each the lifecycle of a service. A server loads this file only if its configuration has
+// links.
 
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
@@ -20,10 +21,16 @@ import type { ServerParts, Service } from "./service.ts";
 import { ShutdownDrain } from "./shutdown-drain.ts";
 import type { SystemService } from "./system-service.ts";
 
-/** Size limit of a compressed WebSocket message from a hub, which must be buffered whole before it can be read. */
+/**
+ * Size limit of a compressed WebSocket message from a hub, which must be buffered whole before it
+ * can be read.
+ */
 const maxCompressedBytes = 64 * 1024 * 1024;
 
-/** `options`, `system` and the links are read on each use: the first changes, and the others are created later. */
+/**
+ * `options`, `system` and the links are read on each use: the first changes, and the others are
+ * created later.
+ */
 export interface LinkDeps extends ServerParts {
   readonly accountSource: AccountSource;
   readonly clientInfo: ClientInfoService;
@@ -64,7 +71,10 @@ export class Links {
     this.leafnodes.onGroupChanged();
   }
 
-  /** Flushes the links on which interest is advertised to the named server. If there are none, it calls back at once. */
+  /**
+   * Flushes the links on which interest is advertised to the named server. If there are none, it
+   * calls back at once.
+   */
   flushTo(serverName: string, onFlushed: () => void): void {
     const links = [
       ...this.cluster.mesh.routes,

@@ -1,4 +1,5 @@
-// Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one listener.
+// Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one
+// listener.
 
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
@@ -22,7 +23,9 @@ import {
 } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
 
-/** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
+/**
+ * Stops other sites from using a logged-in browser to load these endpoints, for example as scripts.
+ */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
 
 export class MonitorPort implements Service {

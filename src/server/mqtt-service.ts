@@ -62,7 +62,10 @@ export class MqttService implements Service {
     );
   }
 
-  /** A standalone server's JetStream stops with lame duck mode, so its MQTT clients cannot be served any longer. */
+  /**
+   * A standalone server's JetStream stops with lame duck mode, so its MQTT clients cannot be served
+   * any longer.
+   */
   drain(): void {
     this.#listener?.stop();
     if (this.#deps.jetStream.engine !== null && !this.#deps.jetStream.hasReplicas) {
@@ -180,7 +183,10 @@ export class MqttService implements Service {
     return links.length === 0 || links.some((link) => link.maySend(subject));
   }
 
-  /** One replica on each JetStream server of the cluster, up to three. Streams behind a leaf node link get as many as are possible. */
+  /**
+   * One replica on each JetStream server of the cluster, up to three. Streams behind a leaf node
+   * link get as many as are possible.
+   */
   #defaultReplicas(): readonly number[] {
     const { jetStream, links, options } = this.#deps;
     const peers =

@@ -1,5 +1,6 @@
-// Loads the code of optional features when they are first used: at startup, in a reload or for a request (decision 0097). Loading is
-// synchronous, like every other state change. Code that all servers load may import only types from these files.
+// Loads the code of optional features when they are first used: at startup, in a reload or for a
+// request (decision 0097). Loading is synchronous, like every other state change. Code that all
+// servers load may import only types from these files.
 
 import { loadEntryInspection, loadRedirectedRequests } from "../jetstream/public/on-demand.ts";
 

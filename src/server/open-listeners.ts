@@ -1,5 +1,5 @@
-// Finds the listeners that admit a peer from the network without a secret. It sends anonymous logins through the code that
-// authenticates real connections, instead of restating its rules.
+// Finds the listeners that admit a peer from the network without a secret. It sends anonymous
+// logins through the code that authenticates real connections, instead of restating its rules.
 
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { Identity } from "../auth/identity.ts";
@@ -74,7 +74,10 @@ export function* openListeners(
   }
 }
 
-/** The WebSocket port also serves leaf nodes and MQTT clients, which authenticate with the credentials of the `leafnodes` or `mqtt` block. */
+/**
+ * The WebSocket port also serves leaf nodes and MQTT clients, which authenticate with the
+ * credentials of the `leafnodes` or `mqtt` block.
+ */
 function entrancesOf(options: Options): readonly Endpoint[] {
   const { client, websocket, mqtt, leafnodes } = options;
   const leafListen = leafnodes?.listen ?? null;
@@ -100,7 +103,10 @@ function entrancesOf(options: Options): readonly Endpoint[] {
   ];
 }
 
-/** Returns null if the HTTP gateway is off, or demands a secret from every caller on another machine. */
+/**
+ * Returns null if the HTTP gateway is off, or demands a secret from every caller on another
+ * machine.
+ */
 function anonymousHttpListener(options: Options): ListenOptions | null {
   const { httpGateway, client } = options;
   const remoteCaller = { authorization: "", isDirect: isExposed(client) };
@@ -147,8 +153,9 @@ function accessWithoutSecret(
 }
 
 /**
- * In operator mode, only the default sentinel admits a peer without a JWT. A real login would contact the account resolver, so the
- * JWTs are read instead. A sentinel that leads to an auth callout, or that may do nothing, admits no peer by itself.
+ * In operator mode, only the default sentinel admits a peer without a JWT. A real login would
+ * contact the account resolver, so the JWTs are read instead. A sentinel that leads to an auth
+ * callout, or that may do nothing, admits no peer by itself.
  */
 function accessBySentinel(
   { defaultSentinel, preload }: OperatorModeOptions,
@@ -168,7 +175,10 @@ function accessBySentinel(
     : `can use account ${goQuote(account)} as the default_sentinel, unless that account has an auth callout`;
 }
 
-/** Returns null if the login is rejected, or if the result depends on a password hash or an auth callout service. */
+/**
+ * Returns null if the login is rejected, or if the result depends on a password hash or an auth
+ * callout service.
+ */
 function loginWithoutSecret(
   authenticator: Authenticator,
   { type: connectionType, isHttpGateway = false }: Endpoint,

@@ -1,5 +1,5 @@
-// Connects the broker to JetStream's checks of the publishes of restricted users. Each check is loaded for the first message that needs it,
-// and then replaces its loader.
+// Connects the broker to JetStream's checks of the publishes of restricted users. Each check is
+// loaded for the first message that needs it, and then replaces its loader.
 
 import type { Destination } from "../accounts/destinations.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -14,7 +14,8 @@ export function installPublishChecks(
   deps: Omit<InspectionDeps, "mayCrossLeafLink">,
 ): void {
   const { connections, fabric } = broker;
-  // The interest of a route or gateway may be that of a leaf node, unless a stream explains it and the account has none.
+  // The interest of a route or gateway may be that of a leaf node, unless a stream explains it and
+  // the account has none.
   const mayCrossLeafLink = (destination: Destination): boolean => {
     const { account, subject } = destination;
     const receivers = account.isOpen ? fabric.match(account.index, subject) : [];

@@ -1,5 +1,5 @@
-// Applies a new configuration atomically, one reload at a time. The differences are computed first, and if any of them requires a
-// restart, the whole reload is rejected.
+// Applies a new configuration atomically, one reload at a time. The differences are computed first,
+// and if any of them requires a restart, the whole reload is rejected.
 
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
@@ -26,7 +26,10 @@ import type { SystemService } from "./system-service.ts";
 /** The new configuration was rejected; the old one remains in effect. */
 export class ReloadRefused extends ServerError {}
 
-/** The parts of the server that a reload changes together. Every other part receives the changes as a service. */
+/**
+ * The parts of the server that a reload changes together. Every other part receives the changes as
+ * a service.
+ */
 export interface ReloadTarget extends ServerParts {
   readonly accountSource: AccountSource;
   readonly clientInfo: ClientInfoService;
@@ -39,8 +42,9 @@ export interface ReloadTarget extends ServerParts {
 const rerouteBatchSize = 50;
 
 /**
- * Prepares the reload in slices, then switches over without yielding. `adopt` installs the new options and is called once nothing
- * can fail any more. Changed service imports and mappings are applied afterwards, in batches of accounts.
+ * Prepares the reload in slices, then switches over without yielding. `adopt` installs the new
+ * options and is called once nothing can fail any more. Changed service imports and mappings are
+ * applied afterwards, in batches of accounts.
  */
 export function* reload(
   server: ReloadTarget,
@@ -99,20 +103,24 @@ function prepareAccounts(
   return accounts.prepare(accountSource.withAccounts(next));
 }
 
-/** Returns the accounts whose mappings or service imports changed. The caller must still apply those with `reroute`. */
+/**
+ * Returns the accounts whose mappings or service imports changed. The caller must still apply those
+ * with `reroute`.
+ */
 function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): readonly Account[] {
   const { log } = server.host;
   const { next, changes } = prepared;
   const kinds = kindsOf(changes);
-  // Five steps can still reject the reload: the operator JWTs, the OIDC key files, the certificate files, the accounts' imports
-  // and exports, and the log file (logging then stays as it was).
+  // Five steps can still reject the reload: the operator JWTs, the OIDC key files, the certificate
+  // files, the accounts' imports and exports, and the log file (logging then stays as it was).
   const operators = server.accountSource.prepareOperators(next);
   if (!operators.ok) {
     throw new ReloadRefused("reload", operators.refusal);
   }
   server.accountSource.checkOidcFiles(next);
   const tls = server.tls.prepare(next);
-  // JWTs may have added or removed accounts since preparation. Those are few, so preparing again synchronously is cheap.
+  // JWTs may have added or removed accounts since preparation. Those are few, so preparing again
+  // synchronously is cheap.
   const isOutdated = prepared.accounts?.ok === true && !prepared.accounts.value.isCurrent;
   const accounts = isOutdated ? atOnce(prepareAccounts(server, next)) : prepared.accounts;
   if (accounts?.ok === false) {
@@ -157,7 +165,10 @@ function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): re
   return accountChanges?.rerouted ?? [];
 }
 
-/** Applies each account's current imports and mappings, so it does not matter if the account changes between batches. */
+/**
+ * Applies each account's current imports and mappings, so it does not matter if the account changes
+ * between batches.
+ */
 function* reroute({ broker, system }: ReloadTarget, accounts: readonly Account[]): Gradual<void> {
   for (let start = 0; start < accounts.length; start += rerouteBatchSize) {
     const some = accounts.slice(start, start + rerouteBatchSize).filter(({ isOpen }) => isOpen);
@@ -195,7 +206,10 @@ function applyChange(server: ReloadTarget, change: ConfigChange): void {
   server.services.reload(change);
 }
 
-/** Runs configuration reloads one at a time, either spread over turns while the server keeps serving, or synchronously. */
+/**
+ * Runs configuration reloads one at a time, either spread over turns while the server keeps
+ * serving, or synchronously.
+ */
 export class ReloadQueue implements Service {
   readonly #reload: () => Gradual<void>;
   readonly #turns: JobQueue;
@@ -211,16 +225,18 @@ export class ReloadQueue implements Service {
   }
 
   /**
-   * Reloads synchronously. Throws ServerError if the new configuration is rejected; the old one then stays fully in effect. A
-   * reload that is already running detects the change and starts again.
+   * Reloads synchronously. Throws ServerError if the new configuration is rejected; the old one
+   * then stays fully in effect. A reload that is already running detects the change and starts
+   * again.
    */
   now(): void {
     atOnce(this.#reload());
   }
 
   /**
-   * Reloads in the background, and rejects where `now` throws. A running reload may have read the files before the caller changed
-   * them, so all callers that arrive meanwhile share the next reload.
+   * Reloads in the background, and rejects where `now` throws. A running reload may have read the
+   * files before the caller changed them, so all callers that arrive meanwhile share the next
+   * reload.
    */
   add(): Promise<void> {
     if (this.#running === null) {

@@ -1,5 +1,5 @@
-// Provides the read-only view of the running server used by monitoring endpoints, system events and system requests. Values are
-// collected from the server's modules on demand.
+// Provides the read-only view of the running server used by monitoring endpoints, system events and
+// system requests. Values are collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
@@ -278,7 +278,8 @@ export class ServerStatus implements ServerView {
       storage: resources.used.file,
       reservedMemory: resources.reserved.memory,
       reservedStorage: resources.reserved.file,
-      // Counted lazily: there may be very many accounts, and these stats are requested for every event.
+      // Counted lazily: there may be very many accounts, and these stats are requested for every
+      // event.
       get accounts(): number {
         return [...engine.accounts].filter(({ isEnabled }) => isEnabled).length;
       },
@@ -496,8 +497,8 @@ export class ServerStatus implements ServerView {
   }
 
   /**
-   * A queue group's weight on a link is not a message limit. Route interest has no sid, so tools identify it by the words of its
-   * RS+ line.
+   * A queue group's weight on a link is not a message limit. Route interest has no sid, so tools
+   * identify it by the words of its RS+ line.
    */
   #remoteInterest(detail: SubscriptionDetail): SubscriptionRecord {
     const { broker } = this.#from;
@@ -574,7 +575,10 @@ export class ServerStatus implements ServerView {
   }
 }
 
-/** Collects gateway status for monitoring: the inbound and outbound connections, and each account's remote interest. */
+/**
+ * Collects gateway status for monitoring: the inbound and outbound connections, and each account's
+ * remote interest.
+ */
 function gatewayStatus(
   gateways: Gateways,
   broker: Broker,

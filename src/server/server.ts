@@ -1,5 +1,5 @@
-// Defines the server, which creates and connects its modules, lists its services, and takes them through startup, lame duck mode
-// and shutdown.
+// Defines the server, which creates and connects its modules, lists its services, and takes them
+// through startup, lame duck mode and shutdown.
 
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
@@ -52,7 +52,10 @@ import { publishBacklogs } from "./shutdown-waits.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
-/** The runtime and the smaller WASM modules reserve between 4 and 5 GiB. The rest is a margin for the heap. */
+/**
+ * The runtime and the smaller WASM modules reserve between 4 and 5 GiB. The rest is a margin for
+ * the heap.
+ */
 const runtimeAddressBytes = 8 * 2 ** 30;
 
 export class Server implements RunningState {
@@ -86,7 +89,10 @@ export class Server implements RunningState {
   #lameDuck: LameDuck | null = null;
   #isStopping = false;
 
-  /** Throws StartError if the configured accounts are invalid. `readOptions` is called on every reload. */
+  /**
+   * Throws StartError if the configured accounts are invalid. `readOptions` is called on every
+   * reload.
+   */
   constructor(options: Options, host: Host, readOptions: (() => Gradual<Options>) | null = null) {
     this.host = host;
     this.clusterClock = new ClusterClock(host.clock);
@@ -131,7 +137,10 @@ export class Server implements RunningState {
     this.services = this.#listServices();
   }
 
-  /** Lists the services in the order in which they start, each with the stage of the shutdown in which it stops. */
+  /**
+   * Lists the services in the order in which they start, each with the stage of the shutdown in
+   * which it stops.
+   */
   #listServices(): Services {
     const { host, broker, tls } = this;
     return new Services([
@@ -168,7 +177,10 @@ export class Server implements RunningState {
     return this.#options;
   }
 
-  /** Null on a server that has never needed links. Reading one of the five parts below loads and creates them. */
+  /**
+   * Null on a server that has never needed links. Reading one of the five parts below loads and
+   * creates them.
+   */
   get links(): Links | null {
     return this.#links;
   }
@@ -242,8 +254,8 @@ export class Server implements RunningState {
   // --- start
 
   /**
-   * Resolves when the server accepts clients, which is immediately unless streams must be recovered first. Rejects with
-   * ServerError if startup fails, leaving nothing open.
+   * Resolves when the server accepts clients, which is immediately unless streams must be recovered
+   * first. Rejects with ServerError if startup fails, leaving nothing open.
    */
   async start(): Promise<void> {
     this.#announce();
@@ -295,7 +307,8 @@ export class Server implements RunningState {
       throw new StartError("reload", "there is no configuration file to reload");
     }
     return reload(this, readOptions, (next) => {
-      // The links are created with the former options, so that they apply this reload like any other.
+      // The links are created with the former options, so that they apply this reload like any
+      // other.
       if (hasLinks(next)) {
         this.#openLinks();
       }
@@ -375,7 +388,10 @@ export class Server implements RunningState {
     await this.#links?.drain.disconnectAll();
   }
 
-  /** Calls `next` when the pending work is done and the messages that it sent, such as acknowledgements, have been flushed. */
+  /**
+   * Calls `next` when the pending work is done and the messages that it sent, such as
+   * acknowledgements, have been flushed.
+   */
   #after(pending: Pending, next: () => void): void {
     if (pending === null) {
       next();
@@ -493,7 +509,10 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
   return built.value;
 }
 
-/** Retries once after a garbage collection, because the WASM memories of stopped servers may still occupy the address space. */
+/**
+ * Retries once after a garbage collection, because the WASM memories of stopped servers may still
+ * occupy the address space.
+ */
 function openFabric(host: Host, seed: number): WasmFabric {
   const { fabricModule, fabricBytes, memory } = host;
   for (let isRetry = false; ; isRetry = true) {

@@ -1,4 +1,5 @@
-// Defines the lifecycle that the parts of a server share, and the order in which they start and stop.
+// Defines the lifecycle that the parts of a server share, and the order in which they start and
+// stop.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -8,7 +9,10 @@ import type { ClusterName } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 
-/** The parts of the server that most services use. `options` changes with a reload, so it is read on each use. */
+/**
+ * The parts of the server that most services use. `options` changes with a reload, so it is read on
+ * each use.
+ */
 export interface ServerParts {
   readonly id: string;
   readonly name: string;
@@ -32,16 +36,22 @@ export interface ServiceStatus {
 export interface Service {
   /** The next service starts when this one is ready. Throws or rejects with ServerError. */
   start?(): Promise<void> | null | void;
-  /** Called for each change of a reload, when the new options are already in effect. Must not fail. */
+  /**
+   * Called for each change of a reload, when the new options are already in effect. Must not fail.
+   */
   reload?(change: ConfigChange): void;
   /** Enters lame duck mode. Clients are asked to leave when every service has drained. */
   drain?(): Promise<void> | null | void;
   /**
-   * The first step of the shutdown of a server with links: stops accepting connections and hands work over to other servers. The
-   * clients are disconnected when every service has done so. It may be called after `drain`.
+   * The first step of the shutdown of a server with links: stops accepting connections and hands
+   * work over to other servers. The clients are disconnected when every service has done so. It may
+   * be called after `drain`.
    */
   leave?(): Promise<void> | null | void;
-  /** Called while connections are still open, unless they have left. It may be called twice, after `drain`, or without `start`. */
+  /**
+   * Called while connections are still open, unless they have left. It may be called twice, after
+   * `drain`, or without `start`.
+   */
   stop?(): Promise<void> | null | void;
   /** Releases what the connections needed. Called once, after the broker has closed them. */
   close?(): void;
@@ -49,8 +59,8 @@ export interface Service {
 }
 
 /**
- * The stages of a shutdown. The system account announces it while the links are still up, and storage stops last, when no new
- * connection can arrive.
+ * The stages of a shutdown. The system account announces it while the links are still up, and
+ * storage stops last, when no new connection can arrive.
  */
 const stopStages = [
   "background",
@@ -64,7 +74,10 @@ const stopStages = [
 
 export type ServiceRow = readonly [service: Service, stopStage: (typeof stopStages)[number]];
 
-/** Services start in the order of their rows. They drain, leave, stop and close stage by stage, and within a stage in reverse order. */
+/**
+ * Services start in the order of their rows. They drain, leave, stop and close stage by stage, and
+ * within a stage in reverse order.
+ */
 export class Services {
   readonly inStartOrder: readonly Service[];
   readonly #inStopOrder: readonly Service[];
@@ -125,7 +138,10 @@ export function backgroundTask(create: () => Disposable): Service {
   };
 }
 
-/** A service that exists only in some configurations. Each step is skipped while `current` returns none. */
+/**
+ * A service that exists only in some configurations. Each step is skipped while `current` returns
+ * none.
+ */
 export function optionalService(current: () => Service | undefined): Required<Service> {
   return {
     start: () => current()?.start?.(),

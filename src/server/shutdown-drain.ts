@@ -1,5 +1,6 @@
-// Empties a server that is linked to others before it stops: first its clients, then the replies that pass through it, then the links
-// that it has accepted, and last the other links. Every step ends as soon as nothing is in flight, and has a time limit.
+// Empties a server that is linked to others before it stops: first its clients, then the replies
+// that pass through it, then the links that it has accepted, and last the other links. Every step
+// ends as soon as nothing is in flight, and has a time limit.
 
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
@@ -13,19 +14,39 @@ import type { HoldingService } from "./holding-service.ts";
 import type { Pending, ServerParts } from "./service.ts";
 import { until } from "./shutdown-waits.ts";
 
-/** A stopping server waits this long for its clients to leave, and then as long for its leaf nodes and inbound gateways. */
+/**
+ * A stopping server waits this long for its clients to leave, and then as long for its leaf nodes
+ * and inbound gateways.
+ */
 const maxDepartureMillis = 3500;
-/** A stopping server waits this long for the responses to requests that it has passed through a service import. */
+/**
+ * A stopping server waits this long for the responses to requests that it has passed through a
+ * service import.
+ */
 const maxResponseWaitMillis = 1000;
-/** A stopping server waits this long, plus a round trip, for the other servers to confirm that they have read its links. */
+/**
+ * A stopping server waits this long, plus a round trip, for the other servers to confirm that they
+ * have read its links.
+ */
 const maxFlushMillis = 300;
-/** A stopping server waits this long for the last messages of a link that moves, and for their release if they are held. */
+/**
+ * A stopping server waits this long for the last messages of a link that moves, and for their
+ * release if they are held.
+ */
 const maxLastInputMillis = 1000;
-/** The time that the streams of a leaf node get to acknowledge their last messages, if the next link may not carry the responses. */
+/**
+ * The time that the streams of a leaf node get to acknowledge their last messages, if the next link
+ * may not carry the responses.
+ */
 const lastResponsesMillis = 150;
-/** The time that a hub gets to pass a change of subscription interest on to its routes, which its PONG does not cover. */
+/**
+ * The time that a hub gets to pass a change of subscription interest on to its routes, which its
+ * PONG does not cover.
+ */
 const hubSpreadMillis = 100;
-/** A leaf node is assumed to be linked to another server after this time and so many round trips. */
+/**
+ * A leaf node is assumed to be linked to another server after this time and so many round trips.
+ */
 const minRelinkMillis = 200;
 const relinkRoundTrips = 7;
 
@@ -102,7 +123,10 @@ export class ShutdownDrain implements Disposable {
     }
   }
 
-  /** Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept new ones. */
+  /**
+   * Resolves when the clients, leaf nodes and inbound gateways have left. No listener may accept
+   * new ones.
+   */
   async disconnectAll(): Promise<void> {
     const { broker } = this.#deps;
     // A hub sends each API request to one server of a leaf cluster, and must now choose another.
@@ -138,12 +162,16 @@ export class ShutdownDrain implements Disposable {
     return this.#until(() => this.#departures?.isDone !== false, maxDepartureMillis);
   }
 
-  /** Held messages and the responses of imported services depend on this server even if their client has reconnected elsewhere. */
+  /**
+   * Held messages and the responses of imported services depend on this server even if their client
+   * has reconnected elsewhere.
+   */
   async #awaitResponses(): Promise<void> {
     const { broker, host, holding } = this.#deps;
     await this.#until(() => holding.holding.heldBytes === 0, maxStopHoldMillis);
     if (holding.holding.endImportedPulls()) {
-      // The statuses cross the import in this turn, and may be kept for clients that are still reconnecting.
+      // The statuses cross the import in this turn, and may be kept for clients that are still
+      // reconnecting.
       await this.#until(() => false, 1);
       await this.#disconnect([]);
     }
@@ -156,8 +184,9 @@ export class ShutdownDrain implements Disposable {
   }
 
   /**
-   * Resolves when the other servers have read everything. After the first round trip they no longer send messages for this server's
-   * former subscriptions. The second one covers the messages that arrived until then and were passed on.
+   * Resolves when the other servers have read everything. After the first round trip they no longer
+   * send messages for this server's former subscriptions. The second one covers the messages that
+   * arrived until then and were passed on.
    */
   flushLinks(): Pending {
     return this.isWanted ? this.#flush().then(async () => void (await this.#flush())) : null;
@@ -186,7 +215,10 @@ function openedOf(session: LinkSession): OpenConnection {
   return { session, connection: session.connection };
 }
 
-/** One link of each leaf cluster that has several. It leaves after the others, so that the cluster's API and queue groups stay reachable. */
+/**
+ * One link of each leaf cluster that has several. It leaves after the others, so that the cluster's
+ * API and queue groups stay reachable.
+ */
 function lastOfLeafClusters(links: readonly LinkSession[]): ReadonlySet<LinkSession> {
   const clusters = Map.groupBy(
     links.filter((link) => link instanceof LeafnodeSession).filter(({ isMovable }) => isMovable),

@@ -1,5 +1,6 @@
-// Imports the nats-server store in a `store_dir`, or only checks it. The original is opened for reading only. The import is
-// built under a temporary name and renamed when it is verified and durable, so the final directory is never partial.
+// Imports the nats-server store in a `store_dir`, or only checks it. The original is opened for
+// reading only. The import is built under a temporary name and renamed when it is verified and
+// durable, so the final directory is never partial.
 
 import { plural } from "../base/plural.ts";
 import { failureOf, ServerError } from "../base/server-error.ts";
@@ -138,8 +139,9 @@ export class StoreImport {
   }
 
   /**
-   * Returns a warning if the original is a mount point or a link to another volume, and null otherwise. In a container, the import
-   * would then be lost with the container, and the next one would silently import the old data again.
+   * Returns a warning if the original is a mount point or a link to another volume, and null
+   * otherwise. In a container, the import would then be lost with the container, and the next one
+   * would silently import the old data again.
    */
   volumeWarning(): string | null {
     const { host, directory } = this.#deps;
@@ -152,7 +154,10 @@ export class StoreImport {
     this.#isCancelled = true;
   }
 
-  /** Throws if nats-server has used the original since the import: each store then has data that the other lacks. */
+  /**
+   * Throws if nats-server has used the original since the import: each store then has data that the
+   * other lacks.
+   */
   requireUnchanged(): void {
     const before = readFingerprint(this.#deps.host, this.imported);
     const changes = changesBetween(before ?? {}, fingerprintOf(this.#store.deps, this.original));
@@ -387,7 +392,10 @@ export class StoreImport {
   }
 }
 
-/** Makes the import stop waiting for a server, given by its name or peer ID. Returns a description of it. Throws ServerError. */
+/**
+ * Makes the import stop waiting for a server, given by its name or peer ID. Returns a description
+ * of it. Throws ServerError.
+ */
 export function declareServerLost(
   host: Host,
   options: JetStreamOptions,

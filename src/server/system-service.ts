@@ -1,5 +1,5 @@
-// Connects the system account to the rest of the server: the events it receives, the requests it serves and the actions it can
-// trigger.
+// Connects the system account to the rest of the server: the events it receives, the requests it
+// serves and the actions it can trigger.
 
 import type { Account } from "../accounts/account.ts";
 import { globalAccountName } from "../accounts/account-registry.ts";
@@ -80,7 +80,10 @@ function channelOf({ broker, accounts, host }: SystemServiceDeps): SystemChannel
   };
 }
 
-/** The actions that the system account can request: reload, kick a client, and send a client a lame duck notice. */
+/**
+ * The actions that the system account can request: reload, kick a client, and send a client a lame
+ * duck notice.
+ */
 function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
   return {
     reload: async (respond) => {
@@ -199,7 +202,8 @@ export class SystemService implements Service {
       onNew: (other) => {
         this.#statistics.broadcast();
         if (runsJetStreamInOtherCluster(view, other)) {
-          // The server may be discovered before a gateway has reported whether its cluster shares our meta group.
+          // The server may be discovered before a gateway has reported whether its cluster shares
+          // our meta group.
           timers.after(evaluationMillis, () => {
             if (!this.#resources.disposed && this.#deps.keepsOwnStreams(other.cluster)) {
               const both = `JetStream is enabled on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
@@ -227,7 +231,10 @@ export class SystemService implements Service {
     return others;
   }
 
-  /** Called when a link to another server is established, so that the other server soon learns about this one. */
+  /**
+   * Called when a link to another server is established, so that the other server soon learns about
+   * this one.
+   */
   announce(): void {
     this.#statistics.start();
     this.#claims?.catchUpSoon();
@@ -238,7 +245,10 @@ export class SystemService implements Service {
     return this.#claims?.lookUp(account, timeoutMillis) ?? null;
   }
 
-  /** Adds the system service imports to each account. Call it again for accounts that are new or changed, or whose imports changed. */
+  /**
+   * Adds the system service imports to each account. Call it again for accounts that are new or
+   * changed, or whose imports changed.
+   */
   importIntoAccounts(concerned: Iterable<Account> = this.#deps.accounts.all): void {
     const { accounts, broker } = this.#deps;
     for (const account of concerned) {
@@ -277,8 +287,9 @@ function runsJetStreamInOtherCluster(
 }
 
 /**
- * Whether the account's JetStream requests may be served by another server, because JetStream is disabled or clustered here. This
- * applies to accounts with JetStream enabled, and to the global account if no others are defined.
+ * Whether the account's JetStream requests may be served by another server, because JetStream is
+ * disabled or clustered here. This applies to accounts with JetStream enabled, and to the global
+ * account if no others are defined.
  */
 function relaysJetStreamRequests(deps: SystemServiceDeps, { name, options }: Account): boolean {
   const { view, accounts, hasReplicas } = deps;

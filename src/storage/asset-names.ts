@@ -1,18 +1,26 @@
-// Converts account, stream and consumer names to directory names and back, escaping characters that a file system may reject. An
-// escaped name never starts with a dot, so such names are reserved for the server's own files.
+// Converts account, stream and consumer names to directory names and back, escaping characters that
+// a file system may reject. An escaped name never starts with a dot, so such names are reserved for
+// the server's own files.
 
 import { bytesAsLatin1, textOfLatin1 } from "../base/latin1-text.ts";
 
-/** The longest file name that common file systems accept, in bytes. The longest stream or consumer name has the same length. */
+/**
+ * The longest file name that common file systems accept, in bytes. The longest stream or consumer
+ * name has the same length.
+ */
 const maxDirectoryBytes = 255;
-/** A name that has one of these cannot be stored unescaped. No stream or consumer name has a dot, a slash or an asterisk. */
+/**
+ * A name that has one of these cannot be stored unescaped. No stream or consumer name has a dot, a
+ * slash or an asterisk.
+ */
 const needsEscapes = /^\.|[/*\0]/;
 const safe = /[A-Za-z0-9_$=@+,~-]/;
 const escapes = /%u([0-9A-F]{4})|%([0-9A-F]{2})/g;
 
 /**
- * If escaping makes a name too long, its bytes are used as they are, with `*` for `%`. Such a directory name has a character that
- * would have been escaped, so it cannot be taken for an escaped one.
+ * If escaping makes a name too long, its bytes are used as they are, with `*` for `%`. Such a
+ * directory name has a character that would have been escaped, so it cannot be taken for an escaped
+ * one.
  */
 function directoryOf(name: string, characters: string): string {
   const directory = escapedName(characters);

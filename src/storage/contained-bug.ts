@@ -1,5 +1,5 @@
-// Turns an exception in the background work of a log or journal into the reason for its failure, so that a broken invariant stops
-// that asset and not the process (decision 0045).
+// Turns an exception in the background work of a log or journal into the reason for its failure, so
+// that a broken invariant stops that asset and not the process (decision 0045).
 
 import { haltReason, traceUnlessFatal } from "../base/input-guard.ts";
 import { ServerError } from "../base/server-error.ts";

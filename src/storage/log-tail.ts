@@ -1,5 +1,5 @@
-// Rewrites the tail of a log after an unclean shutdown. Data after the position in the last sync marker may be readable from the
-// page cache without ever having reached the disk.
+// Rewrites the tail of a log after an unclean shutdown. Data after the position in the last sync
+// marker may be readable from the page cache without ever having reached the disk.
 
 import type { LogDeps } from "./log/log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./log/record.ts";
@@ -18,8 +18,8 @@ export interface RewrittenTail extends LogPosition {
 }
 
 /**
- * `mark` is the position in the last segment's last sync marker, if any; the log is certainly durable up to `known`. Returns null
- * if nothing had to be rewritten. Throws DiskError.
+ * `mark` is the position in the last segment's last sync marker, if any; the log is certainly
+ * durable up to `known`. Returns null if nothing had to be rewritten. Throws DiskError.
  */
 export function rewriteTail(
   deps: LogDeps,
@@ -46,7 +46,8 @@ export function rewriteTail(
 }
 
 /**
- * Finds the last sync marker in the earlier segments. A log that is rarely synced can fill whole segments without writing one.
+ * Finds the last sync marker in the earlier segments. A log that is rarely synced can fill whole
+ * segments without writing one.
  */
 function markBefore({ segments, reader }: SegmentList, known: LogPosition): LogPosition | null {
   const before = segments.filter(({ number }) => number > known.segment).slice(0, -1);

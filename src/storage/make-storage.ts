@@ -25,29 +25,46 @@ const blockCacheBytes = 1 << 26;
 /** The minimum growth of a log between two checkpoints. */
 const checkpointBytes = 1 << 26;
 /**
- * The size limit of the small-files journal, about 2,000 stored configurations. A much longer journal would slow down startup.
+ * The size limit of the small-files journal, about 2,000 stored configurations. A much longer
+ * journal would slow down startup.
  */
 const smallFilesBytes = 1 << 20;
 /** The size at which a redo file is retired. There are at most two. */
 const redoFileBytes = 1 << 24;
-/** Fewer logs and journals than this sync their own files, in parallel, which is faster than taking turns on the redo log. */
+/**
+ * Fewer logs and journals than this sync their own files, in parallel, which is faster than taking
+ * turns on the redo log.
+ */
 const minSharers = 4;
 /** A batch of this size is written and synced immediately, while more messages arrive. */
 const longBatchBytes = 1 << 20;
-/** A batch of this size, about a hundred small messages, is synced in the middle of a turn if no sync is running. */
+/**
+ * A batch of this size, about a hundred small messages, is synced in the middle of a turn if no
+ * sync is running.
+ */
 const partSyncBytes = 1 << 13;
 /**
- * A batch of this size starts a second, overlapping sync. Smaller batches become durable sooner by waiting for the running one.
+ * A batch of this size starts a second, overlapping sync. Smaller batches become durable sooner by
+ * waiting for the running one.
  */
 const secondSyncBytes = 1 << 16;
-/** The maximum number of open files, not counting those being synced. It is reduced if the file descriptor limit is low. */
+/**
+ * The maximum number of open files, not counting those being synced. It is reduced if the file
+ * descriptor limit is low.
+ */
 const maxCachedFiles = 512;
-/** The default maximum number of concurrent syncs. It is reduced if the file descriptor limit is low. */
+/**
+ * The default maximum number of concurrent syncs. It is reduced if the file descriptor limit is
+ * low.
+ */
 const maxSyncs = 256;
 /** Fractions of the file descriptor limit. The rest is left for clients. */
 const shareOfFiles = 1 / 4;
 const shareOfSyncs = 1 / 8;
-/** Descriptors reserved in addition to one per sync: for a write, a read and the most recently used file. */
+/**
+ * Descriptors reserved in addition to one per sync: for a write, a read and the most recently used
+ * file.
+ */
 const extraDescriptors = 3;
 /** The default interval at which data that was acknowledged without a sync is synced. */
 const relaxedSyncMillis = 1000;
@@ -64,7 +81,10 @@ export interface StorageOptions
   /** Given if other storage on the same disk shares the measurement. */
   readonly progress?: DiskProgress | undefined;
   readonly xxh64?: Host["xxh64"];
-  /** 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this interval. */
+  /**
+   * 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and
+   * data is synced at this interval.
+   */
   readonly syncIntervalMillis: number;
   /** The maximum number of concurrent syncs; 0 selects the default. */
   readonly maxConcurrentIo?: number;
@@ -133,7 +153,9 @@ export function makeStorage(options: StorageOptions): LogDeps {
   };
 }
 
-/** No sync may start while the group commit waits for a stalled disk, so that wait counts as one. */
+/**
+ * No sync may start while the group commit waits for a stalled disk, so that wait counts as one.
+ */
 function watched(queue: AwaitedQueue, progress: DiskProgress, clock: Host["clock"]): AwaitedQueue {
   return {
     get isStalled(): boolean {

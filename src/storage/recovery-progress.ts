@@ -1,4 +1,5 @@
-// Logs how far the recovery of a stream has got, so that an operator can tell a long start from a hung one.
+// Logs how far the recovery of a stream has got, so that an operator can tell a long start from a
+// hung one.
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";

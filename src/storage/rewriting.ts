@@ -1,6 +1,6 @@
-// Rewrites file ranges that may never have reached the disk. After a failed writeback the kernel marks the page as clean, and
-// later syncs report no error; only writing the page again makes it retry. All rewritten files are synced together before their
-// data is used.
+// Rewrites file ranges that may never have reached the disk. After a failed writeback the kernel
+// marks the page as clean, and later syncs report no error; only writing the page again makes it
+// retry. All rewritten files are synced together before their data is used.
 
 import { failureOf } from "../base/server-error.ts";
 import type { Disk, OnSynced } from "../ports/disk.ts";
@@ -29,7 +29,10 @@ export class Rewriting {
     this.#gate = gate;
   }
 
-  /** Writes a range again with its current contents. The caller must then call `syncLater`. Throws DiskError. */
+  /**
+   * Writes a range again with its current contents. The caller must then call `syncLater`. Throws
+   * DiskError.
+   */
   rewrite(path: string, from: number, to: number): void {
     const file = this.#files.file(path);
     const bytes = new Uint8Array(Math.min(stepBytes, Math.max(0, to - from)));
@@ -49,8 +52,8 @@ export class Rewriting {
   }
 
   /**
-   * Syncs the queued files. Calls `onDone` when each is durable or has had its failure reported, or immediately if there are
-   * none.
+   * Syncs the queued files. Calls `onDone` when each is durable or has had its failure reported, or
+   * immediately if there are none.
    */
   settle(directory: string, onDone: () => void): void {
     const unsynced = this.#unsynced;
@@ -59,7 +62,8 @@ export class Rewriting {
       onDone();
       return;
     }
-    // One sync of the volume is much faster than thousands of file syncs, but only a file's own sync reports its errors.
+    // One sync of the volume is much faster than thousands of file syncs, but only a file's own
+    // sync reports its errors.
     failureOf(() => this.#disk.syncVolumeNow(directory));
     let left = unsynced.length;
     for (const { path, onFailed } of unsynced) {

@@ -1,6 +1,7 @@
-// Replaces many small files durably with a single sync, by first appending their contents to a shared journal. The files are then
-// written without a sync, and startup rewrites any that differ from the journal. When the journal grows too long, its files are
-// synced one by one in the background and a new journal is started.
+// Replaces many small files durably with a single sync, by first appending their contents to a
+// shared journal. The files are then written without a sync, and startup rewrites any that differ
+// from the journal. When the journal grows too long, its files are synced one by one in the
+// background and a new journal is started.
 
 import { concatBytes, equalBytes, utf8Text } from "../base/bytes.ts";
 import { trampoline } from "../base/lists.ts";
@@ -14,14 +15,19 @@ import { journalPath } from "./file/journal-format.ts";
 import type { LogDeps } from "./log/log-deps.ts";
 
 const journalName = ".files";
-/** An entry starts with the lengths of its path and content (u32 each). The content length `gone` marks a deleted directory. */
+/**
+ * An entry starts with the lengths of its path and content (u32 each). The content length `gone`
+ * marks a deleted directory.
+ */
 const headBytes = 8;
 const gone = 0xffff_ffff;
 /** The entries that one turn copies to a new journal, or drops afterwards. */
 const stepEntries = 1024;
 /** A small-files journal of this size is rewritten even if many of its files are not synced yet. */
 const maxPostponedBytes = 64 * 1024 * 1024;
-/** A failed sync does not match, because a later sync would not prove that the files are durable. */
+/**
+ * A failed sync does not match, because a later sync would not prove that the files are durable.
+ */
 const noSpaceToWrite = /^(write|open) .*(ENOSPC|EDQUOT|no space left|quota exceeded)/i;
 
 interface Entry {
@@ -74,7 +80,10 @@ export class SmallFiles {
     this.#put({ path: this.#inside(path), content }, onDone);
   }
 
-  /** Writes the file before returning. It becomes durable no later than any subsequent replacement. Throws DiskError. */
+  /**
+   * Writes the file before returning. It becomes durable no later than any subsequent replacement.
+   * Throws DiskError.
+   */
   replaceSync(path: string, content: Uint8Array): void {
     replaceUnsynced(this.#deps, path, content);
     this.replace(path, content, (failure) => {
@@ -86,7 +95,8 @@ export class SmallFiles {
   }
 
   /**
-   * Updates the journal after the caller has replaced and synced a file itself, so that startup does not restore the old content.
+   * Updates the journal after the caller has replaced and synced a file itself, so that startup
+   * does not restore the old content.
    */
   renew(path: string, content: Uint8Array): void {
     const inside = this.#inside(path);
@@ -102,7 +112,10 @@ export class SmallFiles {
     return this.#entries.get(this.#inside(path)) !== undefined;
   }
 
-  /** Must be called before a directory is deleted; otherwise the next startup would recreate its files. */
+  /**
+   * Must be called before a directory is deleted; otherwise the next startup would recreate its
+   * files.
+   */
   forget(directory: string, onDone: OnReplaced): void {
     const path = this.#inside(directory);
     if (
@@ -118,8 +131,9 @@ export class SmallFiles {
   }
 
   /**
-   * Syncs all files and removes a journal that has no space to record a deletion. That needs no space, and leaves nothing to recreate
-   * the directory. Returns false if the journal is still needed.
+   * Syncs all files and removes a journal that has no space to record a deletion. That needs no
+   * space, and leaves nothing to recreate the directory. Returns false if the journal is still
+   * needed.
    */
   #dropFullJournal(deleted: string): boolean {
     const { disk, files } = this.#deps;
@@ -155,7 +169,10 @@ export class SmallFiles {
     this.#gone.delete(this.#inside(directory));
   }
 
-  /** Syncs all files together and removes the journal, so that manual edits made while the server is down are not overwritten. */
+  /**
+   * Syncs all files together and removes the journal, so that manual edits made while the server is
+   * down are not overwritten.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#settling?.promise;
@@ -270,7 +287,8 @@ export class SmallFiles {
     const { path, content } = entry;
     if (content !== null) {
       this.#entries.set(path, entry);
-      // A file created under a deleted directory belongs to a new directory, which must not be deleted.
+      // A file created under a deleted directory belongs to a new directory, which must not be
+      // deleted.
       for (const directory of directoriesAbove(path)) {
         this.#gone.delete(directory);
       }
@@ -281,7 +299,8 @@ export class SmallFiles {
   }
 
   /**
-   * Writes an entry's file. A failure is only logged: the entry is durable in the journal, and the next startup writes the file.
+   * Writes an entry's file. A failure is only logged: the entry is durable in the journal, and the
+   * next startup writes the file.
    */
   #write({ path, content }: Entry): void {
     if (content === null) {
@@ -326,7 +345,10 @@ export class SmallFiles {
     return found !== null && content !== null && equalBytes(found, content);
   }
 
-  /** Syncs the entries' files one at a time, to leave the disk available for other work, and then starts a new journal. */
+  /**
+   * Syncs the entries' files one at a time, to leave the disk available for other work, and then
+   * starts a new journal.
+   */
   #settle(entries: Entry[]): void {
     const settleNext = trampoline(() => {
       const entry = entries.pop();
@@ -339,7 +361,10 @@ export class SmallFiles {
     settleNext();
   }
 
-  /** If many files were replaced during the pass, copying them would take a long turn, so the journal stays until the next pass. */
+  /**
+   * If many files were replaced during the pass, copying them would take a long turn, so the
+   * journal stays until the next pass.
+   */
   #endPass(): void {
     const { changeBytes } = this.#journal;
     this.#settling?.resolve();
@@ -380,7 +405,10 @@ export class SmallFiles {
     replaceFile(this.#deps, directory, path.slice(at + 1), content, onDone, isWanted);
   }
 
-  /** The entries for a new journal: unfinished directory deletions, files that are not yet synced, and pending changes. */
+  /**
+   * The entries for a new journal: unfinished directory deletions, files that are not yet synced,
+   * and pending changes.
+   */
   #kept(): readonly Entry[] {
     return [
       ...[...this.#gone].map((path) => ({ path, content: null })),
@@ -419,7 +447,10 @@ function* decoded(bytes: Uint8Array): Iterable<Entry> {
   }
 }
 
-/** Maps file paths to values, with an index that finds the entries under any ancestor directory without scanning the others. */
+/**
+ * Maps file paths to values, with an index that finds the entries under any ancestor directory
+ * without scanning the others.
+ */
 export class ByDirectory<Value> {
   readonly #values: Map<string, Value> = new Map();
   readonly #within: Map<string, Set<string>> = new Map();

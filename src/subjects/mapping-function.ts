@@ -1,5 +1,5 @@
-// Parses one token of a subject mapping destination, such as `$1` or `{{partition(3,1)}}`, with the error messages of
-// nats-server. Checks against the source subject are in transform.ts.
+// Parses one token of a subject mapping destination, such as `$1` or `{{partition(3,1)}}`, with the
+// error messages of nats-server. Checks against the source subject are in transform.ts.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { trim } from "../base/trim.ts";
@@ -91,7 +91,10 @@ export function refusal(what: string, token: string): { ok: false; refusal: stri
   return refused(`${what} in ${token}`);
 }
 
-/** Maps "SplitFromleft" to "splitFromLeft". Returns "" for an invalid spelling such as "SPLITFROMLEFT". */
+/**
+ * Maps "SplitFromleft" to "splitFromLeft". Returns "" for an invalid spelling such as
+ * "SPLITFROMLEFT".
+ */
 function canonicalName(written: string): string {
   const name = namesByLowerCase.get(written.toLowerCase());
   if (name === undefined) {
@@ -196,7 +199,10 @@ function integerOf(text: string): number | null {
   return value === null ? null : Number(value);
 }
 
-/** Parses a bucket count. Values above the int32 maximum yield null; values below the minimum wrap to 32 bits. */
+/**
+ * Parses a bucket count. Values above the int32 maximum yield null; values below the minimum wrap
+ * to 32 bits.
+ */
 function countOf(text: string): number | null {
   const value = wholeOf(text);
   return value === null || value > largest32 ? null : Number(BigInt.asIntN(32, value));

@@ -1,9 +1,13 @@
-// Tests how two subject patterns relate: whether one is a subset of the other, or whether they overlap.
+// Tests how two subject patterns relate: whether one is a subset of the other, or whether they
+// overlap.
 
 import { hasWildcard } from "./subject.ts";
 import { anyTail, anyToken, tokenEnd, tokensOf } from "./tokens.ts";
 
-/** Whether every subject that `pattern` matches is matched by `of` too. A literal is a pattern of one subject. */
+/**
+ * Whether every subject that `pattern` matches is matched by `of` too. A literal is a pattern of
+ * one subject.
+ */
 export function isSubset(pattern: string, of: string): boolean {
   return isSubsetOfTokens(tokensOf(pattern), tokensOf(of));
 }
@@ -28,8 +32,8 @@ export function isSubsetOfTokens(inner: readonly string[], outer: readonly strin
 }
 
 /**
- * Returns whether some subject matches both patterns. Avoids allocating tokens, because it is called for many pairs and most
- * differ early.
+ * Returns whether some subject matches both patterns. Avoids allocating tokens, because it is
+ * called for many pairs and most differ early.
  */
 export function collide(first: string, second: string): boolean {
   if (first === second) {
@@ -57,7 +61,10 @@ export function collide(first: string, second: string): boolean {
   }
 }
 
-/** Returns the pattern of the subjects that match both of two valid patterns, or null if there are none. */
+/**
+ * Returns the pattern of the subjects that match both of two valid patterns, or null if there are
+ * none.
+ */
 export function intersection(first: string, second: string): string | null {
   if (!collide(first, second)) {
     return null;
@@ -93,7 +100,10 @@ function isSameToken(
   return same === length;
 }
 
-/** Returns whether the pattern matches a published subject. `*` and `>` in the subject are treated as literal tokens. */
+/**
+ * Returns whether the pattern matches a published subject. `*` and `>` in the subject are treated
+ * as literal tokens.
+ */
 export function matches(pattern: string, subject: string): boolean {
   const outer = tokensOf(pattern);
   const tokens = tokensOf(subject);

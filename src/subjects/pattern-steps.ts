@@ -1,13 +1,16 @@
-// Matches subject patterns one byte at a time, so that a walk of a subject tree can skip branches where no pattern can match. A
-// matcher state is a single number. Patterns with wildcards at the same positions share one byte trie and one state, so many
-// patterns cost little more than one.
+// Matches subject patterns one byte at a time, so that a walk of a subject tree can skip branches
+// where no pattern can match. A matcher state is a single number. Patterns with wildcards at the
+// same positions share one byte trie and one state, so many patterns cost little more than one.
 
 import { byteCharacter, utf8Bytes, utf8Length } from "../base/text.ts";
 import { anyTail, anyToken, separator, tokensOf } from "./tokens.ts";
 
 const dot = separator.charCodeAt(0);
 
-/** A node has three words: its first child, its next sibling, and its incoming byte combined with the flag bits below. */
+/**
+ * A node has three words: its first child, its next sibling, and its incoming byte combined with
+ * the flag bits below.
+ */
 const nodeWords = 3;
 const siblingWord = 1;
 const bitsWord = 2;
@@ -26,7 +29,9 @@ export const deadState: number = -1;
 export const anyByte: number = -1;
 export const noByte: number = -2;
 
-/** A state is twice a node's index, plus one if the node's wildcard has consumed at least one byte. */
+/**
+ * A state is twice a node's index, plus one if the node's wildcard has consumed at least one byte.
+ */
 export class PatternSteps {
   /** The initial states, one per trie. */
   readonly starts: readonly number[];

@@ -1,5 +1,6 @@
-// Maps subject patterns to values in a token trie. It finds the patterns that match a subject, cover a pattern or overlap one,
-// and detects overlaps without comparing every pair. Every traversal is iterative, because a subject may have any number of tokens.
+// Maps subject patterns to values in a token trie. It finds the patterns that match a subject,
+// cover a pattern or overlap one, and detects overlaps without comparing every pair. Every
+// traversal is iterative, because a subject may have any number of tokens.
 
 import { collide } from "./overlap.ts";
 import { isValidSubscription } from "./subject.ts";
@@ -24,10 +25,16 @@ interface Branch<Value> {
   readonly next: Branch<Value> | null;
 }
 
-/** The relation to search for: the two patterns overlap ("shares"), or the first is a subset of the second ("inside"). */
+/**
+ * The relation to search for: the two patterns overlap ("shares"), or the first is a subset of the
+ * second ("inside").
+ */
 type Relation = "shares" | "inside";
 
-/** A pattern may be added more than once, also with the same value. For the same contents, results have the same order. */
+/**
+ * A pattern may be added more than once, also with the same value. For the same contents, results
+ * have the same order.
+ */
 export class PatternTrie<Value> {
   readonly #root: Node<Value> = newNode();
 
@@ -88,7 +95,10 @@ export class PatternTrie<Value> {
     }
   }
 
-  /** Returns the values whose pattern matches a published subject. `*` and `>` in the subject are treated as literal tokens. */
+  /**
+   * Returns the values whose pattern matches a published subject. `*` and `>` in the subject are
+   * treated as literal tokens.
+   */
   match(subject: string): Value[] {
     // Most subjects that match nothing differ in their first token, and need not be split.
     const { any, tails, literals } = this.#root;
@@ -105,8 +115,8 @@ export class PatternTrie<Value> {
   }
 
   /**
-   * Like `match`, with the rules of MQTT: `>` also matches its parent level, and a leading wildcard does not match a subject that
-   * begins with $.
+   * Like `match`, with the rules of MQTT: `>` also matches its parent level, and a leading wildcard
+   * does not match a subject that begins with $.
    */
   matchTopic(subject: string): Value[] {
     if (this.isEmpty) {
@@ -165,8 +175,9 @@ export class PatternTrie<Value> {
 }
 
 /**
- * Returns the index of the first pattern that overlaps a later one, and the index of the first such later pattern. Returns null
- * if there is no overlap. Uses a binary search that tests each half as a whole.
+ * Returns the index of the first pattern that overlaps a later one, and the index of the first such
+ * later pattern. Returns null if there is no overlap. Uses a binary search that tests each half as
+ * a whole.
  */
 export function firstCollision(patterns: readonly string[]): readonly [number, number] | null {
   if (!PatternTrie.of(patterns).hasCollision) {
@@ -248,7 +259,10 @@ function reachesFurther({ tails, any, literals }: Node): boolean {
   return tails !== null || any !== null || literals !== null;
 }
 
-/** Collects the values of the patterns that match `tokens`. It allocates only where a literal and a `*` both match a token. */
+/**
+ * Collects the values of the patterns that match `tokens`. It allocates only where a literal and a
+ * `*` both match a token.
+ */
 function search<Value>(
   start: Node<Value>,
   tokens: readonly string[],
@@ -294,7 +308,10 @@ function collectAt<Value>(
   }
 }
 
-/** Returns the number of tokens before a final `>`, which stands for more subjects than a `*` covers. */
+/**
+ * Returns the number of tokens before a final `>`, which stands for more subjects than a `*`
+ * covers.
+ */
 function fixedCount(tokens: readonly string[]): number {
   return tokens.at(-1) === anyTail ? tokens.length - 1 : tokens.length;
 }
@@ -332,7 +349,10 @@ function relatesToItself(root: Node, relation: Relation): boolean {
   return false;
 }
 
-/** Returns whether a pattern under `first` has the relation to one under `second`. The paths to the two nodes already have it. */
+/**
+ * Returns whether a pattern under `first` has the relation to one under `second`. The paths to the
+ * two nodes already have it.
+ */
 function relate(first: Node, second: Node, relation: Relation): boolean {
   const isMutual = relation === "shares";
   const pairs: Node[] = [first, second];

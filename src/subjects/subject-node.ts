@@ -1,11 +1,13 @@
-// Defines the arena layout of the nodes of a subject radix tree. A leaf contains a subject's message count, its first and last
-// sequence, and the remaining bytes of the subject. A fork (inner node) contains a shared prefix and sorted children.
+// Defines the arena layout of the nodes of a subject radix tree. A leaf contains a subject's
+// message count, its first and last sequence, and the remaining bytes of the subject. A fork (inner
+// node) contains a shared prefix and sorted children.
 //
 // leaf   head | messages low | first low | last low | first high + messages high << 21 |
 //        last high | rest of the subject
 // fork   head | count, capacity << 16 | leaf that ends here | prefix | keys (sparse) | children
 //
-// The head contains the kind (2 bits), a leaf's stale flags for first and last (2 bits), and the length of the bytes.
+// The head contains the kind (2 bits), a leaf's stale flags for first and last (2 bits), and the
+// length of the bytes.
 
 export const leafKind = 1;
 export const sparseKind = 2;
@@ -107,7 +109,10 @@ export function keyIndexOf(bytes: Uint8Array, keys: number, count: number, byte:
   return low;
 }
 
-/** Returns the page offset of the word that references the child for `byte`, or -1 if there is no such child. */
+/**
+ * Returns the page offset of the word that references the child for `byte`, or -1 if there is no
+ * such child.
+ */
 export function childOffset(words: Uint32Array, at: number, byte: number): number {
   const head = (words[at | 0] ?? 0) | 0;
   const prefixEnd = ((at | 0) + forkWords + (((head >>> lengthShift) + 3) >>> 2)) | 0;
@@ -131,8 +136,8 @@ export function childOffset(words: Uint32Array, at: number, byte: number): numbe
 }
 
 /**
- * Skips the addition when `high` is 0, because the JIT compiler would treat the sum, and values derived from it, as floating
- * point.
+ * Skips the addition when `high` is 0, because the JIT compiler would treat the sum, and values
+ * derived from it, as floating point.
  */
 function joined(low: number, high: number): number {
   return high === 0 ? low : low + high * twoTo32;

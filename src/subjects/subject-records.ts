@@ -1,5 +1,5 @@
-// Creates and modifies the leaves and forks of a subject tree in an arena. A change may move a record, in which case the caller
-// must update the parent's reference to it.
+// Creates and modifies the leaves and forks of a subject tree in an arena. A change may move a
+// record, in which case the caller must update the parent's reference to it.
 
 import { WordArena } from "../base/word-arena.ts";
 import {
@@ -26,7 +26,10 @@ import {
 
 const byteValues = 256;
 
-/** Buffers the bytes of a record while it is rebuilt, because an allocation can move the arena's first page. */
+/**
+ * Buffers the bytes of a record while it is rebuilt, because an allocation can move the arena's
+ * first page.
+ */
 let scratch: Uint8Array = new Uint8Array(byteValues);
 
 export class SubjectRecords {
@@ -70,7 +73,10 @@ export class SubjectRecords {
     return leaf;
   }
 
-  /** Puts a fork above the record, and moves the record's first `shared` bytes to it. Returns the fork. */
+  /**
+   * Puts a fork above the record, and moves the record's first `shared` bytes to it. Returns the
+   * fork.
+   */
   split(record: number, shared: number): number {
     const length = this.#load(record, 0);
     const fork = this.#makeFork(shared, 2);
@@ -96,7 +102,9 @@ export class SubjectRecords {
     return childOffset(words, WordArena.offset(fork), byte);
   }
 
-  /** Adds a child for `byte`, which must not have one yet. Returns the fork, which may have moved. */
+  /**
+   * Adds a child for `byte`, which must not have one yet. Returns the fork, which may have moved.
+   */
   addChild(fork: number, byte: number, child: number): number {
     const count = countOf(this.#arena.wordsOf(fork), WordArena.offset(fork));
     const roomy = this.#isFull(fork) ? this.#withCapacity(fork, capacityFor(count + 1)) : fork;
@@ -121,7 +129,10 @@ export class SubjectRecords {
     return roomy;
   }
 
-  /** Removes the existing child for `byte`. Returns the fork, which may have moved and may be left with one child or none. */
+  /**
+   * Removes the existing child for `byte`. Returns the fork, which may have moved and may be left
+   * with one child or none.
+   */
   dropChild(fork: number, byte: number): number {
     const words = this.#arena.wordsOf(fork);
     const offset = WordArena.offset(fork);
@@ -139,12 +150,16 @@ export class SubjectRecords {
         words[children + at] = words[children + at + 1] ?? 0;
       }
     }
-    // Shrink with hysteresis, so that repeatedly adding and removing one subject does not reallocate the fork.
+    // Shrink with hysteresis, so that repeatedly adding and removing one subject does not
+    // reallocate the fork.
     const wanted = capacityFor(count + (count >>> 2) + 1);
     return wanted < capacityOf(words, offset) / 2 ? this.#withCapacity(fork, wanted) : fork;
   }
 
-  /** Merges a fork that has only one branch into that branch. Returns the record that takes its place, or the unchanged fork. */
+  /**
+   * Merges a fork that has only one branch into that branch. Returns the record that takes its
+   * place, or the unchanged fork.
+   */
   joined(fork: number): number {
     const words = this.#arena.wordsOf(fork);
     const offset = WordArena.offset(fork);
@@ -166,7 +181,10 @@ export class SubjectRecords {
     return this.#withBytes(child, 0, end);
   }
 
-  /** Copies a record's bytes, the suffix of a leaf or the prefix of a fork, to `scratch` at `offset`. Returns their end. */
+  /**
+   * Copies a record's bytes, the suffix of a leaf or the prefix of a fork, to `scratch` at
+   * `offset`. Returns their end.
+   */
   #load(record: number, offset: number): number {
     const length = this.length(record);
     if (offset + length > scratch.length) {
@@ -217,7 +235,9 @@ export class SubjectRecords {
     return made;
   }
 
-  /** Copies the tree under `root` to a new arena and discards the old arena. Returns the new root. */
+  /**
+   * Copies the tree under `root` to a new arena and discards the old arena. Returns the new root.
+   */
   compact(root: number): number {
     const old = this.#arena;
     this.#arena = new WordArena();
@@ -319,7 +339,8 @@ function sizeAt(words: Uint32Array, offset: number): number {
     : forkSize(lengthOf(head), capacityOf(words, offset));
 }
 
-// For the few bytes of a record, loops are faster than the typed arrays' own methods, and need no views.
+// For the few bytes of a record, loops are faster than the typed arrays' own methods, and need no
+// views.
 function copyShort(
   from: Uint8Array,
   start: number,

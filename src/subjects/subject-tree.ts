@@ -1,5 +1,5 @@
-// Maps literal subjects to their message count and their first and last sequence. It is a radix tree in an arena, so that
-// millions of subjects need no heap objects.
+// Maps literal subjects to their message count and their first and last sequence. It is a radix
+// tree in an arena, so that millions of subjects need no heap objects.
 
 import {
   type ByteSnapshot,
@@ -30,12 +30,17 @@ import { type SubjectVisit, WalkPosition, walkSubjects } from "./subject-walk.ts
 const sparseShare = 4;
 const smallArenaBytes = 1 << 20;
 
-/** A handle identifies a subject's entry and is valid until the next insert or remove. Handle 0 means not found. */
+/**
+ * A handle identifies a subject's entry and is valid until the next insert or remove. Handle 0
+ * means not found.
+ */
 export class SubjectTree {
   readonly #records: SubjectRecords = new SubjectRecords();
   #root = 0;
   #size = 0;
-  /** Caches the last subject looked up and its entry (0 if unknown), because lookups usually repeat. */
+  /**
+   * Caches the last subject looked up and its entry (0 if unknown), because lookups usually repeat.
+   */
   #known: TextBytes | null = null;
   #knownVersion = 0;
   #knownEntry = 0;
@@ -43,7 +48,10 @@ export class SubjectTree {
   readonly #decoded: SubjectEntry = new SubjectEntry();
   #decodedHandle = 0;
   readonly #key: TextBytes = new TextBytes();
-  /** The location of the reference to the current record: the parent record (0 for the root) and a word offset in its page. */
+  /**
+   * The location of the reference to the current record: the parent record (0 for the root) and a
+   * word offset in its page.
+   */
   #linkRecord = 0;
   #linkWord = 0;
 
@@ -145,7 +153,10 @@ export class SubjectTree {
     this.entry(handle).writeNumbers(words, WordArena.offset(handle), messages, first, last);
   }
 
-  /** Sets the flags that mark an entry's first and last sequence as stale. The tree only stores them. */
+  /**
+   * Sets the flags that mark an entry's first and last sequence as stale. The tree only stores
+   * them.
+   */
   setStale(handle: number, isFirstStale: boolean, isLastStale: boolean): void {
     const entry = this.entry(handle);
     if (entry.isFirstStale !== isFirstStale || entry.isLastStale !== isLastStale) {
@@ -163,7 +174,10 @@ export class SubjectTree {
     return new LowerBoundSearch(this.#records.arena, patterns, from).run(this.#root, maxNodes);
   }
 
-  /** Returns whether the tree is non-empty and every subject starts with this text. Only the root is examined. */
+  /**
+   * Returns whether the tree is non-empty and every subject starts with this text. Only the root is
+   * examined.
+   */
   allBegin(prefix: string | null): boolean {
     if (prefix === null || this.#root === 0) {
       return false;
@@ -173,14 +187,17 @@ export class SubjectTree {
   }
 
   /**
-   * Visits the subjects after the position in byte order, until `visit` returns false or the position allows no more. The visitor may
-   * update entries, but must not insert or remove any.
+   * Visits the subjects after the position in byte order, until `visit` returns false or the
+   * position allows no more. The visitor may update entries, but must not insert or remove any.
    */
   each(visit: SubjectVisit, position: WalkPosition = new WalkPosition()): void {
     walkSubjects(this.#records.arena, this.#root, null, visit, position);
   }
 
-  /** Like `each`, for the subjects that match any of the patterns. Visits each once, and skips branches that cannot match. */
+  /**
+   * Like `each`, for the subjects that match any of the patterns. Visits each once, and skips
+   * branches that cannot match.
+   */
   match(
     patterns: PatternSteps,
     visit: SubjectVisit,
@@ -202,7 +219,10 @@ export class SubjectTree {
     return joinedSnapshot([numberBytes(this.#root, this.#size), this.#records.arena.snapshot()]);
   }
 
-  /** Restores a snapshot into an empty tree. Only the page lengths are validated, so the data must be intact. */
+  /**
+   * Restores a snapshot into an empty tree. Only the page lengths are validated, so the data must
+   * be intact.
+   */
   *load(source: ByteSource): Gradual<boolean> {
     const [root, size] = [takeNumber(source), takeNumber(source)];
     if (root === null || size === null || !(yield* this.#records.arena.load(source))) {
@@ -294,7 +314,10 @@ export class SubjectTree {
     return this.#root;
   }
 
-  /** Inserts a fork above `record`, with the bytes that it shares with the new subject. Returns the new subject's entry. */
+  /**
+   * Inserts a fork above `record`, with the bytes that it shares with the new subject. Returns the
+   * new subject's entry.
+   */
   #split(record: number, shared: number, bytes: Uint8Array, at: number, end: number): number {
     const records = this.#records;
     const fork = records.split(record, shared);

@@ -1,5 +1,5 @@
-// Traverses a subject tree in byte order without modifying it, either completely or only along the branches that may match a set
-// of patterns.
+// Traverses a subject tree in byte order without modifying it, either completely or only along the
+// branches that may match a set of patterns.
 
 import { textAt, utf8Bytes } from "../base/text.ts";
 import { WordArena } from "../base/word-arena.ts";
@@ -18,7 +18,10 @@ import {
   terminalWord,
 } from "./subject-node.ts";
 
-/** Called for each subject; returning false ends the walk. The subject's string is only built if `subject.text` is read. */
+/**
+ * Called for each subject; returning false ends the walk. The subject's string is only built if
+ * `subject.text` is read.
+ */
 export type SubjectVisit = (handle: number, subject: SubjectBytes) => boolean | undefined;
 
 const byteValues = 256;
@@ -34,7 +37,10 @@ export class SubjectBytes {
     this.#after = after === "" ? null : utf8Bytes(after);
   }
 
-  /** True if every subject with the current prefix sorts before `#after`, so that the branch can be skipped. */
+  /**
+   * True if every subject with the current prefix sorts before `#after`, so that the branch can be
+   * skipped.
+   */
   get isBefore(): boolean {
     return this.#after !== null && this.#compareWith(this.#after) < 0;
   }
@@ -110,7 +116,10 @@ export class WalkPosition {
   }
 }
 
-/** Visits the subjects after the position that match one of the patterns, or all of them if that is null, and advances it. */
+/**
+ * Visits the subjects after the position that match one of the patterns, or all of them if that is
+ * null, and advances it.
+ */
 export function walkSubjects(
   arena: WordArena,
   root: number,
@@ -140,7 +149,10 @@ interface Level {
   prefetched: number;
 }
 
-/** A depth-first walk with its own stack, because the depth of the tree grows with the length of the subjects. */
+/**
+ * A depth-first walk with its own stack, because the depth of the tree grows with the length of the
+ * subjects.
+ */
 class Walk {
   readonly #arena: WordArena;
   /** Null if every subject matches. */
@@ -150,7 +162,10 @@ class Walk {
   readonly #position: WalkPosition;
   /** A stack of the live matcher states for each level of the current path. */
   readonly #states: number[];
-  /** The forks on the current path that have further children, up to `#depth`. The objects beyond that are reused. */
+  /**
+   * The forks on the current path that have further children, up to `#depth`. The objects beyond
+   * that are reused.
+   */
   readonly #levels: Level[] = [];
   #depth = 0;
 
@@ -180,12 +195,18 @@ class Walk {
     }
   }
 
-  /** Counts the node that was just entered, unless an earlier walk has passed it. Returns false if the walk must stop after it. */
+  /**
+   * Counts the node that was just entered, unless an earlier walk has passed it. Returns false if
+   * the walk must stop after it.
+   */
   #mayContinue(): boolean {
     return !this.#subject.isBehind || --this.#position.nodesLeft > 0;
   }
 
-  /** Returns false if the visitor ended the walk. The live states are at [from, to); deeper levels are stored after them. */
+  /**
+   * Returns false if the visitor ended the walk. The live states are at [from, to); deeper levels
+   * are stored after them.
+   */
   #enter(record: number, from: number, to: number): boolean {
     const words = this.#arena.wordsOf(record);
     const page = this.#arena.bytesOf(record);
@@ -256,7 +277,10 @@ class Walk {
     }
   }
 
-  /** Reads the first word of each child. In a large tree each is a cache miss, and the CPU overlaps those of one short loop. */
+  /**
+   * Reads the first word of each child. In a large tree each is a cache miss, and the CPU overlaps
+   * those of one short loop.
+   */
   #prefetch(words: Uint32Array, children: number, count: number): number {
     const arena = this.#arena;
     let heads = 0;
@@ -267,7 +291,10 @@ class Walk {
     return heads;
   }
 
-  /** Enters the fork's remaining children, until one of them is a fork too. Returns false if the walk has stopped. */
+  /**
+   * Enters the fork's remaining children, until one of them is a fork too. Returns false if the
+   * walk has stopped.
+   */
   #resume(level: Level): boolean {
     const { fork, from, to, length } = level;
     const words = this.#arena.wordsOf(fork);
@@ -300,7 +327,10 @@ class Walk {
     return true;
   }
 
-  /** Advances the states at [from, to) over the given bytes, stores the survivors at `to`, and returns their end index. */
+  /**
+   * Advances the states at [from, to) over the given bytes, stores the survivors at `to`, and
+   * returns their end index.
+   */
   #follow(page: Uint8Array, start: number, length: number, from: number, to: number): number {
     if (this.#steps === null) {
       return to + 1;

@@ -1,4 +1,5 @@
-// Validates the syntax of subjects and subject patterns. Permissions and reserved prefixes are checked elsewhere.
+// Validates the syntax of subjects and subject patterns. Permissions and reserved prefixes are
+// checked elsewhere.
 
 import type { TextBytes } from "../base/text-bytes.ts";
 import { anyTail, anyToken, tokenEnd } from "./tokens.ts";
@@ -7,12 +8,18 @@ const anyTokenByte = anyToken.charCodeAt(0);
 const anyTailByte = anyTail.charCodeAt(0);
 const space = /[\t\n\f\r ]/;
 
-/** Validates a subject or pattern in the configuration or an API: no empty token, no whitespace, `>` only at the end. */
+/**
+ * Validates a subject or pattern in the configuration or an API: no empty token, no whitespace, `>`
+ * only at the end.
+ */
 export function isValidSubject(subject: string): boolean {
   return isValidSubscription(subject) && !space.test(subject);
 }
 
-/** Validates the subject of a SUB. Like `isValidSubject`, but a token may contain any byte that the protocol parser accepts. */
+/**
+ * Validates the subject of a SUB. Like `isValidSubject`, but a token may contain any byte that the
+ * protocol parser accepts.
+ */
 export function isValidSubscription(subject: string): boolean {
   for (let start = 0; ; ) {
     const end = tokenEnd(subject, start);

@@ -1,4 +1,5 @@
-// Evaluates subscribe permissions: lists of allowed and denied patterns, each optionally limited to a queue group ("foo q1").
+// Evaluates subscribe permissions: lists of allowed and denied patterns, each optionally limited to
+// a queue group ("foo q1").
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { isSubset } from "./overlap.ts";
@@ -6,7 +7,8 @@ import { PatternTrie } from "./pattern-trie.ts";
 import { hasWildcard, isValidSubject } from "./subject.ts";
 
 /**
- * A permission entry such as "foo.* v1.>": a subject pattern and a queue name pattern. A null queue means the entry names none.
+ * A permission entry such as "foo.* v1.>": a subject pattern and a queue name pattern. A null queue
+ * means the entry names none.
  */
 export interface QueuePattern {
   readonly subject: string;
@@ -33,12 +35,18 @@ export function subjectsOfEntries(entries: readonly string[]): readonly string[]
 }
 
 export class SubscribeRules {
-  /** Null allows everything that is not denied. The values are queue patterns, or null for entries without one. */
+  /**
+   * Null allows everything that is not denied. The values are queue patterns, or null for entries
+   * without one.
+   */
   readonly #allow: PatternTrie<string | null> | null;
   readonly #deny: PatternTrie<string | null>;
   readonly #denied: readonly QueuePattern[];
 
-  /** Invalid entries are ignored, because the configuration rejects them earlier. An empty allow list allows everything. */
+  /**
+   * Invalid entries are ignored, because the configuration rejects them earlier. An empty allow
+   * list allows everything.
+   */
   constructor(allow: readonly string[] | null, deny: readonly string[]) {
     const allowed = parsedOf(allow ?? []);
     this.#denied = parsedOf(deny);
@@ -46,12 +54,18 @@ export class SubscribeRules {
     this.#deny = setOf(this.#denied);
   }
 
-  /** `queue` is "" for a plain subscription. If the allow list names queues for a subject, no other queue may be joined. */
+  /**
+   * `queue` is "" for a plain subscription. If the allow list names queues for a subject, no other
+   * queue may be joined.
+   */
   maySubscribe(subject: string, queue: string): boolean {
     return this.#isAllowed(subject, queue) && !this.#isDenied(subject, queue);
   }
 
-  /** Returns whether a permitted subscription could match denied subjects, so that its deliveries must be filtered. */
+  /**
+   * Returns whether a permitted subscription could match denied subjects, so that its deliveries
+   * must be filtered.
+   */
   needsDenyFilter(subject: string, queue: string): boolean {
     return (
       (queue !== "" || hasWildcard(subject)) &&
@@ -69,8 +83,9 @@ export class SubscribeRules {
   }
 
   /**
-   * An allow entry must cover the whole subscription: `foo.*` does not allow `foo.>`. nats-server does allow it, because it
-   * treats `>` as a literal token, but that would grant subjects that the list excludes.
+   * An allow entry must cover the whole subscription: `foo.*` does not allow `foo.>`. nats-server
+   * does allow it, because it treats `>` as a literal token, but that would grant subjects that the
+   * list excludes.
    */
   #isAllowed(subject: string, queue: string): boolean {
     if (this.#allow === null) {
@@ -83,7 +98,10 @@ export class SubscribeRules {
       : queues.length < named.length;
   }
 
-  /** Deny entries are matched with the subscription's wildcards as literal tokens, so denying `foo.*` also rejects `foo.>`. */
+  /**
+   * Deny entries are matched with the subscription's wildcards as literal tokens, so denying
+   * `foo.*` also rejects `foo.>`.
+   */
   #isDenied(subject: string, queue: string): boolean {
     return this.#deny
       .match(subject)

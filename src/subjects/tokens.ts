@@ -1,4 +1,5 @@
-// Splits a subject into its dot-separated tokens, or scans them without allocating an array. It does not validate the subject.
+// Splits a subject into its dot-separated tokens, or scans them without allocating an array. It
+// does not validate the subject.
 
 export const separator = ".";
 export const anyToken = "*";

@@ -1,5 +1,5 @@
-// Implements subject transforms, which rewrite a subject that matches a source pattern into a destination with mapping functions.
-// Weighted mappings are handled by the caller.
+// Implements subject transforms, which rewrite a subject that matches a source pattern into a
+// destination with mapping functions. Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
 import { fnvOfBytes } from "../base/fnv.ts";
@@ -69,7 +69,10 @@ export class SubjectTransform {
     return SubjectTransform.#parse(source, destination, random, false);
   }
 
-  /** Parses an import transform, which must be reversible: it may use only wildcard references, and must use all of them. */
+  /**
+   * Parses an import transform, which must be reversible: it may use only wildcard references, and
+   * must use all of them.
+   */
   static parseReversible(source: string, destination: string): TransformResult {
     return SubjectTransform.#parse(source, destination, xorshift(), true);
   }
@@ -122,12 +125,18 @@ export class SubjectTransform {
       : null;
   }
 
-  /** Rewrites a pattern or subject without checking it. The caller must know that the source covers it. */
+  /**
+   * Rewrites a pattern or subject without checking it. The caller must know that the source covers
+   * it.
+   */
   rewrite(subject: string): string {
     return this.#rewrite(tokensOf(subject));
   }
 
-  /** Returns the inverse transform, or null if functions other than wildcard references make it irreversible. */
+  /**
+   * Returns the inverse transform, or null if functions other than wildcard references make it
+   * irreversible.
+   */
   reversed(): SubjectTransform | null {
     const { subject, wildcards } = withoutPlaceholders(this.destination);
     let wildcard = 0;
@@ -173,7 +182,9 @@ export class SubjectTransform {
     }
   }
 
-  /** An index below 1 selects the subject's first token, which existing configurations may rely on. */
+  /**
+   * An index below 1 selects the subject's first token, which existing configurations may rely on.
+   */
   #wildcard(wildcard: number, tokens: readonly string[]): string {
     return tokens[this.#wildcardPositions[wildcard - 1] ?? 0] ?? "";
   }
@@ -187,7 +198,10 @@ export function withPlaceholders(pattern: string): string {
     .join(".");
 }
 
-/** Turns a destination such as `foo.$2.{{wildcard(1)}}` into its pattern, `foo.*.*`, and its wildcard indexes, [2, 1]. */
+/**
+ * Turns a destination such as `foo.$2.{{wildcard(1)}}` into its pattern, `foo.*.*`, and its
+ * wildcard indexes, [2, 1].
+ */
 export function withoutPlaceholders(destination: string): {
   readonly subject: string;
   readonly wildcards: readonly number[];
@@ -303,7 +317,10 @@ function mappingDestinationError(destination: string): string | null {
   return null;
 }
 
-/** `size` is in bytes. The token is returned unchanged unless the size is positive and less than its length. */
+/**
+ * `size` is in bytes. The token is returned unchanged unless the size is positive and less than its
+ * length.
+ */
 function cut(token: string, name: CutName, size: number): string {
   const bytes = utf8Bytes(token);
   if (size <= 0 || size >= bytes.length) {

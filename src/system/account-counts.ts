@@ -1,5 +1,5 @@
-// Publishes each account's connection count as a system event: on every change, every 30 seconds while it has connections, and on
-// request. The global account's count is not announced.
+// Publishes each account's connection count as a system event: on every change, every 30 seconds
+// while it has connections, and on request. The global account's count is not announced.
 
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { PendingTable } from "../base/pending-table.ts";

@@ -1,5 +1,5 @@
-// Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server that missed updates. It uses
-// system account requests that nats-server also sends and serves.
+// Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server
+// that missed updates. It uses system account requests that nats-server also sends and serves.
 
 import { backoffMillis } from "../base/backoff.ts";
 import { equalBytes } from "../base/bytes.ts";
@@ -27,7 +27,10 @@ interface PendingLookup {
 
 /** Number of JWTs sent per turn in reply to a PACK request. */
 const packBatchSize = 100;
-/** Delay before the first sync request, because a new link needs a moment to receive the other server's interest. */
+/**
+ * Delay before the first sync request, because a new link needs a moment to receive the other
+ * server's interest.
+ */
 const firstRetryMillis = 100;
 /** Retries stop once their delay reaches this value; the periodic sync takes over. */
 const maxRetryMillis = 2000;
@@ -35,7 +38,10 @@ const maxRetryMillis = 2000;
 const shortestIntervalMillis = 100;
 const accountToken = 3;
 const allName = "ALL";
-/** Marks a line of a PACK reply that contains a delete request. Servers that do not know it reject the line as an invalid account. */
+/**
+ * Marks a line of a PACK reply that contains a delete request. Servers that do not know it reject
+ * the line as an invalid account.
+ */
 const deletedPrefix = "-";
 
 export class ClaimsExchange implements Disposable {
@@ -74,7 +80,10 @@ export class ClaimsExchange implements Disposable {
     }
   }
 
-  /** Fetches an account's JWT from another server. Resolves with null if no server has it or none replies in time. */
+  /**
+   * Fetches an account's JWT from another server. Resolves with null if no server has it or none
+   * replies in time.
+   */
   lookUp(account: string, timeoutMillis: number): Promise<string | null> {
     const { channel, timers } = this.#deps;
     this.#last += 1;
@@ -93,7 +102,10 @@ export class ClaimsExchange implements Disposable {
     });
   }
 
-  /** Called when a link to another server is established, since either side may have JWTs that the other lacks. */
+  /**
+   * Called when a link to another server is established, since either side may have JWTs that the
+   * other lacks.
+   */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
       this.#requestLater(0);
@@ -112,7 +124,8 @@ export class ClaimsExchange implements Disposable {
   /** Requests all JWTs; one of the other servers replies. Returns the number of receivers. */
   #requestAll(): number {
     const { channel, store } = this.#deps;
-    // Leave the queue group while publishing, or this server might be chosen to answer its own request.
+    // Leave the queue group while publishing, or this server might be chosen to answer its own
+    // request.
     this.#responder?.[Symbol.dispose]();
     const reply = `${this.#inbox}${allName}`;
     const asked = channel.publish("$SYS.REQ.CLAIMS.PACK", store.digest(), { reply });
@@ -161,7 +174,10 @@ export class ClaimsExchange implements Disposable {
     }
   }
 
-  /** Replies with one message per account, then an empty one. A requester with the same digest gets only the empty message. */
+  /**
+   * Replies with one message per account, then an empty one. A requester with the same digest gets
+   * only the empty message.
+   */
   #pack({ reply, body }: PassingMessage): void {
     const { channel, store, timers } = this.#deps;
     if (reply === "") {

@@ -1,5 +1,6 @@
-// Serves the system account requests that update, list and delete account JWTs. It defines the subjects and the reply format, and
-// leaves the JWTs to the ClaimsStore. Every server sends its own reply.
+// Serves the system account requests that update, list and delete account JWTs. It defines the
+// subjects and the reply format, and leaves the JWTs to the ClaimsStore. Every server sends its own
+// reply.
 
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -20,7 +21,9 @@ export interface ClaimsStore {
   remove(request: string): Promise<ClaimsResponse>;
   /** False if the resolver only accepts updates and cannot list, delete or serve JWTs. */
   readonly storesJwts: boolean;
-  /** Whether the resolver stores all JWTs, so that other servers may request any account from it. */
+  /**
+   * Whether the resolver stores all JWTs, so that other servers may request any account from it.
+   */
   readonly knowsAll: boolean;
   /** Returns null for an unknown account. */
   lookup(account: string): string | null;
@@ -33,7 +36,10 @@ export interface ClaimsStore {
   merge(account: string, token: string): void;
   /** The accounts for which `deletionOf` may return a request. */
   listDeleted(): readonly string[];
-  /** The operator's request that deleted the account, or null if the account exists or no request is stored. */
+  /**
+   * The operator's request that deleted the account, or null if the account exists or no request is
+   * stored.
+   */
   deletionOf(account: string): string | null;
   /** Applies a deletion that another server has stored, unless the account's JWT is newer. */
   mergeDeletion(account: string, request: string): void;

@@ -1,5 +1,5 @@
-// Builds the `server` field of every event and reply that this server sends in the system account, and defines the error field of
-// replies.
+// Builds the `server` field of every event and reply that this server sends in the system account,
+// and defines the error field of replies.
 
 import { omitEmpty, sortedMap } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
@@ -15,7 +15,9 @@ export interface ReplyError {
   readonly description?: string;
 }
 
-/** Stamps carry a sequence number, so a subscriber to all of a server's messages can detect gaps. */
+/**
+ * Stamps carry a sequence number, so a subscriber to all of a server's messages can detect gaps.
+ */
 export class Stamps {
   readonly #view: Pick<SystemView, "identity" | "jetStreamStats">;
   readonly #clock: Clock;

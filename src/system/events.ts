@@ -1,5 +1,5 @@
-// Publishes system events for client connects, disconnects and authentication failures, and for this server's lame duck mode and
-// shutdown.
+// Publishes system events for client connects, disconnects and authentication failures, and for
+// this server's lame duck mode and shutdown.
 
 import type {
   ClosedConnectionRecord,
@@ -46,7 +46,10 @@ export class SystemEvents implements ConnectionListener {
     }
   }
 
-  /** Called when a connection has closed, is no longer counted in its account, and its subscriptions are removed. */
+  /**
+   * Called when a connection has closed, is no longer counted in its account, and its subscriptions
+   * are removed.
+   */
   onDisconnected(connection: ClosedConnectionRecord): void {
     this.#deps.counts.announceChange(connection.account);
     this.onRefusedClosed(connection);
@@ -149,7 +152,10 @@ function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): obj
   };
 }
 
-/** Rounds round-trip times for display: those below a millisecond are truncated to whole microseconds. */
+/**
+ * Rounds round-trip times for display: those below a millisecond are truncated to whole
+ * microseconds.
+ */
 export function roundedRttNanos(nanos: number): number {
   return nanos > micro && nanos < milli ? Math.floor(nanos / micro) * micro : nanos;
 }

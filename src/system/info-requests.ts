@@ -52,7 +52,10 @@ export class InfoRequests implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribe(subject, { deliver: handle }));
   }
 
-  /** Subscribes on this server only, because only the server that a client is connected to knows its identity. */
+  /**
+   * Subscribes on this server only, because only the server that a client is connected to knows its
+   * identity.
+   */
   #onHere(subject: string, handle: (message: PassingMessage) => void): void {
     this.#subscriptions.use(this.#deps.channel.subscribeHere(subject, { deliver: handle }));
   }
@@ -79,8 +82,8 @@ export class InfoRequests implements Disposable {
   }
 
   /**
-   * The request info header is only trusted for a request that came through a service import, where this server wrote it. A
-   * client that publishes directly could put anything in it.
+   * The request info header is only trusted for a request that came through a service import, where
+   * this server wrote it. A client that publishes directly could put anything in it.
    */
   #importedFrom(message: PassingMessage): RequesterDetails | undefined {
     return message.origin === noOrigin
@@ -131,7 +134,9 @@ function requestInfoOf(message: PassingMessage): OptionReader {
   return new OptionReader("ClientInfo", info);
 }
 
-/** Servers send queue names in base64. Returns null for no queue and undefined for invalid base64. */
+/**
+ * Servers send queue names in base64. Returns null for no queue and undefined for invalid base64.
+ */
 function queueOf(text: string): string | null | undefined {
   if (text === "") {
     return null;

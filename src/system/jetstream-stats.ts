@@ -1,4 +1,5 @@
-// Converts JetStream's configuration, usage and limits into the JSON fields of the server statistics and monitoring endpoints.
+// Converts JetStream's configuration, usage and limits into the JSON fields of the server
+// statistics and monitoring endpoints.
 
 import { nanosPerMilli } from "../base/time-units.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";

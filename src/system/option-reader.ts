@@ -1,5 +1,6 @@
-// Reads a system request's options from its JSON body, including the filters that select the servers which respond. Keys are
-// case-insensitive, and the error messages are those of Go's decoder.
+// Reads a system request's options from its JSON body, including the filters that select the
+// servers which respond. Keys are case-insensitive, and the error messages are those of Go's
+// decoder.
 
 import { utf8Text } from "../base/bytes.ts";
 import { type JsonValue, parseJsonText, syntaxErrorText } from "../formats/exact-json.ts";
@@ -79,7 +80,10 @@ export class OptionReader {
   }
 }
 
-/** Decides whether a request sent to all servers applies to this one, by its name, host, cluster, tags and domain filters. */
+/**
+ * Decides whether a request sent to all servers applies to this one, by its name, host, cluster,
+ * tags and domain filters.
+ */
 export function matchesServerFilter(identity: ServerIdentity, options: OptionReader): boolean {
   const isExact = options.flag("exact_match");
   const fits = (wanted: string, name: string): boolean =>

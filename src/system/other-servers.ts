@@ -1,5 +1,5 @@
-// Tracks the other servers, as learned from their system events, and each account's connection count on them. A server is
-// forgotten when it announces its shutdown or stays silent for too long.
+// Tracks the other servers, as learned from their system events, and each account's connection
+// count on them. A server is forgotten when it announces its shutdown or stays silent for too long.
 
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -82,7 +82,10 @@ export class OtherServers implements Disposable {
     return `$SYS._INBOX_.${this.#deps.serverId}`;
   }
 
-  /** Requests the account's connection counts from other servers. Called when it gets its first local connection. */
+  /**
+   * Requests the account's connection counts from other servers. Called when it gets its first
+   * local connection.
+   */
   askFor(account: string): void {
     const body = goJson({ server: this.#deps.stamps.next(), acc: account });
     this.#deps.channel.publish(`$SYS.REQ.ACCOUNT.${accountField(account)}.CONNS`, body, {

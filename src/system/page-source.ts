@@ -1,4 +1,5 @@
-// Defines how system requests obtain the same data as the HTTP monitoring endpoints. It is implemented in src/monitor.
+// Defines how system requests obtain the same data as the HTTP monitoring endpoints. It is
+// implemented in src/monitor.
 
 import type { OptionReader } from "./option-reader.ts";
 
@@ -29,6 +30,9 @@ export type PageReply =
   | { readonly kind: "silent" };
 
 export interface PageSource {
-  /** `account` is null for a request about the whole server. Invalid options are reported in `options.error`. */
+  /**
+   * `account` is null for a request about the whole server. Invalid options are reported in
+   * `options.error`.
+   */
   render(page: PageName, options: OptionReader, account: string | null): PageReply;
 }

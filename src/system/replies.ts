@@ -1,5 +1,5 @@
-// Sends the replies to system requests, with the server stamp and compressed on request. Only gzip is supported; a request that
-// accepts only other encodings gets a reply marked as `identity`.
+// Sends the replies to system requests, with the server stamp and compressed on request. Only gzip
+// is supported; a request that accepts only other encodings gets a reply marked as `identity`.
 
 import type { JobQueue } from "../base/scheduler.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -27,7 +27,10 @@ export interface ReplyContent {
 /** The part of a request that its reply depends on. */
 export type Request = Pick<PassingMessage, "subject" | "reply" | "headers" | "body">;
 
-/** What the publishers of events and the handlers of requests share. Each picks the parts that it uses. */
+/**
+ * What the publishers of events and the handlers of requests share. Each picks the parts that it
+ * uses.
+ */
 export interface SystemParts extends Pick<Host, "clock" | "timers"> {
   readonly channel: SystemChannel;
   readonly stamps: Stamps;
@@ -37,18 +40,23 @@ export interface SystemParts extends Pick<Host, "clock" | "timers"> {
 }
 
 /**
- * Defines access to the system account: an internal client in it, and a check for subscription interest.
+ * Defines access to the system account: an internal client in it, and a check for subscription
+ * interest.
  */
 export interface SystemChannel {
   /** Returns the number of receivers; each remote server counts as one. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
-   * Whether a receiver was too full for what was published. If so, `onWritable` is called once, when it drains or disconnects.
+   * Whether a receiver was too full for what was published. If so, `onWritable` is called once,
+   * when it drains or disconnects.
    */
   mustWait(onWritable: () => void): boolean;
   /** Disposing ends the subscription. */
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
-  /** Like `subscribe`, but not advertised to other servers. For requests that only this server may answer. */
+  /**
+   * Like `subscribe`, but not advertised to other servers. For requests that only this server may
+   * answer.
+   */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable;
   /** Whether the subject has any subscriber. Events without subscribers are not built. */
   hasInterest(subject: string): boolean;

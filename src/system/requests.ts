@@ -1,5 +1,5 @@
-// Serves $SYS.REQ.SERVER and $SYS.REQ.ACCOUNT requests: maps subjects to monitoring endpoints, applies the server filters and
-// wraps the replies. The content comes from the PageSource.
+// Serves $SYS.REQ.SERVER and $SYS.REQ.ACCOUNT requests: maps subjects to monitoring endpoints,
+// applies the server filters and wraps the replies. The content comes from the PageSource.
 
 import type { PassingMessage } from "../broker/message.ts";
 import type { Subscriber } from "../broker/subscriber.ts";

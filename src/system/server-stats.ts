@@ -1,5 +1,5 @@
-// Defines the plain records that describe this server and its accounts in events, system requests and monitoring endpoints. They
-// contain no secrets. Connection records are defined by the broker.
+// Defines the plain records that describe this server and its accounts in events, system requests
+// and monitoring endpoints. They contain no secrets. Connection records are defined by the broker.
 
 import type { MessageCount, SubscriptionRecord } from "../broker/connection/connection-record.ts";
 import type { LinkShare } from "../broker/connection/link-share.ts";
@@ -61,13 +61,19 @@ export interface AccountTraffic
   /** Client connections only. */
   readonly connections: number;
   readonly leafnodes: number;
-  /** The part of `received` and `sent` that a group of links carried. It is read on demand, because few callers need it. */
+  /**
+   * The part of `received` and `sent` that a group of links carried. It is read on demand, because
+   * few callers need it.
+   */
   readonly carriedBy?: (links: LinkGroup) => Pick<TrafficStats, "received" | "sent">;
 }
 
 /** A subscription in an account. */
 export interface InterestStats extends SubscriptionRecord {
-  /** The connection's account, which for a stream import differs from the account that owns the subscription. */
+  /**
+   * The connection's account, which for a stream import differs from the account that owns the
+   * subscription.
+   */
   readonly account: string;
   /** 0 for a subscription from inside the server. */
   readonly connectionId: number;

@@ -1,4 +1,5 @@
-// Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
+// Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on
+// request.
 
 import { backoffMillis } from "../base/backoff.ts";
 import { Timer } from "../base/timer.ts";
@@ -160,8 +161,8 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
 }
 
 /**
- * Splits traffic and error counters between clients and links to other servers, for monitoring endpoints and statistics. The
- * clients' count is the total minus the counts of the links.
+ * Splits traffic and error counters between clients and links to other servers, for monitoring
+ * endpoints and statistics. The clients' count is the total minus the counts of the links.
  */
 export function countsByKind(total: number, links: LinkCounts | undefined): object {
   const { route = 0, gateway = 0, leafnode = 0 } = links ?? {};

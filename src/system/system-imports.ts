@@ -1,5 +1,5 @@
-// Lists the services that the system account exports, and the implicit imports through which every other account can request
-// information about itself.
+// Lists the services that the system account exports, and the implicit imports through which every
+// other account can request information about itself.
 
 import { accountField } from "../protocol/account-field.ts";
 
@@ -28,7 +28,10 @@ export const systemExports: readonly SystemExport[] = [
   { subject: "$SYS.REQ.USER.*.INFO", responseType: "single", accountTokenPosition: 0 },
 ];
 
-/** The system account sends requests directly, and needs an import only for user info, to identify the requester. */
+/**
+ * The system account sends requests directly, and needs an import only for user info, to identify
+ * the requester.
+ */
 export function systemImportsOf(account: string, isSystem: boolean): readonly SystemImport[] {
   const own = `$SYS.REQ.USER.${accountField(account)}.INFO`;
   const user = { local: userInfo, remote: own, sharesRequester: true };
@@ -47,8 +50,8 @@ export function systemImportsOf(account: string, isSystem: boolean): readonly Sy
 
 export interface SystemImportTarget {
   /**
-   * Routes requests of `account` on `local` to `remote` in the system account, allowing multiple replies. `sharesRequester` adds
-   * the requester's identity to the request.
+   * Routes requests of `account` on `local` to `remote` in the system account, allowing multiple
+   * replies. `sharesRequester` adds the requester's identity to the request.
    */
   addSystemImport(account: string, local: string, remote: string, sharesRequester: boolean): void;
 }

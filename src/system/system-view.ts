@@ -1,5 +1,5 @@
-// Defines the server state that system events and requests can read, and the actions they can trigger. The server implements
-// both.
+// Defines the server state that system events and requests can read, and the actions they can
+// trigger. The server implements both.
 
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import type { PassingMessage } from "../broker/message.ts";

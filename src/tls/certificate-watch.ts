@@ -1,4 +1,5 @@
-// Checks every minute whether the certificate files on disk have been renewed, and warns about certificates that expire soon.
+// Checks every minute whether the certificate files on disk have been renewed, and warns about
+// certificates that expire soon.
 
 import { messageOrRethrow } from "../base/server-error.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
@@ -15,7 +16,10 @@ const warnDays = 14;
 export interface Renewable {
   /** The earliest expiry time of the certificates in use, or null if there are none. */
   readonly earliestExpiryMillis: number | null;
-  /** Reloads the files. Returns false if they are unchanged. Throws ServerError if they are unusable. */
+  /**
+   * Reloads the files. Returns false if they are unchanged. Throws ServerError if they are
+   * unusable.
+   */
   renew(): boolean;
 }
 
@@ -56,7 +60,10 @@ export class CertificateWatch implements Disposable {
     this.#warnOfExpiry();
   }
 
-  /** Logs an error once, on its second consecutive occurrence, because a certificate may be written shortly before its key. */
+  /**
+   * Logs an error once, on its second consecutive occurrence, because a certificate may be written
+   * shortly before its key.
+   */
   #warn(error: string): void {
     if (error !== this.#error) {
       this.#error = error;

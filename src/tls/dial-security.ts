@@ -1,5 +1,5 @@
-// Secures outgoing connections to other servers with TLS: it chooses the expected server name and checks pinned keys. The caller
-// decides when the handshake starts.
+// Secures outgoing connections to other servers with TLS: it chooses the expected server name and
+// checks pinned keys. The caller decides when the handshake starts.
 
 import { NetworkError } from "../base/server-error.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
@@ -10,13 +10,19 @@ import type { TlsSession } from "../ports/tls-session.ts";
 
 export interface DialTlsSettings {
   readonly settings: TlsSettings;
-  /** Hex SHA-256 digests of public keys. If the list is not empty, the other server's key must be in it. */
+  /**
+   * Hex SHA-256 digests of public keys. If the list is not empty, the other server's key must be in
+   * it.
+   */
   readonly pinnedKeys: readonly string[];
   readonly timeoutMillis: number;
   readonly checkPeer?: PeerCheck | null;
 }
 
-/** The error code for a failed handshake on an established connection. The message of such an error is complete as it is. */
+/**
+ * The error code for a failed handshake on an established connection. The message of such an error
+ * is complete as it is.
+ */
 export const tlsError = "ETLS";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
@@ -25,8 +31,8 @@ type Fail = (error: NetworkError) => void;
 const otherName = "ERR_TLS_CERT_ALTNAME_INVALID";
 
 /**
- * Wraps `open` so that it accepts only a peer with a pinned key; an empty list accepts every peer. The session keeps the check,
- * so that a reload can repeat it with the new list.
+ * Wraps `open` so that it accepts only a peer with a pinned key; an empty list accepts every peer.
+ * The session keeps the check, so that a reload can repeat it with the new list.
  */
 export function requirePinnedKey(
   pinnedKeys: () => readonly string[],
@@ -57,7 +63,10 @@ export function isAddress(host: string): boolean {
 export class DialSecurity {
   readonly #tls: Tls;
   readonly #terms: () => DialTlsSettings;
-  /** The first configured host name. Peers advertise bare IP addresses, so their certificates are checked against this name. */
+  /**
+   * The first configured host name. Peers advertise bare IP addresses, so their certificates are
+   * checked against this name.
+   */
   #commonName: string | null;
 
   /** `terms` is called for each handshake, because certificates may have been renewed. */

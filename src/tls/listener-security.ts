@@ -1,5 +1,5 @@
-// Applies the current TLS configuration of one listener: it selects the certificate for each client, rate-limits handshakes and
-// checks pinned keys.
+// Applies the current TLS configuration of one listener: it selects the certificate for each
+// client, rate-limits handshakes and checks pinned keys.
 
 import { assert } from "../base/assert.ts";
 import type { NetworkError } from "../base/server-error.ts";

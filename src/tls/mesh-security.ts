@@ -1,5 +1,5 @@
-// Secures routes and gateways with TLS. The handshake precedes all protocol traffic in both directions, and both sides present a
-// certificate.
+// Secures routes and gateways with TLS. The handshake precedes all protocol traffic in both
+// directions, and both sides present a certificate.
 
 import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
@@ -12,7 +12,10 @@ import type { ServerTls } from "./server-tls.ts";
 
 type Open = (socket: Socket, tls: TlsSession | null) => SocketHandlers;
 
-/** Returns the accept callback for a route or gateway listener. It calls `open` after the handshake, or at once without TLS. */
+/**
+ * Returns the accept callback for a route or gateway listener. It calls `open` after the handshake,
+ * or at once without TLS.
+ */
 export function acceptMeshPeer(
   { timers, log }: Pick<Host, "timers" | "log">,
   security: ListenerSecurity,
@@ -34,7 +37,9 @@ export interface PeerDialling {
   readonly configured: readonly LinkUrl[];
 }
 
-/** Returns a dialler for routes or gateways that starts with a TLS handshake if TLS is configured. */
+/**
+ * Returns a dialler for routes or gateways that starts with a TLS handshake if TLS is configured.
+ */
 export function meshDialler(
   { network, tls: port }: Pick<Host, "network" | "tls">,
   serverTls: ServerTls,

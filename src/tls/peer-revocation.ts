@@ -1,5 +1,5 @@
-// Gives TLS handshakes their revocation check. The OCSP code and its library are loaded only when a configuration enables
-// `ocsp_peer`, at startup or by a reload.
+// Gives TLS handshakes their revocation check. The OCSP code and its library are loaded only when a
+// configuration enables `ocsp_peer`, at startup or by a reload.
 
 import { messageOf } from "../base/server-error.ts";
 import type { Options } from "../config/options/options.ts";
@@ -45,7 +45,10 @@ export class PeerRevocation {
     return this.#verifier?.then(close, close) ?? null;
   }
 
-  /** Returns null if the block does not enable the check. A check that begins while the code is loading waits for it. */
+  /**
+   * Returns null if the block does not enable the check. A check that begins while the code is
+   * loading waits for it.
+   */
   checkFor(tls: TlsOptions | null, role: PeerRole): PeerCheck | null {
     const options = tls?.ocspPeer ?? null;
     return options && (async (chain) => (await this.#loadOnce()).check(chain, options, role));

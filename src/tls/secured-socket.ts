@@ -1,4 +1,5 @@
-// Runs the server side of a TLS handshake on a new connection before the connection is passed to its protocol handler.
+// Runs the server side of a TLS handshake on a new connection before the connection is passed to
+// its protocol handler.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";

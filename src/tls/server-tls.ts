@@ -1,5 +1,5 @@
-// Keeps the TLS credentials of all listeners, outgoing links and account server requests. They are read at start-up and again on
-// every reload, because certificates are renewed in place.
+// Keeps the TLS credentials of all listeners, outgoing links and account server requests. They are
+// read at start-up and again on every reload, because certificates are renewed in place.
 
 import { failureOf } from "../base/server-error.ts";
 import { sameValue } from "../config/diff/same-value.ts";
@@ -40,7 +40,9 @@ interface Read {
 }
 
 export class ServerTls implements Renewable {
-  /** The HTTPS monitoring listener, if there is one. It uses the certificate of the client listener. */
+  /**
+   * The HTTPS monitoring listener, if there is one. It uses the certificate of the client listener.
+   */
   pagesListener: HttpListener | null = null;
   httpGatewayListener: HttpListener | null = null;
   readonly clients: ListenerSecurity;
@@ -85,7 +87,10 @@ export class ServerTls implements Renewable {
     ];
   }
 
-  /** Reads the files that the options name, without applying them. Throws StartError if a file is missing or invalid. */
+  /**
+   * Reads the files that the options name, without applying them. Throws StartError if a file is
+   * missing or invalid.
+   */
   prepare(options: Options): PreparedTls {
     const read = readAll(options, this.#host);
     const isOther =
@@ -113,7 +118,8 @@ export class ServerTls implements Renewable {
   }
 
   /**
-   * Returns the settings for dialling another server. With null options, its certificate is verified against the system's CAs.
+   * Returns the settings for dialling another server. With null options, its certificate is
+   * verified against the system's CAs.
    */
   dialTlsSettings(options: DialTlsOptions | null): DialTlsSettings {
     const known = options === null ? undefined : this.#dialled.get(dialKey(options));

@@ -1,5 +1,5 @@
-// Reads and validates the files that a tls block names. During a reload the caller keeps the old credentials until the new ones
-// have been validated.
+// Reads and validates the files that a tls block names. During a reload the caller keeps the old
+// credentials until the new ones have been validated.
 
 import { assert } from "../base/assert.ts";
 import { DiskError } from "../base/server-error.ts";
@@ -48,7 +48,10 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   return { options, credentials };
 }
 
-/** Like `readCredentials`, for outgoing connections. They present the first configured certificate, if there is one. */
+/**
+ * Like `readCredentials`, for outgoing connections. They present the first configured certificate,
+ * if there is one.
+ */
 export function readClientCredential(
   options: DialTlsOptions | null,
   host: Sources,
@@ -62,7 +65,10 @@ export function readClientCredential(
 
 export type DialCredentials = ReadonlyMap<string, ClientCredential>;
 
-/** Reads the credentials for all dialled servers, keyed by `dialKey`. Throws StartError with code "tls". */
+/**
+ * Reads the credentials for all dialled servers, keyed by `dialKey`. Throws StartError with code
+ * "tls".
+ */
 export function readDialCredentials(options: Options, host: Sources): DialCredentials {
   const { cluster, gateway, leafnodes } = options;
   const all = [cluster, gateway, ...(gateway?.gateways ?? []), ...(leafnodes?.remotes ?? [])];
@@ -123,7 +129,10 @@ function errorAt({ location }: TlsOptions, message: string): StartError {
   return new StartError("tls", location === null ? message : `${location}: ${message}`);
 }
 
-/** Returns whether both have the same options and file contents, ignoring their location in the configuration file. */
+/**
+ * Returns whether both have the same options and file contents, ignoring their location in the
+ * configuration file.
+ */
 export function isSameSecurity(one: TlsCredentials | null, other: TlsCredentials | null): boolean {
   return comparable(one) === comparable(other);
 }

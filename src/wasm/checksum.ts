@@ -1,16 +1,22 @@
-// Computes checksums of byte ranges and of consecutive records, using a dedicated WASM module. A record begins with its total
-// length (u32, little-endian) and ends with its checksum (u64).
+// Computes checksums of byte ranges and of consecutive records, using a dedicated WASM module. A
+// record begins with its total length (u32, little-endian) and ends with its checksum (u64).
 
 import { type ChecksumExports, instantiateChecksum, unsigned } from "./module.ts";
 
-/** One instance per process is enough: it keeps no state between calls, and its memory is expensive to create. */
+/**
+ * One instance per process is enough: it keeps no state between calls, and its memory is expensive
+ * to create.
+ */
 const made: WeakMap<WebAssembly.Module, Checksum> = new WeakMap();
 
 /** Size of `room`, the part of the module's memory reserved for callers. */
 const roomBytes = 96 * 1024 * 1024;
 
 export class Checksum {
-  /** Memory for callers to allocate from. Bytes stored here are checksummed in place, without copying. */
+  /**
+   * Memory for callers to allocate from. Bytes stored here are checksummed in place, without
+   * copying.
+   */
   readonly room: Uint8Array<ArrayBuffer>;
   readonly #exports: ChecksumExports;
   readonly #window: Uint8Array;
@@ -53,7 +59,10 @@ export class Checksum {
     return sumView.getUint32(0, true);
   }
 
-  /** Writes the checksum of the first `length` bytes directly after them. For short headers: it creates no view of them. */
+  /**
+   * Writes the checksum of the first `length` bytes directly after them. For short headers: it
+   * creates no view of them.
+   */
   sealPrefix(view: DataView, length: number): void {
     for (let at = 0; at < length; at++) {
       this.#window[at] = view.getUint8(at);
@@ -81,13 +90,17 @@ export class Checksum {
   }
 
   /**
-   * The most bytes of this buffer that one call can process. Split longer runs between records, and use `of` for a longer record.
+   * The most bytes of this buffer that one call can process. Split longer runs between records, and
+   * use `of` for a longer record.
    */
   reachIn(bytes: Uint8Array): number {
     return bytes.buffer === this.#buffer ? Number.POSITIVE_INFINITY : this.#window.length;
   }
 
-  /** Writes the checksums of the records in bytes[start, end). The range must contain whole records and fit within `reachIn`. */
+  /**
+   * Writes the checksums of the records in bytes[start, end). The range must contain whole records
+   * and fit within `reachIn`.
+   */
   sealRecords(bytes: Uint8Array, start: number, end: number, salt: bigint): void {
     const length = end - start;
     if (bytes.buffer === this.#buffer) {
@@ -100,8 +113,8 @@ export class Checksum {
   }
 
   /**
-   * Returns the length of the prefix of bytes[start, end) that consists of whole records with valid checksums. The range must fit
-   * within `reachIn`.
+   * Returns the length of the prefix of bytes[start, end) that consists of whole records with valid
+   * checksums. The range must fit within `reachIn`.
    */
   checkRecords(bytes: Uint8Array, start: number, end: number, salt: bigint): number {
     const length = end - start;

@@ -1,4 +1,5 @@
-// Defines the handles by which TypeScript refers to the records of the fabric (fabric.ts), and the description of a subscription.
+// Defines the handles by which TypeScript refers to the records of the fabric (fabric.ts), and the
+// description of a subscription.
 
 import type { Brand } from "../base/brand.ts";
 

@@ -1,7 +1,8 @@
-// Defines the interface of the fabric, the server's hot path: slots (connections), accounts, interest, permissions, outboxes
-// (per-connection output buffers) and handoff rows (messages passed to TypeScript). WasmFabric implements it over assembly/, and
-// the plain TypeScript twin in test/reference must produce the same bytes.
-// The fabric has no access to sockets, JSON, configuration or a clock.
+// Defines the interface of the fabric, the server's hot path: slots (connections), accounts,
+// interest, permissions, outboxes (per-connection output buffers) and handoff rows (messages passed
+// to TypeScript). WasmFabric implements it over assembly/, and the plain TypeScript twin in
+// test/reference must produce the same bytes. The fabric has no access to sockets, JSON,
+// configuration or a clock.
 
 import type { Answers } from "../base/answers.ts";
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
@@ -21,24 +22,36 @@ import type { LinkKind, Links } from "./fabric-links.ts";
 import type { PendingOp } from "./fabric-ops.ts";
 import type { FieldGuard } from "./field-guard.ts";
 
-/** Why `ingest` or `resume` returned. Handoff rows may be pending after any outcome and must always be routed first. */
+/**
+ * Why `ingest` or `resume` returned. Handoff rows may be pending after any outcome and must always
+ * be routed first.
+ */
 export const outcome = {
   /** All input was consumed. An incomplete operation is buffered in the slot. */
   done: 0,
-  /** Pending rows must be routed before parsing continues (a PING follows, or the row table is nearly full). Then resume. */
+  /**
+   * Pending rows must be routed before parsing continues (a PING follows, or the row table is
+   * nearly full). Then resume.
+   */
   rows: 1,
   /** An operation needs a decision: read `op`, handle it, then resume. */
   op: 2,
   /** Enough bytes are pending in outboxes: flush, then resume. */
   flush: 3,
-  /** A receiver (`stalledBy`) is full but making progress: call `saveInput`, pause reading, and resume when it has drained. */
+  /**
+   * A receiver (`stalledBy`) is full but making progress: call `saveInput`, pause reading, and
+   * resume when it has drained.
+   */
   stalled: 4,
   /** The first publish since `beginMetering` is next: call `takeInput`. */
   beforePublish: 5,
 } as const;
 export type Outcome = (typeof outcome)[keyof typeof outcome];
 
-/** Messages for internal subscribers, in order. Ranges refer to `bytes` and are valid until `clearRows` or the next `ingest`. */
+/**
+ * Messages for internal subscribers, in order. Ranges refer to `bytes` and are valid until
+ * `clearRows` or the next `ingest`.
+ */
 export interface HandoffRows {
   readonly count: number;
   readonly bytes: Uint8Array;
@@ -63,16 +76,20 @@ export interface HandoffRows {
   displayStart(row: number): number;
   displayLength(row: number): number;
   /**
-   * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong to the same subscription, have at most
-   * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). All or
-   * none of them have headers, and all or none have a message id. A header block has no status, and its lines end in CRLF. Except
-   * for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O", "Nmqt" or "Midg", which streams may interpret.
-   * No subject has a wildcard token.
+   * Counts the rows, from this one and up to `max`, that a stream can store as one run. They belong
+   * to the same subscription, have at most `longest` bytes of headers and body, and have a plain
+   * reply subject (not a fast batch reply, which ends in ".$FI"). All or none of them have headers,
+   * and all or none have a message id. A header block has no status, and its lines end in CRLF.
+   * Except for one "Nats-Msg-Id: " followed by the id, no line begins with "Nats", "KV-O", "Nmqt"
+   * or "Midg", which streams may interpret. No subject has a wildcard token.
    */
   plainRows(row: number, longest: number, max: number): number;
   /** Whether a row that `plainRows` has counted has the subject of the row before it in the run. */
   repeatsSubject(row: number): boolean;
-  /** The message id within the header block of a row that `plainRows` has counted. A length of 0 means none. */
+  /**
+   * The message id within the header block of a row that `plainRows` has counted. A length of 0
+   * means none.
+   */
   idOffset(row: number): number;
   idLength(row: number): number;
   /**
@@ -82,10 +99,12 @@ export interface HandoffRows {
    */
   plainGets(row: number, prefixLength: number, max: number): number;
   /**
-   * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain acknowledgements on this row's
-   * subscription: without a reply subject, with an empty body or "+ACK", and for a stream sequence from 1 up to `below`. The
-   * subject's numeric tokens start after `prefixLength` bytes; the first three must have at most 15 digits and end in a dot. Returns
-   * the number of such rows, which may be 0, and leaves their stream sequences in `acknowledged`.
+   * Parses the consecutive rows, from this one and up to `maxBatchMessages`, that are plain
+   * acknowledgements on this row's subscription: without a reply subject, with an empty body or
+   * "+ACK", and for a stream sequence from 1 up to `below`. The subject's numeric tokens start
+   * after `prefixLength` bytes; the first three must have at most 15 digits and end in a dot.
+   * Returns the number of such rows, which may be 0, and leaves their stream sequences in
+   * `acknowledged`.
    */
   readAcks(row: number, prefixLength: number, below: number): number;
   /** Valid until the next `readAcks` or `Fabric.deliverBatch`. */
@@ -104,7 +123,10 @@ export interface SlotOptions {
   readonly headers: boolean;
   /** The client wants a 503 status when a request has no responders (requires headers). */
   readonly noResponders: boolean;
-  /** Every SUB becomes opKind.subscribe (needed for subscribe permissions, stream imports, JWT limits and so on). */
+  /**
+   * Every SUB becomes opKind.subscribe (needed for subscribe permissions, stream imports, JWT
+   * limits and so on).
+   */
   readonly decidesSubscriptions: boolean;
   /** The first PING becomes opKind.firstPing. */
   readonly reportsFirstPing: boolean;
@@ -127,13 +149,20 @@ export interface PermissionsSpec {
    * everything that is not denied.
    */
   readonly subscribeAllow?: readonly string[] | null;
-  /** allow_responses: how many times, and for how long, the client may publish to a reply subject that it received. */
+  /**
+   * allow_responses: how many times, and for how long, the client may publish to a reply subject
+   * that it received.
+   */
   readonly responses: { readonly max: number; readonly millis: number } | null;
-  /** A client's publishes to these subjects become opKind.traced. Without `inboxes`, that applies only to subjects under `$JS.`. */
+  /**
+   * A client's publishes to these subjects become opKind.traced. Without `inboxes`, that applies
+   * only to subjects under `$JS.`.
+   */
   readonly inspected?: readonly string[];
   /**
-   * Is set for a confined user, whose publish also becomes opKind.traced if it has a reply subject that these patterns do not match,
-   * if it is part of a fast batch, or if its header block contains `Nats-`.
+   * Is set for a confined user, whose publish also becomes opKind.traced if it has a reply subject
+   * that these patterns do not match, if it is part of a fast batch, or if its header block
+   * contains `Nats-`.
    */
   readonly inboxes?: readonly string[] | null;
 }
@@ -149,15 +178,21 @@ export interface SubscribeOptions {
   /** Further patterns not to deliver: the deny rules that name this subscription's queue group. */
   readonly alsoDenied?: readonly string[];
   /**
-   * If set, messages become handoff rows with this receiver number instead of MSG frames, and only their bodies are counted. A
-   * slot has one such number. The rows of a shadow name its primary.
+   * If set, messages become handoff rows with this receiver number instead of MSG frames, and only
+   * their bodies are counted. A slot has one such number. The rows of a shadow name its primary.
    */
   readonly receiver?: number;
 }
 
-/** Selects a page of at most `max` of a slot's own subscriptions, excluding shadows, for incremental listing. */
+/**
+ * Selects a page of at most `max` of a slot's own subscriptions, excluding shadows, for incremental
+ * listing.
+ */
 export interface SubscriptionPage {
-  /** The last subscription of the previous page, which may since have been removed; null for the first page. */
+  /**
+   * The last subscription of the previous page, which may since have been removed; null for the
+   * first page.
+   */
   readonly after: SubscriptionDetail | null;
   /** Number of subscriptions listed so far, including `after`. */
   readonly listed: number;
@@ -181,7 +216,9 @@ export interface AccountCounters extends TrafficCounters {
 
 /** The origin of a subscription, which determines the links it is advertised on. */
 export const interestSource = {
-  /** Clients, internal subscribers and their shadows in other accounts. Advertised on every link. */
+  /**
+   * Clients, internal subscribers and their shadows in other accounts. Advertised on every link.
+   */
   local: 0,
   /** Interest received from other servers, by the kind of link (`linkKind`). */
   route: 1,
@@ -189,8 +226,9 @@ export const interestSource = {
   leaf: 3,
   hub: 4,
   /**
-   * A service import, in the importing account. It is advertised on leaf node links only, and receives nothing from routes
-   * and gateways: the server where a message enters the cluster has applied the import already.
+   * A service import, in the importing account. It is advertised on leaf node links only, and
+   * receives nothing from routes and gateways: the server where a message enters the cluster has
+   * applied the import already.
    */
   serviceImport: 5,
   /** Internal subscriptions for this server only. Never advertised. */
@@ -202,7 +240,10 @@ export type InterestSource = (typeof interestSource)[keyof typeof interestSource
 /** The `interestSource` values allowed for internal subscriptions. */
 export type InternalSource = 0 | 1 | 5 | 6 | 7;
 
-/** The current state of interest that changed. Changes to one subject within a turn are merged, and may cancel out. */
+/**
+ * The current state of interest that changed. Changes to one subject within a turn are merged, and
+ * may cancel out.
+ */
 export interface InterestChange {
   readonly account: AccountIndex;
   /** As subscribed to, wildcards included. */
@@ -210,9 +251,15 @@ export interface InterestChange {
   /** "" is none. */
   readonly queue: string;
   readonly source: InterestSource;
-  /** The number of members of the queue group. Without a group, 1 if there is any subscription, otherwise 0. */
+  /**
+   * The number of members of the queue group. Without a group, 1 if there is any subscription,
+   * otherwise 0.
+   */
   readonly weight: number;
-  /** Changes were lost, possibly in other accounts. The other fields are then meaningless, and all interest must be rescanned. */
+  /**
+   * Changes were lost, possibly in other accounts. The other fields are then meaningless, and all
+   * interest must be rescanned.
+   */
   readonly isIncomplete: boolean;
 }
 
@@ -239,7 +286,10 @@ export interface MemoryStatistics {
 
 export interface PublishOptions {
   readonly account: AccountIndex;
-  /** The slot on whose behalf the message is published (its echo and 503 settings apply), or noSlot. A route counts as noSlot. */
+  /**
+   * The slot on whose behalf the message is published (its echo and 503 settings apply), or noSlot.
+   * A route counts as noSlot.
+   */
   readonly origin: SlotIndex;
   readonly subject: string;
   /** "" is none. */
@@ -254,11 +304,20 @@ export interface PublishOptions {
 export interface Fabric {
   // --- accounts
   openAccount(): AccountIndex;
-  /** The account must have no subscriptions and no slots. Its pending replies (`openAnswers`) are dropped. */
+  /**
+   * The account must have no subscriptions and no slots. Its pending replies (`openAnswers`) are
+   * dropped.
+   */
   closeAccount(account: AccountIndex): void;
-  /** Publishes of clients to subjects matching these patterns become opKind.mapped. Replaces the set. */
+  /**
+   * Publishes of clients to subjects matching these patterns become opKind.mapped. Replaces the
+   * set.
+   */
   setMappedSubjects(account: AccountIndex, patterns: readonly string[]): void;
-  /** Publishes become opKind.traced on `confined` if the permissions have `inboxes`, and on `restricted` with other permissions. */
+  /**
+   * Publishes become opKind.traced on `confined` if the permissions have `inboxes`, and on
+   * `restricted` with other permissions.
+   */
   setInspectedSubjects(
     account: AccountIndex,
     restricted: readonly string[],
@@ -266,7 +325,10 @@ export interface Fabric {
   ): void;
   /** Whether HPUBs with `traceparent` among their headers become opKind.traced, too. */
   setTracesParents(account: AccountIndex, isOn: boolean): void;
-  /** Whether HPUBs with `Nmqtt-Retain` among their headers become opKind.traced, too, in every account. */
+  /**
+   * Whether HPUBs with `Nmqtt-Retain` among their headers become opKind.traced, too, in every
+   * account.
+   */
   setReportsRetained(isOn: boolean): void;
   accountCounters(account: AccountIndex): AccountCounters;
   /** The part of an account's traffic that links of one kind carried. */
@@ -278,21 +340,32 @@ export interface Fabric {
   /** Replaces a slot's options; its subscriptions stay. */
   setSlotOptions(slot: SlotIndex, options: SlotOptions): void;
   /**
-   * Stops all delivery to the slot. Returns false if it has too many subscriptions to remove in one call; call again, and use the
-   * slot for nothing else, until it returns true.
+   * Stops all delivery to the slot. Returns false if it has too many subscriptions to remove in one
+   * call; call again, and use the slot for nothing else, until it returns true.
    */
   closeSlot(slot: SlotIndex): boolean;
-  /** Stops all delivery to the slot unless all of it is diverted. Its subscriptions stay advertised. Only `closeSlot` may follow. */
+  /**
+   * Stops all delivery to the slot unless all of it is diverted. Its subscriptions stay advertised.
+   * Only `closeSlot` may follow.
+   */
   silenceSlot(slot: SlotIndex): void;
   slotCounters(slot: SlotIndex): SlotCounters;
   totals(): AccountCounters;
-  /** The queue members of an avoided slot get a message only if no other member takes it. Plain subscriptions are not affected. */
+  /**
+   * The queue members of an avoided slot get a message only if no other member takes it. Plain
+   * subscriptions are not affected.
+   */
   setAvoided(slot: SlotIndex, isAvoided: boolean): void;
   /** While set, the next PONG becomes opKind.pong. */
   awaitPong(slot: SlotIndex, isAwaited: boolean): void;
-  /** Makes a client slot stop once with outcome.beforePublish, and count its consumer deliveries. */
+  /**
+   * Makes a client slot stop once with outcome.beforePublish, and count its consumer deliveries.
+   */
   beginMetering(slot: SlotIndex): void;
-  /** The number of messages with a reply subject under `$JS.` that a metered slot has received since the previous call. */
+  /**
+   * The number of messages with a reply subject under `$JS.` that a metered slot has received since
+   * the previous call.
+   */
   takeConsumerDeliveries(slot: SlotIndex): number;
 
   // --- permissions
@@ -301,34 +374,47 @@ export interface Fabric {
   closePermissions(permissions: PermissionsRef): void;
 
   // --- bytes in
-  /** Processes a chunk read from a socket. Never call it while the slot has saved input or has not been resumed to outcome.done. */
+  /**
+   * Processes a chunk read from a socket. Never call it while the slot has saved input or has not
+   * been resumed to outcome.done.
+   */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
   /** Continues parsing after an op, flush, rows or stalled outcome. */
   resume(slot: SlotIndex): Outcome;
-  /** Saves the unparsed input in the slot, so that other slots can use the shared input window. `resume` continues later. */
+  /**
+   * Saves the unparsed input in the slot, so that other slots can use the shared input window.
+   * `resume` continues later.
+   */
   saveInput(slot: SlotIndex): void;
   /** The pending operation after outcome.op. */
   readonly op: PendingOp;
-  /** After outcome.beforePublish: returns a copy of the unparsed input, from that publish on. The slot is then done. */
+  /**
+   * After outcome.beforePublish: returns a copy of the unparsed input, from that publish on. The
+   * slot is then done.
+   */
   takeInput(slot: SlotIndex): Uint8Array;
   /** The full receiver after outcome.stalled. */
   readonly stalledBy: SlotIndex;
   /**
-   * Returns the first receiver that an internal publish or forward found too full since the last call, or noSlot. The source of
-   * those messages should wait for it to drain.
+   * Returns the first receiver that an internal publish or forward found too full since the last
+   * call, or noSlot. The source of those messages should wait for it to drain.
    */
   takeStall(): SlotIndex;
-  /** The fullest link above maxPending that another link's message was forwarded to since the previous call, or noSlot. */
+  /**
+   * The fullest link above maxPending that another link's message was forwarded to since the
+   * previous call, or noSlot.
+   */
   takeFullLink(): SlotIndex;
   /**
-   * Delivers the pending opKind.mapped publish under this subject. Returns the number of receivers, -1 if the permissions deny
-   * the subject, or -2 if the reply subject may not be used.
+   * Delivers the pending opKind.mapped publish under this subject. Returns the number of receivers,
+   * -1 if the permissions deny the subject, or -2 if the reply subject may not be used.
    */
   publishMapped(slot: SlotIndex, subject: string): number;
   /**
-   * Continues the pending opKind.traced publish under this subject and, if given, these headers: it is counted, authorised and
-   * acknowledged with +OK. If `delivers` is true, it is then delivered or gets a 503. Returns the same values as `publishMapped`,
-   * or 0 if `delivers` is false. `body` replaces the body, and requires `headers`.
+   * Continues the pending opKind.traced publish under this subject and, if given, these headers: it
+   * is counted, authorised and acknowledged with +OK. If `delivers` is true, it is then delivered
+   * or gets a 503. Returns the same values as `publishMapped`, or 0 if `delivers` is false. `body`
+   * replaces the body, and requires `headers`.
    */
   publishTraced(
     slot: SlotIndex,
@@ -339,11 +425,13 @@ export interface Fabric {
   ): number;
 
   // --- interest
-  /** Returns 0 if out of memory. If the slot already has the sid, returns the existing subscription. */
+  /**
+   * Returns 0 if out of memory. If the slot already has the sid, returns the existing subscription.
+   */
   subscribe(options: SubscribeOptions): SubscriptionRef;
   /**
-   * Matching messages become handoff rows with this receiver number (below 2^31). `source` determines the links on which the
-   * subscription is advertised, and defaults to local.
+   * Matching messages become handoff rows with this receiver number (below 2^31). `source`
+   * determines the links on which the subscription is advertised, and defaults to local.
    */
   subscribeInternal(
     account: AccountIndex,
@@ -353,56 +441,79 @@ export interface Fabric {
     source?: InternalSource,
   ): SubscriptionRef;
   /**
-   * Adds a shadow of `primary` in another account, sharing its slot, sid, queue and counters. `show` is the subject that the
-   * client sees: null for the published subject, or a template in which $1, $2... are the tokens matched by the wildcards of
-   * `subject`.
+   * Adds a shadow of `primary` in another account, sharing its slot, sid, queue and counters.
+   * `show` is the subject that the client sees: null for the published subject, or a template in
+   * which $1, $2... are the tokens matched by the wildcards of `subject`.
    */
   addShadow(
     primary: SubscriptionRef,
     account: AccountIndex,
     subject: string,
     show: string | null,
-    /** For a link's interest: identifies the import. A link gets one frame per import, and adding one twice has no effect. */
+    /**
+     * For a link's interest: identifies the import. A link gets one frame per import, and adding
+     * one twice has no effect.
+     */
     importNumber?: number,
   ): SubscriptionRef;
-  /** For a client's own subscription that replaces another. `max` is the auto-unsubscribe limit: 0, or more than `delivered`. */
+  /**
+   * For a client's own subscription that replaces another. `max` is the auto-unsubscribe limit: 0,
+   * or more than `delivered`.
+   */
   setDeliveryCount(subscription: SubscriptionRef, delivered: number, max: number): void;
   unsubscribe(subscription: SubscriptionRef): void;
   /** The slot's own subscription with that sid, or 0. */
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef;
   describe(subscription: SubscriptionRef): SubscriptionDetail;
-  /** Lists a slot's subscriptions, oldest first. Shadows are included unless a page is requested. */
+  /**
+   * Lists a slot's subscriptions, oldest first. Shadows are included unless a page is requested.
+   */
   subscriptionsOf(slot: SlotIndex, page?: SubscriptionPage): readonly SubscriptionDetail[];
   /**
-   * Lists up to `limit` of an account's subscriptions, internal ones included, in no particular order. Entries are read lazily,
-   * possibly in later turns; if subscriptions are removed meanwhile, an entry may be skipped or repeated.
+   * Lists up to `limit` of an account's subscriptions, internal ones included, in no particular
+   * order. Entries are read lazily, possibly in later turns; if subscriptions are removed
+   * meanwhile, an entry may be skipped or repeated.
    */
   subscriptionsIn(account: AccountIndex, limit: number): Iterable<SubscriptionDetail>;
   /** Lists the subscriptions that match this subject, including all queue group members. */
   match(account: AccountIndex, subject: string): readonly SubscriptionDetail[];
   hasInterest(account: AccountIndex, subject: string): boolean;
-  /** Whether this is the reply subject of a recent request from another cluster. A response then needs no interest. */
+  /**
+   * Whether this is the reply subject of a recent request from another cluster. A response then
+   * needs no interest.
+   */
   awaitsResponse(account: AccountIndex, subject: string): boolean;
-  /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). Observers do not count. */
+  /**
+   * Whether there is a subscription with exactly this subject or pattern, in that queue group (""
+   * for none). Observers do not count.
+   */
   hasListener(account: AccountIndex, subject: string, queue: string): boolean;
   interestStatistics(): InterestStatistics;
-  /** Turns the recording of the account's interest changes on or off. Existing interest is not reported. */
+  /**
+   * Turns the recording of the account's interest changes on or off. Existing interest is not
+   * reported.
+   */
   watchInterest(account: AccountIndex, isWatched: boolean): void;
   /**
-   * Returns the next unreported interest change in a watched account, or null if there is none. By the time it returns null, the
-   * changes have also been advertised on the links set up with `links.startAdvertising`.
+   * Returns the next unreported interest change in a watched account, or null if there is none. By
+   * the time it returns null, the changes have also been advertised on the links set up with
+   * `links.startAdvertising`.
    */
   takeInterestChange(): InterestChange | null;
 
   // --- messages from inside the server
   /** Returns the number of receivers, including handoff rows. The message is copied. */
   publish(options: PublishOptions): number;
-  /** Like `publish`, from byte ranges. Receivers may see a different subject from the one that is matched. */
+  /**
+   * Like `publish`, from byte ranges. Receivers may see a different subject from the one that is
+   * matched.
+   */
   deliver(account: AccountIndex, message: OutgoingMessage): number;
   /**
-   * Like `deliver` for each message of the batch, and returns how many were sent. It stops before a message that has no receiver,
-   * exceeds its target's allowance or does not have the next sequence, and after any message once `takeStall` has a result or the
-   * messages have had 4,096 receivers in total.
+   * Like `deliver` for each message of the batch, and returns how many were sent. It stops before a
+   * message that has no receiver, exceeds its target's allowance or does not have the next
+   * sequence, and after any message once `takeStall` has a result or the messages have had 4,096
+   * receivers in total.
    */
   deliverBatch(account: AccountIndex, batch: DeliveryBatch): number;
   /**
@@ -415,13 +526,15 @@ export interface Fabric {
   /** Like `deliver` for each queued response. Returns the total number of receivers. */
   sendStoredReplies(account: AccountIndex): number;
   /**
-   * Opens a queue of deferred replies, whose subjects are each used only once. `onLeft` is called when some may have been sent.
+   * Opens a queue of deferred replies, whose subjects are each used only once. `onLeft` is called
+   * when some may have been sent.
    */
   openAnswers(account: AccountIndex, onLeft: () => void): Answers;
   /**
-   * Republishes a row's message in another account or under another subject, using its headers and body in place and keeping its
-   * display subject. `headers`, if given, replaces the header block (empty removes it). Shadows do not receive the message, because
-   * stream imports do not pass on what came through a service import. `via` is the connection that a request arrived on; if that
+   * Republishes a row's message in another account or under another subject, using its headers and
+   * body in place and keeping its display subject. `headers`, if given, replaces the header block
+   * (empty removes it). Shadows do not receive the message, because stream imports do not pass on
+   * what came through a service import. `via` is the connection that a request arrived on; if that
    * is a hub, the request does not return there.
    */
   forward(
@@ -433,15 +546,24 @@ export interface Fabric {
     headers?: Uint8Array,
     via?: SlotIndex,
   ): number;
-  /** Sends the slot a 503 for its request on `subject`, if it enabled no_responders and subscribes to `reply`. */
+  /**
+   * Sends the slot a 503 for its request on `subject`, if it enabled no_responders and subscribes
+   * to `reply`.
+   */
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void;
   readonly rows: HandoffRows;
   clearRows(): void;
 
   // --- bytes out
-  /** Appends control bytes (INFO, -ERR, PING...) to the slot's outbox. Returns false if out of memory. */
+  /**
+   * Appends control bytes (INFO, -ERR, PING...) to the slot's outbox. Returns false if out of
+   * memory.
+   */
   write(slot: SlotIndex, bytes: Uint8Array): boolean;
-  /** Pops a slot from the list of those written to since they were last popped; noSlot if the list is empty. */
+  /**
+   * Pops a slot from the list of those written to since they were last popped; noSlot if the list
+   * is empty.
+   */
   takeTouched(): SlotIndex;
   /**
    * `outboxBytes`, `outboxOffset` and `outboxLength` give the buffer, offset and length of the
@@ -459,8 +581,9 @@ export interface Fabric {
   /** Above this many pending bytes, a slot that is not stuck stalls its publishers. */
   setStallBytes(bytes: number): void;
   /**
-   * Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is reported by `takeOverflowed`.
-   * `linkBytes` is the limit of a connected link, and must not be lower.
+   * Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is
+   * reported by `takeOverflowed`. `linkBytes` is the limit of a connected link, and must not be
+   * lower.
    */
   setMaxPending(bytes: number, linkBytes?: number): void;
   /** Pops a slot from the list of those that exceeded maxPending; noSlot if the list is empty. */
@@ -479,13 +602,17 @@ export interface Fabric {
   readonly mqtt: MqttPackets;
 }
 
-/** Holds messages for a stream that has no leader (docs/internals/holding.md). A stream is identified by a key up to `maxHoldKey`. */
+/**
+ * Holds messages for a stream that has no leader (docs/internals/holding.md). A stream is
+ * identified by a key up to `maxHoldKey`.
+ */
 export interface Holds {
   /** Call it directly after `subscribeInternal`, for a subscription outside queue groups. */
   assign(subscription: SubscriptionRef, role: HoldRole, key: number): void;
   /**
-   * Publishes a message that a gate took, to the subscriptions with its key only. Unless `isLocal`, it also goes to the routes and
-   * gateways that have interest. Returns the number of receivers and links.
+   * Publishes a message that a gate took, to the subscriptions with its key only. Unless `isLocal`,
+   * it also goes to the routes and gateways that have interest. Returns the number of receivers and
+   * links.
    */
   release(message: PublishOptions, key: number, isLocal: boolean): number;
   /** Turns the traffic log, and the observers, on or off for an account. */
@@ -501,9 +628,15 @@ export interface Holds {
   readonly logStartPosition: number;
   /** The log has dropped no message that is newer than this. */
   readonly logStartMillis: number;
-  /** The account's messages that the log has at this call, from a position and a time on, oldest first. They are decoded as they are read. */
+  /**
+   * The account's messages that the log has at this call, from a position and a time on, oldest
+   * first. They are decoded as they are read.
+   */
   readLog(account: AccountIndex, from: number, sinceMillis?: number): Iterable<LoggedMessage>;
-  /** The position of the account's first matching message from a position on. Unlike `readLog`, it copies and decodes nothing. */
+  /**
+   * The position of the account's first matching message from a position on. Unlike `readLog`, it
+   * copies and decodes nothing.
+   */
   findInLog(
     account: AccountIndex,
     from: number,
@@ -514,23 +647,29 @@ export interface Holds {
 }
 
 /**
- * The fast path for MQTT. It covers the common message: a PUBLISH packet with QoS 0, without flags or properties, whose topic is
- * printable ASCII of at most 512 bytes and does not begin with $. src/mqtt handles all others.
+ * The fast path for MQTT. It covers the common message: a PUBLISH packet with QoS 0, without flags
+ * or properties, whose topic is printable ASCII of at most 512 bytes and does not begin with $.
+ * src/mqtt handles all others.
  */
 export interface MqttPackets {
   /**
-   * Publishes the common messages at the beginning of `packets`, like `Fabric.ingest` of an HPUB with `Nmqtt-Pub:0` for each. It
-   * stops before any other packet and before one that is incomplete, exceeds the slot's payload limit, has * or > in its topic,
-   * or belongs to Sparkplug. It also stops when the frames fill the input window. `packets` has at most `maxChunkBytes`.
+   * Publishes the common messages at the beginning of `packets`, like `Fabric.ingest` of an HPUB
+   * with `Nmqtt-Pub:0` for each. It stops before any other packet and before one that is
+   * incomplete, exceeds the slot's payload limit, has * or > in its topic, or belongs to Sparkplug.
+   * It also stops when the frames fill the input window. `packets` has at most `maxChunkBytes`.
    */
   ingest(slot: SlotIndex, version: 4 | 5, packets: Uint8Array, nowMillis: number): Outcome;
-  /** The number of bytes that the last `ingest` has read. If it is 0, nothing was done and the outcome was `done`. */
+  /**
+   * The number of bytes that the last `ingest` has read. If it is 0, nothing was done and the
+   * outcome was `done`.
+   */
   readonly taken: number;
   /**
-   * From now on, the slot's subscriptions with a `receiver` get common messages as packets of this version instead of rows. With
-   * 0, they get only rows again. Overlapping subscriptions outside queue groups get one packet together. These stay rows: messages
-   * with a reply subject, with headers other than `Nmqtt-Pub:0`, under a changed subject or from the slot itself, and all messages
-   * while a row waits for the slot.
+   * From now on, the slot's subscriptions with a `receiver` get common messages as packets of this
+   * version instead of rows. With 0, they get only rows again. Overlapping subscriptions outside
+   * queue groups get one packet together. These stay rows: messages with a reply subject, with
+   * headers other than `Nmqtt-Pub:0`, under a changed subject or from the slot itself, and all
+   * messages while a row waits for the slot.
    */
   deliverAs(slot: SlotIndex, version: 0 | 4 | 5): void;
 }
@@ -538,7 +677,10 @@ export interface MqttPackets {
 /** An operation on the memory pages of bytes[offset, offset + length). */
 export type OnPages = (bytes: Uint8Array, offset: number, length: number) => void;
 
-/** The pool of outbox blocks, used to release idle blocks and to pre-fault those that will be needed. */
+/**
+ * The pool of outbox blocks, used to release idle blocks and to pre-fault those that will be
+ * needed.
+ */
 export interface OutboxMemory {
   /** The size of one block. */
   readonly blockBytes: number;
@@ -547,14 +689,16 @@ export interface OutboxMemory {
   /** Bytes passed to `Fabric.ingest`, or read by `MqttPackets.ingest`, since the last call. */
   ingestedBytes(): number;
   /**
-   * Sets the number of idle blocks to keep pre-faulted. Passes up to `max` of the missing ones to `prepare`, which faults their
-   * pages in and may destroy their contents. Returns whether all are ready.
+   * Sets the number of idle blocks to keep pre-faulted. Passes up to `max` of the missing ones to
+   * `prepare`, which faults their pages in and may destroy their contents. Returns whether all are
+   * ready.
    */
   keepReady(blocks: number, max: number, prepare: OnPages): boolean;
   /**
-   * Passes to `release` each block that no outbox has used since the last call and that need not be kept ready, and each large
-   * buffer that has been free for as long. Their pages may then be returned to the operating system, and their contents are lost.
-   * Outboxes may be used between the steps.
+   * Passes to `release` each block that no outbox has used since the last call and that need not be
+   * kept ready, and each large buffer that has been free for as long. Their pages may then be
+   * returned to the operating system, and their contents are lost. Outboxes may be used between the
+   * steps.
    */
   releaseIdle(release: OnPages): Gradual<void>;
 }

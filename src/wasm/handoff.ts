@@ -1,4 +1,5 @@
-// Provides named accessors for the handoff rows and the pending operation that the WASM module leaves in memory for TypeScript.
+// Provides named accessors for the handoff rows and the pending operation that the WASM module
+// leaves in memory for TypeScript.
 
 import { maxBatchMessages, SequenceRanges } from "../base/delivery-batch.ts";
 import type { HandoffRows } from "./fabric.ts";

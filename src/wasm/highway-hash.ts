@@ -34,8 +34,9 @@ export class HighwayHash {
   }
 
   /**
-   * Verifies some of the block's records from `start` on, and returns the offset after the last valid one. It returns `start` if
-   * the first record is invalid, or longer than the module's window.
+   * Verifies some of the block's records from `start` on, and returns the offset after the last
+   * valid one. It returns `start` if the first record is invalid, or longer than the module's
+   * window.
    */
   checkRecords(block: Uint8Array, start: number): number {
     const piece = block.subarray(start, start + this.#window.length);

@@ -1,12 +1,14 @@
-// Copies socket input into the WASM module: into the input window, or directly into the buffer of a large message that is being
-// assembled.
+// Copies socket input into the WASM module: into the input window, or directly into the buffer of a
+// large message that is being assembled.
 
 import { concatBytes } from "../base/bytes.ts";
 import { FabricFull, type Outcome, outcome } from "./fabric.ts";
 import type { SlotIndex } from "./fabric-handles.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
-/** The largest chunk passed to the module in one call (CHUNK_BYTES in assembly/memory/layout.ts). */
+/**
+ * The largest chunk passed to the module in one call (CHUNK_BYTES in assembly/memory/layout.ts).
+ */
 export const maxChunkBytes: number = 512 * 1024;
 
 const noBytes = new Uint8Array(0);
@@ -55,7 +57,8 @@ export class Ingress {
       space = exports.bodyRoom(slot);
     }
     if (rest.length > 0 || chunk.length === 0) {
-      // Also needed for an empty chunk, or the window would contain another slot's bytes in place of this slot's partial line.
+      // Also needed for an empty chunk, or the window would contain another slot's bytes in place
+      // of this slot's partial line.
       this.#bytes.set(rest, unsigned(exports.windowTarget(slot)));
     }
     return exports.ingest(slot, rest.length, nowMillis) as Outcome;

@@ -1,5 +1,5 @@
-// Publishes messages that originate inside the server: each is staged in WASM memory, then published with one call. Accounts are
-// identified by the module's handles.
+// Publishes messages that originate inside the server: each is staged in WASM memory, then
+// published with one call. Accounts are identified by the module's handles.
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { textAt } from "../base/text.ts";

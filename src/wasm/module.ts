@@ -1,5 +1,5 @@
-// Instantiates the WASM modules and declares the types of their exports. Addresses are unsigned 32-bit numbers, but WASM returns
-// them signed; `unsigned` is the one place that converts them.
+// Instantiates the WASM modules and declares the types of their exports. Addresses are unsigned
+// 32-bit numbers, but WASM returns them signed; `unsigned` is the one place that converts them.
 
 import { AssertionError } from "../base/assert.ts";
 import { FabricFull } from "./fabric.ts";
@@ -331,7 +331,10 @@ export function unsigned(value: number): number {
 const maxReadable = 0x7fff0000;
 
 export interface MemoryViews {
-  /** The whole memory, only for writing to sockets: accessing single bytes of such a large view is slow in the runtime. */
+  /**
+   * The whole memory, only for writing to sockets: accessing single bytes of such a large view is
+   * slow in the runtime.
+   */
   readonly all: Uint8Array;
   /** The view to use for reading. */
   readonly bytes: Uint8Array;
@@ -352,7 +355,10 @@ const maxPages = 65_535;
 const fewestPages = 4096;
 const pageBytes = 64 * 1024;
 
-/** Reserves `bytes` of address space; pages use physical memory only once they are touched. Throws FabricFull. */
+/**
+ * Reserves `bytes` of address space; pages use physical memory only once they are touched. Throws
+ * FabricFull.
+ */
 export function instantiate(module: WebAssembly.Module, bytes: number): FabricExports {
   const pages = Math.min(Math.max(Math.ceil(bytes / pageBytes), fewestPages), maxPages);
   const memory = reserve(pages);
@@ -400,7 +406,10 @@ export interface ChecksumExports {
 /** Pages for the 1 MiB window and the data before it. The space for callers is added to this. */
 const checksumPages = 32;
 
-/** Reserves `roomBytes` of address space for callers; pages use physical memory only once they are touched. */
+/**
+ * Reserves `roomBytes` of address space for callers; pages use physical memory only once they are
+ * touched.
+ */
 export function instantiateChecksum(
   module: WebAssembly.Module,
   roomBytes: number,

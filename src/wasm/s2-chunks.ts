@@ -1,4 +1,5 @@
-// Encodes and decodes single chunks of an S2 stream, using a dedicated WASM module. Callers handle the rest of the stream format.
+// Encodes and decodes single chunks of an S2 stream, using a dedicated WASM module. Callers handle
+// the rest of the stream format.
 
 import {
   type ChunkDecoder,
@@ -8,7 +9,10 @@ import {
 } from "../formats/s2-stream.ts";
 import { type CompressionExports, instantiateCompression, unsigned } from "./module.ts";
 
-/** A chunk's kind and length precede its body, which begins with the checksum of the uncompressed data. */
+/**
+ * A chunk's kind and length precede its body, which begins with the checksum of the uncompressed
+ * data.
+ */
 const headBytes = 4;
 const sumBytes = 4;
 const prefix = headBytes + sumBytes;
@@ -42,7 +46,10 @@ export class S2Chunks implements ChunkDecoder, ChunkEncoder {
     return chunks;
   }
 
-  /** Decodes a body of at most `maxBodyBytes` into a new buffer. Returns null if the body is corrupt. */
+  /**
+   * Decodes a body of at most `maxBodyBytes` into a new buffer. Returns null if the body is
+   * corrupt.
+   */
   open(kind: ChunkKind, body: Uint8Array): Uint8Array | null {
     const length = body.length - sumBytes;
     if (length < 0) {
@@ -62,8 +69,8 @@ export class S2Chunks implements ChunkDecoder, ChunkEncoder {
   }
 
   /**
-   * Encodes bytes[offset, offset + length) as a whole chunk, compressed if `compresses` is set and that saves space. The result
-   * is only valid until the next call.
+   * Encodes bytes[offset, offset + length) as a whole chunk, compressed if `compresses` is set and
+   * that saves space. The result is only valid until the next call.
    */
   make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array {
     this.#input.set(bytes.subarray(offset, offset + length), prefix);

@@ -1,4 +1,5 @@
-// Copies strings and messages into the WASM module's staging area, one after another, and returns their addresses.
+// Copies strings and messages into the WASM module's staging area, one after another, and returns
+// their addresses.
 
 import { assert } from "../base/assert.ts";
 import type { CopyBytes } from "../base/bytes.ts";
@@ -62,7 +63,10 @@ export class Stage {
     return longer;
   }
 
-  /** Stages the header block, the body with any further parts, and a CRLF contiguously. Links send a large payload with parts from here. */
+  /**
+   * Stages the header block, the body with any further parts, and a CRLF contiguously. Links send a
+   * large payload with parts from here.
+   */
   payload(headers: Uint8Array, body: Uint8Array, parts: readonly Uint8Array[] = noParts): number {
     const length = headers.length + body.length + lengthOf(parts);
     const start =
@@ -88,7 +92,10 @@ export class Stage {
     return start;
   }
 
-  /** Stages the parts of an outgoing message contiguously, with space for a final CRLF. Outboxes borrow a large payload. */
+  /**
+   * Stages the parts of an outgoing message contiguously, with space for a final CRLF. Outboxes
+   * borrow a large payload.
+   */
   outgoing(message: OutgoingMessage): number {
     const { toLength, subjectLength, replyLength, headerLength, bodyLength } = message;
     const contentLength = subjectLength + headerLength + bodyLength;
@@ -133,7 +140,10 @@ export class Stage {
     }
   }
 
-  /** Stages a replacement header block with `body`, or else with the pending publish's body. Returns 0 without such a block. */
+  /**
+   * Stages a replacement header block with `body`, or else with the pending publish's body. Returns
+   * 0 without such a block.
+   */
   otherPayload(op: PendingOp, headers?: Uint8Array, body?: Uint8Array): number {
     const { bodyStart, bodyLength, headerLength } = op;
     return headers === undefined

@@ -92,7 +92,8 @@ export class SubscriptionReader {
     const exports = this.#exports;
     const isThere = after !== null && this.find(slot, after.sid) === after.ref;
     const details: SubscriptionDetail[] = [];
-    // If the last listed subscription was removed, start from the first and skip the others that were already listed.
+    // If the last listed subscription was removed, start from the first and skip the others that
+    // were already listed.
     let left = isThere ? 0 : listed - 1;
     let ref = isThere
       ? exports.nextSubscriptionOf(after.ref | 0)

@@ -1,5 +1,5 @@
-// Keeps deferred replies, such as publish acknowledgements, in the WASM module until their tickets are released. Queuing a reply
-// costs one call, and sending a whole batch costs one more.
+// Keeps deferred replies, such as publish acknowledgements, in the WASM module until their tickets
+// are released. Queuing a reply costs one call, and sending a whole batch costs one more.
 
 import type { AnswerFate, Answers, ReplyRows } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
@@ -18,7 +18,10 @@ interface AnswerParts {
   readonly stage: Stage;
 }
 
-/** Tracks a fabric's reply queues, so that closing an account closes its queues even if they are still referenced. */
+/**
+ * Tracks a fabric's reply queues, so that closing an account closes its queues even if they are
+ * still referenced.
+ */
 export class WasmAnswerTable {
   readonly #parts: AnswerParts;
   readonly #open: Map<AccountIndex, Set<WasmAnswers>> = new Map();

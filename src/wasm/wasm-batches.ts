@@ -1,4 +1,5 @@
-// Stages a consumer's delivery batch in WASM memory, delivers it with one call, and reads back the result.
+// Stages a consumer's delivery batch in WASM memory, delivers it with one call, and reads back the
+// result.
 
 import type { DeliveryBatch, SequenceRanges } from "../base/delivery-batch.ts";
 import { textOfBytes } from "../base/text.ts";

@@ -96,7 +96,8 @@ export class WasmFabric implements Fabric {
   readonly mqtt: MqttPackets;
 
   /**
-   * `memoryBytes` limits all of the fabric's memory, including interest and outboxes. Throws FabricFull if it cannot be reserved.
+   * `memoryBytes` limits all of the fabric's memory, including interest and outboxes. Throws
+   * FabricFull if it cannot be reserved.
    */
   constructor(
     module: WebAssembly.Module,

@@ -1,4 +1,5 @@
-// Implements the Holds interface over the WASM module, and reads the traffic log and the tallies of assembly/delivery/.
+// Implements the Holds interface over the WASM module, and reads the traffic log and the tallies of
+// assembly/delivery/.
 
 import { concatBytes } from "../base/bytes.ts";
 import {

@@ -1,4 +1,5 @@
-// Implements the Links interface over the WASM module: each method stages its strings and calls the module.
+// Implements the Links interface over the WASM module: each method stages its strings and calls the
+// module.
 
 import { textAt } from "../base/text.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric-handles.ts";

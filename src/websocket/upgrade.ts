@@ -1,5 +1,5 @@
-// Validates a WebSocket upgrade request against the handshake rules and the allowed origins, and extracts the cookie credentials
-// and the forwarded address. Authentication happens later.
+// Validates a WebSocket upgrade request against the handshake rules and the allowed origins, and
+// extracts the cookie credentials and the forwarded address. Authentication happens later.
 
 import type { OfferedCredentials } from "../broker/connection/connection-origin.ts";
 import type { WebsocketOptions } from "../config/options/websocket-options.ts";
@@ -21,7 +21,10 @@ export type UpgradeResult =
       readonly isBrowser: boolean;
       readonly isLeafnode: boolean;
       readonly isMqtt: boolean;
-      /** A browser fails the connection if the response names a subprotocol that the request did not offer. */
+      /**
+       * A browser fails the connection if the response names a subprotocol that the request did not
+       * offer.
+       */
       readonly subprotocol: string | null;
       /** Only leaf nodes may send unmasked frames. */
       readonly isUnmasked: boolean;
@@ -106,7 +109,10 @@ function hasToken(request: UpgradeRequest, name: string, token: string): boolean
   return tokens.some((one) => one.trim().toLowerCase() === token);
 }
 
-/** A request without an origin is allowed: it does not come from a browser, and such a client could claim any origin. */
+/**
+ * A request without an origin is allowed: it does not come from a browser, and such a client could
+ * claim any origin.
+ */
 function originError(request: UpgradeRequest, rules: UpgradeRules): string | null {
   if (!rules.sameOrigin && rules.allowedOrigins.length === 0) {
     return null;

@@ -1,5 +1,5 @@
-// Opens the WebSocket listener, validates upgrade requests against the configuration, and passes accepted sockets to the handler
-// for clients, leaf nodes or MQTT.
+// Opens the WebSocket listener, validates upgrade requests against the configuration, and passes
+// accepted sockets to the handler for clients, leaf nodes or MQTT.
 
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
@@ -19,11 +19,19 @@ import { SecuredSocket } from "../tls/secured-socket.ts";
 import { type UpgradeResult, validateUpgrade } from "./upgrade.ts";
 import { WebsocketSocket, websocketCloseCode } from "./websocket-socket.ts";
 
-/** After reconnecting, a client sends its whole reconnect buffer (8 MiB by default) as one message. */
+/**
+ * After reconnecting, a client sends its whole reconnect buffer (8 MiB by default) as one message.
+ */
 const minCompressedLimit = 32 * 1024 * 1024;
-/** The compressed message limit as a multiple of max_payload, because one message can contain several protocol operations. */
+/**
+ * The compressed message limit as a multiple of max_payload, because one message can contain
+ * several protocol operations.
+ */
 const compressedPayloads = 2;
-/** nats-server has no default timeout, but a connection that never sends a request must not stay open forever. */
+/**
+ * nats-server has no default timeout, but a connection that never sends a request must not stay
+ * open forever.
+ */
 const requestTimeoutMillis = 12_000;
 
 const statusTexts: Readonly<Record<number, string>> = {

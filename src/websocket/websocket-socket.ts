@@ -1,5 +1,5 @@
-// Adapts a WebSocket to the `Socket` port. Writes are sent as binary messages, and incoming payload is delivered as a byte
-// stream.
+// Adapts a WebSocket to the `Socket` port. Writes are sent as binary messages, and incoming payload
+// is delivered as a byte stream.
 
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
@@ -54,7 +54,10 @@ export class WebsocketSocket implements Socket, WireHandlers {
   /** True once a close frame has been sent. */
   #isEnding = false;
 
-  /** `closeCodeOf` maps the close reason ("" for none) to the status code of the close frame. It is called at most once. */
+  /**
+   * `closeCodeOf` maps the close reason ("" for none) to the status code of the close frame. It is
+   * called at most once.
+   */
   constructor(wire: Wire, isBrowser: boolean, closeCodeOf: (reason: string) => number) {
     this.#wire = wire;
     this.#closeCodeOf = closeCodeOf;
@@ -130,7 +133,10 @@ export class WebsocketSocket implements Socket, WireHandlers {
     this.#handlers = handlers;
   }
 
-  /** Passes the new connection to `accept`, which may close the socket before returning its handlers. */
+  /**
+   * Passes the new connection to `accept`, which may close the socket before returning its
+   * handlers.
+   */
   answer(accept: (socket: Socket) => SocketHandlers): void {
     const handlers = accept(this);
     this.#handlers ??= handlers;
@@ -168,8 +174,8 @@ export class WebsocketSocket implements Socket, WireHandlers {
 }
 
 /**
- * Maps the reason for closing a connection to the status code of a WebSocket close frame. An empty reason maps to a normal
- * closure.
+ * Maps the reason for closing a connection to the status code of a WebSocket close frame. An empty
+ * reason maps to a normal closure.
  */
 export function websocketCloseCode(reason: string): number {
   return reason === "" ? normalClosure : (codes.get(reason) ?? internalError);

@@ -1,4 +1,5 @@
-// Tests auth callout with a service that responds in plaintext, encrypted, slowly, not at all, or with invalid data.
+// Tests auth callout with a service that responds in plaintext, encrypted, slowly, not at all, or
+// with invalid data.
 
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Tests that a client cannot bypass its permissions through a reply subject, a renamed import or a leaf node link.
+// Tests that a client cannot bypass its permissions through a reply subject, a renamed import or a
+// leaf node link.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { AckPolicy, type JetStreamManager, jetstreamManager } from "@nats-io/jetstream";

@@ -1,4 +1,5 @@
-// Tests that the values which dashboards sum over the servers of a cluster count each message and consumer correctly.
+// Tests that the values which dashboards sum over the servers of a cluster count each message and
+// consumer correctly.
 
 import { expect, test } from "bun:test";
 import { AckPolicy, jetstream, jetstreamManager } from "@nats-io/jetstream";

@@ -1,4 +1,5 @@
-// Tests a cluster in which each server is configured with one route address, and each official client with one server.
+// Tests a cluster in which each server is configured with one route address, and each official
+// client with one server.
 
 import { expect, test } from "bun:test";
 import { connect } from "@nats-io/transport-node";

@@ -21,7 +21,10 @@ afterAll(async () => {
   await server[Symbol.asyncDispose]();
 });
 
-/** Collects the messages that match a pattern. The server has registered the subscription when this returns. */
+/**
+ * Collects the messages that match a pattern. The server has registered the subscription when this
+ * returns.
+ */
 async function collect(
   connection: NatsConnection,
   pattern: string,

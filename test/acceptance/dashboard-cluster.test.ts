@@ -1,4 +1,5 @@
-// Tests that every server's dashboard endpoints, and the doctor command, describe the whole cluster.
+// Tests that every server's dashboard endpoints, and the doctor command, describe the whole
+// cluster.
 
 import { expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

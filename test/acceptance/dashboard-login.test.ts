@@ -1,4 +1,5 @@
-// Tests that a dashboard user has the same permissions as that user's clients, and that cross-site requests are rejected.
+// Tests that a dashboard user has the same permissions as that user's clients, and that cross-site
+// requests are rejected.
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Tests that the files in deploy/ work with the server that they start, and the scripts that build a release.
+// Tests that the files in deploy/ work with the server that they start, and the scripts that build
+// a release.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Tests on real sockets that a stopping server of a cluster half-closes each kind of connection and still processes its input.
+// Tests on real sockets that a stopping server of a cluster half-closes each kind of connection and
+// still processes its input.
 
 import { expect, test } from "bun:test";
 import { once } from "node:events";
@@ -16,7 +17,9 @@ interface Transport {
   readonly config: string;
   /** The configuration of the other server. */
   readonly otherConfig?: string;
-  /** Returns a socket that stays writable after the server's FIN, with a client that has logged in. */
+  /**
+   * Returns a socket that stays writable after the server's FIN, with a client that has logged in.
+   */
   open(server: ServerProcess): Promise<Socket>;
   publish(subject: string): string | Uint8Array;
 }

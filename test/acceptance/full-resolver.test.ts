@@ -1,4 +1,5 @@
-// Tests pushing, updating and deleting accounts at runtime through system account requests, as `nsc` does.
+// Tests pushing, updating and deleting accounts at runtime through system account requests, as
+// `nsc` does.
 
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

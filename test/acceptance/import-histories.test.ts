@@ -1,4 +1,5 @@
-// Tests that the stores and backups of a few kept histories read as they did through nats-server. test/histories/main.ts wrote them.
+// Tests that the stores and backups of a few kept histories read as they did through nats-server.
+// test/histories/main.ts wrote them.
 
 import { expect, test } from "bun:test";
 import { cpSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Tests the import of stores that real nats-servers wrote, through the program: what clients see afterwards, and every way in which
-// an import is refused or interrupted.
+// Tests the import of stores that real nats-servers wrote, through the program: what clients see
+// afterwards, and every way in which an import is refused or interrupted.
 
 import { expect, test } from "bun:test";
 import {
@@ -76,7 +76,8 @@ test.each(["2.12-aes", "2.10-chacha-killed"])(
   },
 );
 
-// nats-server 2.9.10 wrote this store. LOG has sequences 1 and 5 left of 6, and the work queue DONE is empty after 6 jobs.
+// nats-server 2.9.10 wrote this store. LOG has sequences 1 and 5 left of 6, and the work queue DONE
+// is empty after 6 jobs.
 test("a store of 2.9 keeps its deletions and last sequences, even if an index is out of date", async () => {
   await using old = unpacked("2.9");
   const { stdout } = await runProgram(["import", old.store], old.root, limitMillis);
@@ -90,7 +91,8 @@ test("a store of 2.9 keeps its deletions and last sequences, even if an index is
   expect(grown.stdout).toContain("1.idx is missing or out of date");
 });
 
-// Each stream of these stores had six messages at a clean restart. The cluster was killed right after one more request to each.
+// Each stream of these stores had six messages at a clean restart. The cluster was killed right
+// after one more request to each.
 test("a purge that is only in a Raft log is applied, or reported if it keeps some messages", async () => {
   await using old = unpacked("2.10-replica-killed");
   const { stdout } = await runProgram(["import", "--check", old.store], old.root, limitMillis);
@@ -111,7 +113,8 @@ test("deletions that are only in a Raft log are applied, although the index is c
 test("a cluster's import stops if an acknowledged message is only in the Raft logs", async () => {
   await using old = unpacked("2.15-cluster-killed", { servers: 3 });
   const { deployment } = old;
-  // The third server had not written the last message of PUB. This puts the others in the same state.
+  // The third server had not written the last message of PUB. This puts the others in the same
+  // state.
   const blocksOf = (index: number): string =>
     join(deployment.storeOf(index), "jetstream/A/streams/PUB/msgs");
   for (const index of [0, 1]) {
@@ -129,7 +132,8 @@ test("a cluster's import stops if an acknowledged message is only in the Raft lo
   }
 });
 
-// The consumer had acknowledged 2 and 4 when its filter was widened to match 1 and 3. nats-server removes those at its next start.
+// The consumer had acknowledged 2 and 4 when its filter was widened to match 1 and 3. nats-server
+// removes those at its next start.
 test("the check names the messages that a replicated work queue will lose", async () => {
   await using old = unpacked("2.15-replica-skipped-jobs");
   const { stdout } = await runProgram(["import", "--check", old.store], old.root, limitMillis);

@@ -1,5 +1,5 @@
-// Tests stream backup and restore against a server process. A stream is transferred in acknowledged chunks and restored with its
-// consumers, and a failed transfer leaves nothing behind.
+// Tests stream backup and restore against a server process. A stream is transferred in acknowledged
+// chunks and restored with its consumers, and a failed transfer leaves nothing behind.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {

@@ -1,4 +1,5 @@
-// Tests atomic batches, fast batches, counters and schedules with the official client against a server process.
+// Tests atomic batches, fast batches, counters and schedules with the official client against a
+// server process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {

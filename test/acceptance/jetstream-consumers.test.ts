@@ -34,7 +34,10 @@ afterAll(async () => {
 
 let streams = 0;
 
-/** Creates a new stream with `count` messages "0", "1" and so on, on subjects that end in a and b alternately. */
+/**
+ * Creates a new stream with `count` messages "0", "1" and so on, on subjects that end in a and b
+ * alternately.
+ */
 async function filled(count: number): Promise<string> {
   streams += 1;
   const name = `S${streams}`;

@@ -1,4 +1,5 @@
-// Tests encryption at rest end to end: no plaintext is stored on disk, the key can be changed, and a wrong key loses no data.
+// Tests encryption at rest end to end: no plaintext is stored on disk, the key can be changed, and
+// a wrong key loses no data.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";

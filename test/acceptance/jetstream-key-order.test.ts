@@ -1,5 +1,5 @@
-// Tests ordering per key with the official client against a server process: workers, rejections, status, metrics, doctor and
-// backups.
+// Tests ordering per key with the official client against a server process: workers, rejections,
+// status, metrics, doctor and backups.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {

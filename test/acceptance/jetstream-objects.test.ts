@@ -82,7 +82,8 @@ test("a watch reports changes to objects", async () => {
       }
     }
   })();
-  // Replacing an object also removes its pending update, so wait for each update before the next put.
+  // Replacing an object also removes its pending update, so wait for each update before the next
+  // put.
   await waitUntil("the first", () => seen.length === 1);
   await store.putBlob({ name: "b" }, bytesOf(5));
   await waitUntil("the second", () => seen.length === 2);

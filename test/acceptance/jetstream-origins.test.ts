@@ -1,4 +1,5 @@
-// Tests mirrors and sources within an account, across accounts and across a restart, against a server process.
+// Tests mirrors and sources within an account, across accounts and across a restart, against a
+// server process.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

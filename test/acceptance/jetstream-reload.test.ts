@@ -1,4 +1,5 @@
-// Tests configuration reloads that enable or disable JetStream for an account or the server, or raise its limits.
+// Tests configuration reloads that enable or disable JetStream for an account or the server, or
+// raise its limits.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

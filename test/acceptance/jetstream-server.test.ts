@@ -1,4 +1,5 @@
-// Tests JetStream in the server's lifecycle: the status it reports, startup, shutdown and refusal to start.
+// Tests JetStream in the server's lifecycle: the status it reports, startup, shutdown and refusal
+// to start.
 
 import { expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";

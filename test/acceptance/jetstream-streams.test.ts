@@ -1,4 +1,5 @@
-// Tests creating, publishing to and reading streams with the official client against a server process.
+// Tests creating, publishing to and reading streams with the official client against a server
+// process.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import {

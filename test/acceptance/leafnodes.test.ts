@@ -1,4 +1,5 @@
-// Tests operating leaf nodes: connecting through a proxy, monitoring endpoints and configuration reloads.
+// Tests operating leaf nodes: connecting through a proxy, monitoring endpoints and configuration
+// reloads.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

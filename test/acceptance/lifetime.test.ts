@@ -1,4 +1,5 @@
-// Tests the connection lifecycle with the official client: limits, drain, lame duck mode, reconnects and errors.
+// Tests the connection lifecycle with the official client: limits, drain, lame duck mode,
+// reconnects and errors.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection, type Status } from "@nats-io/transport-node";

@@ -1,4 +1,5 @@
-// Tests the `migrate` command between Midge servers. `test/compare/migrate.ts` runs it against nats-server.
+// Tests the `migrate` command between Midge servers. `test/compare/migrate.ts` runs it against
+// nats-server.
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { migrationCopyKey } from "../../src/protocol/migration-copy.ts";

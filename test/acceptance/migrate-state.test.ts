@@ -1,4 +1,5 @@
-// Tests that `migrate` carries the state that the messages do not show, and that applications continue at the target.
+// Tests that `migrate` carries the state that the messages do not show, and that applications
+// continue at the target.
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { connect, type Msg } from "@nats-io/transport-node";

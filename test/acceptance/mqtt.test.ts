@@ -1,4 +1,5 @@
-// Uses the server as a program with MQTT.js, in both protocol versions and over every transport, beside a NATS client.
+// Uses the server as a program with MQTT.js, in both protocol versions and over every transport,
+// beside a NATS client.
 
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";

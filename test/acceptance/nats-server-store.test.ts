@@ -1,4 +1,5 @@
-// Tests that a nats-server store which cannot be imported is recognized, rejected and left unchanged.
+// Tests that a nats-server store which cannot be imported is recognized, rejected and left
+// unchanged.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -20,7 +21,8 @@ function create(file: string): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, "{}");
   if (file.endsWith("meta.inf")) {
-    // Without its checksum file, a stream that has no messages is a leftover, which the import skips.
+    // Without its checksum file, a stream that has no messages is a leftover, which the import
+    // skips.
     writeFileSync(join(dirname(path), "meta.sum"), "0");
   }
 }

@@ -1,4 +1,5 @@
-// Tests OpenID Connect logins and the `oidc explain` command with the real program and a provider on loopback.
+// Tests OpenID Connect logins and the `oidc explain` command with the real program and a provider
+// on loopback.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

@@ -1,5 +1,6 @@
-// Tests the streams of a JWT account whose clients connect to only one server of a cluster. The other servers must host replicas,
-// lead and respond although no client of the account has connected to them, also after a restart.
+// Tests the streams of a JWT account whose clients connect to only one server of a cluster. The
+// other servers must host replicas, lead and respond although no client of the account has
+// connected to them, also after a restart.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

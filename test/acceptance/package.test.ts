@@ -1,5 +1,5 @@
-// Tests the published package. It is packed, unpacked into the node_modules of an empty project, and used from Bun, Node.js and
-// the TypeScript compiler.
+// Tests the published package. It is packed, unpacked into the node_modules of an empty project,
+// and used from Bun, Node.js and the TypeScript compiler.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

@@ -256,7 +256,10 @@ const xkeys: readonly (readonly [string, { xkey?: string }])[] = [
   ["with X-Wing", { xkey: serviceBox.publicKey }],
 ];
 
-/** Approves every correctly signed ML-DSA request. The client's name selects the part of the response that is forged. */
+/**
+ * Approves every correctly signed ML-DSA request. The client's name selects the part of the
+ * response that is forged.
+ */
 async function serveCallouts(service: NatsConnection, more: object, xkey?: string): Promise<void> {
   const forger = new MlDsaKeys("account", 9, "ML-DSA-87");
   const approve = async (message: Msg): Promise<void> => {

@@ -1,4 +1,5 @@
-// No password appears in the log at its most verbose, in a monitoring endpoint, or in the output of the config commands.
+// No password appears in the log at its most verbose, in a monitoring endpoint, or in the output of
+// the config commands.
 
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";

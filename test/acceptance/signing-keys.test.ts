@@ -1,4 +1,5 @@
-// Tests what an account can require of the keys that sign for it, and what a service learns about a requester's JWT.
+// Tests what an account can require of the keys that sign for it, and what a service learns about a
+// requester's JWT.
 
 import { expect, test } from "bun:test";
 import { createAccount, createUser, type KeyPair } from "@nats-io/nkeys";

@@ -1,4 +1,5 @@
-// Tests message tracing with the official client: the trace events, and which messages are still delivered.
+// Tests message tracing with the official client: the trace events, and which messages are still
+// delivered.
 
 import { describe, expect, test } from "bun:test";
 import { gunzipSync } from "node:zlib";

@@ -1,4 +1,5 @@
-// Tests clients that connect through a trusted proxy, which signs their connections as specified in ADR-55.
+// Tests clients that connect through a trusted proxy, which signs their connections as specified in
+// ADR-55.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

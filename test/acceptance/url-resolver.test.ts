@@ -1,4 +1,5 @@
-// Tests the URL resolver with an account server that responds, hangs, redirects, fails or returns wrong data.
+// Tests the URL resolver with an account server that responds, hangs, redirects, fails or returns
+// wrong data.
 
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Tests the `verify` command against a running server: what it records, and each kind of difference that it reports.
+// Tests the `verify` command against a running server: what it records, and each kind of difference
+// that it reports.
 
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -15,7 +16,9 @@ interface Setup extends AsyncDisposable {
   readonly file: string;
   readonly session: ApiSession;
   readonly url: string;
-  /** A user may be given as a URL with a password. Returns the output, ending with the exit code. */
+  /**
+   * A user may be given as a URL with a password. Returns the output, ending with the exit code.
+   */
   verify(action: string, ...users: readonly string[]): Promise<string>;
 }
 

@@ -1,5 +1,6 @@
-// Tests the examples in README.md and docs/: configurations must load, account imports must resolve, and programs must print the
-// output shown below them. NATS_URL points to a server with JetStream, like the one that the documents start.
+// Tests the examples in README.md and docs/: configurations must load, account imports must
+// resolve, and programs must print the output shown below them. NATS_URL points to a server with
+// JetStream, like the one that the documents start.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

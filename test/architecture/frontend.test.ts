@@ -1,4 +1,5 @@
-// Tests that the dashboard page matches the sources in frontend/, is small, and loads nothing from other hosts.
+// Tests that the dashboard page matches the sources in frontend/, is small, and loads nothing from
+// other hosts.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

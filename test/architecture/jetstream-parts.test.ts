@@ -1,5 +1,5 @@
-// Checks src/jetstream/ against the table in jetstream-parts.ts: the import direction among its parts, their public files, and
-// the surface that other modules import.
+// Checks src/jetstream/ against the table in jetstream-parts.ts: the import direction among its
+// parts, their public files, and the surface that other modules import.
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -129,7 +129,9 @@ test("the unit tests use only directories that the source has", () => {
   expect([...new Set(used).difference(new Set(ownFiles.map(dirname)))]).toEqual([]);
 });
 
-/** Returns the cells of each row of the table in ARCHITECTURE.md whose first column has this title. */
+/**
+ * Returns the cells of each row of the table in ARCHITECTURE.md whose first column has this title.
+ */
 function documentedRows(title: string): readonly (readonly string[])[] {
   const paragraphs = readFileSync(join(root, "ARCHITECTURE.md"), "utf8").split("\n\n");
   const table = paragraphs.find((text) => text.startsWith(`| ${title} |`)) ?? "";

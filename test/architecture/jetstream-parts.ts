@@ -1,5 +1,6 @@
-// Lists the parts of src/jetstream/ from the bottom up, with their allowed imports and their public files. ARCHITECTURE.md shows the
-// same table. jetstream-parts.test.ts enforces it, and also rejects an entry that no import needs.
+// Lists the parts of src/jetstream/ from the bottom up, with their allowed imports and their public
+// files. ARCHITECTURE.md shows the same table. jetstream-parts.test.ts enforces it, and also
+// rejects an entry that no import needs.
 
 export interface Part {
   /** A directory. A subdirectory belongs to it unless it is a part itself. */
@@ -432,5 +433,8 @@ export const assemblyFiles: readonly string[] = [
   "control/engine-cluster.ts",
 ];
 
-/** Every part may import the other top-level files. They may import only these parts, whose settings and status they describe. */
+/**
+ * Every part may import the other top-level files. They may import only these parts, whose settings
+ * and status they describe.
+ */
 export const sharedFilesMayImport: readonly string[] = ["stream", "consumer"];

@@ -1,5 +1,5 @@
-// Checks src/ against the table in layers.ts: the allowed imports between modules, the allowed packages, and the import
-// direction.
+// Checks src/ against the table in layers.ts: the allowed imports between modules, the allowed
+// packages, and the import direction.
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Lists the modules of src/ and their allowed imports. A module may import only modules listed before it. ARCHITECTURE.md shows
-// the same table, and layers.test.ts enforces it.
+// Lists the modules of src/ and their allowed imports. A module may import only modules listed
+// before it. ARCHITECTURE.md shows the same table, and layers.test.ts enforces it.
 
 export interface Layer {
   readonly name: string;
@@ -328,8 +328,8 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * The import order within a large module. A directory may import its module's top-level files and the directories listed here.
- * JetStream has a table of its own, jetstream-parts.ts.
+ * The import order within a large module. A directory may import its module's top-level files and
+ * the directories listed here. JetStream has a table of its own, jetstream-parts.ts.
  */
 export const innerLayers: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   mqtt: {

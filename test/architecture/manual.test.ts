@@ -1,5 +1,5 @@
-// Checks that links between the documents lead to existing files and headings, and that the log lines in the troubleshooting page
-// still occur in the source.
+// Checks that links between the documents lead to existing files and headings, and that the log
+// lines in the troubleshooting page still occur in the source.
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";

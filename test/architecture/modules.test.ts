@@ -1,4 +1,5 @@
-// Tests that the committed WASM modules were built from the current assembly/, and that set-up detects stale ones.
+// Tests that the committed WASM modules were built from the current assembly/, and that set-up
+// detects stale ones.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";

@@ -1,5 +1,6 @@
-// Proves that every regular expression in src/ matches in linear time, so that no input can freeze the event loop with one.
-// recheck's automaton analysis is exact and uses no clock. It has a native build, and falls back to JavaScript elsewhere.
+// Proves that every regular expression in src/ matches in linear time, so that no input can freeze
+// the event loop with one. recheck's automaton analysis is exact and uses no clock. It has a native
+// build, and falls back to JavaScript elsewhere.
 
 import { expect, test } from "bun:test";
 import { type Token, tokenizer } from "acorn";
@@ -36,7 +37,9 @@ function scan({ text }: SourceFile): { literals: Literal[]; isCompiling: boolean
   };
 }
 
-/** Null if it is linear. Lookarounds and backreferences cannot be analysed, and count as problems. */
+/**
+ * Null if it is linear. Lookarounds and backreferences cannot be analysed, and count as problems.
+ */
 async function problemWith({ pattern, flags }: Literal): Promise<string | null> {
   const result = await check(pattern, flags, {
     checker: "automaton",

@@ -1,4 +1,5 @@
-// Reads the project's files for the architecture tests: names, text, import lines and the text without comments.
+// Reads the project's files for the architecture tests: names, text, import lines and the text
+// without comments.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
@@ -32,7 +33,10 @@ export function filesBelow(directory: string, ending: string): readonly SourceFi
 const importPattern: RegExp =
   /^\s*(?:import|export)\b[^"'`;]*?\bfrom\s*"([^"]+)"|^\s*import\s*"([^"]+)"|\b(?:import|require)\(\s*"([^"]+)"/gm;
 
-/** Returns a file's import specifiers. They are parsed from the text, because Bun's scanner omits type imports. */
+/**
+ * Returns a file's import specifiers. They are parsed from the text, because Bun's scanner omits
+ * type imports.
+ */
 export function importsOf(file: SourceFile): readonly string[] {
   return [...file.text.matchAll(importPattern)].map(
     (match) => match[1] ?? match[2] ?? match[3] ?? "",
@@ -44,7 +48,9 @@ export function resolveImport(file: SourceFile, specifier: string): string {
   return relative(root, resolve(root, dirname(file.path), specifier)).replaceAll("\\", "/");
 }
 
-/** The lines of a file without strings and comments, so that words in prose are not taken for code. */
+/**
+ * The lines of a file without strings and comments, so that words in prose are not taken for code.
+ */
 export function codeLines(file: SourceFile): readonly string[] {
   const withoutBlocks = file.text.replace(/\/\*[\s\S]*?\*\//g, (block) =>
     block.replace(/[^\n]/g, " "),

@@ -1,5 +1,5 @@
-// Enforces the rules of STYLE.md that the linter cannot: no direct access to the host, file names, opening comments
-// and documents.
+// Enforces the rules of STYLE.md that the linter cannot: no direct access to the host, file names,
+// opening comments and documents.
 
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";

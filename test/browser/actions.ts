@@ -1,5 +1,5 @@
-// Checks every dashboard button that changes state. It must ask for confirmation, be refused for a read-only user, and take
-// effect for an authorized user.
+// Checks every dashboard button that changes state. It must ask for confirmation, be refused for a
+// read-only user, and take effect for an authorized user.
 
 import { Kvm } from "@nats-io/kv";
 import type { Locator, Page } from "playwright-core";

@@ -1,4 +1,5 @@
-// Provides helpers for checking dashboard pages in a real browser. An error on a page fails the check that is running.
+// Provides helpers for checking dashboard pages in a real browser. An error on a page fails the
+// check that is running.
 
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
@@ -54,7 +55,9 @@ export async function focusOf(page: Page): Promise<string> {
   return String(await page.evaluate("document.activeElement.textContent"));
 }
 
-/** Presses a button that asks for confirmation, and returns the dialog with its fields filled in. */
+/**
+ * Presses a button that asks for confirmation, and returns the dialog with its fields filled in.
+ */
 export async function openDialog(
   page: Page,
   title: string,
@@ -77,7 +80,10 @@ export async function confirm(dialog: Locator, title: string): Promise<void> {
   await dialog.getByRole("button", { name: title, exact: true }).click();
 }
 
-/** An expression that finds a word of the dashboard's own that is broken across lines in a button, a table or a list. */
+/**
+ * An expression that finds a word of the dashboard's own that is broken across lines in a button, a
+ * table or a list.
+ */
 const brokenWord = `[...document.querySelectorAll("button, td, td *, th, summary small")]
   .filter((element) => element.closest("bdi") === null)
   .flatMap((element) => [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE))
@@ -109,7 +115,8 @@ export class BrowserChecks {
   }
 
   /**
-   * Opens a page, in dark mode if it is narrow. Console errors fail the check unless they match `expected`.
+   * Opens a page, in dark mode if it is narrow. Console errors fail the check unless they match
+   * `expected`.
    */
   async open(address: string | null, width = 1280, expected: RegExp | null = null): Promise<Page> {
     const page = await this.#browser.newPage({

@@ -1,4 +1,5 @@
-// Checks that one server's dashboard shows the whole cluster, before and after another server is killed.
+// Checks that one server's dashboard shows the whole cluster, before and after another server is
+// killed.
 
 import type { Page } from "playwright-core";
 import { ServerMesh } from "../support/server-mesh.ts";

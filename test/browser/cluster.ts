@@ -1,4 +1,5 @@
-// Runs the checks that need a cluster. One of its three servers is killed first, so every action is clicked while a server is down.
+// Runs the checks that need a cluster. One of its three servers is killed first, so every action is
+// clicked while a server is down.
 
 import { connect } from "@nats-io/transport-node";
 import { checkActions, checkLeaderMove } from "./actions.ts";

@@ -1,4 +1,5 @@
-// Checks live subscriptions, requests, dead letters and objects, each against what an official client sees.
+// Checks live subscriptions, requests, dead letters and objects, each against what an official
+// client sees.
 
 import { Objm } from "@nats-io/obj";
 import { headers } from "@nats-io/transport-node";

@@ -1,5 +1,6 @@
-// Runs the checks of the dashboard, OIDC logins and the HTTP gateway in a real browser: `bun run test:browser`. They are separate from the other tests because not every
-// machine has a browser. A directory given as the argument receives screenshots.
+// Runs the checks of the dashboard, OIDC logins and the HTTP gateway in a real browser:
+// `bun run test:browser`. They are separate from the other tests because not every machine has a
+// browser. A directory given as the argument receives screenshots.
 
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkCluster } from "./cluster.ts";

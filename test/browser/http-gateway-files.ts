@@ -1,4 +1,5 @@
-// Checks how a browser treats the objects of the HTTP gateway: it seeks in a video, and runs no page.
+// Checks how a browser treats the objects of the HTTP gateway: it seeks in a video, and runs no
+// page.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,5 +1,6 @@
-// Checks the HTTP gateway in a browser: the example page, stored files, and an EventSource that reads
-// through a proxy while servers restart and crash. Run alone with `bun test/browser/http-gateway.ts`.
+// Checks the HTTP gateway in a browser: the example page, stored files, and an EventSource that
+// reads through a proxy while servers restart and crash. Run alone with
+// `bun test/browser/http-gateway.ts`.
 
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";

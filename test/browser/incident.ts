@@ -1,4 +1,5 @@
-// Checks what an operator does in an incident, in a cluster and on a server that does not lead the stream.
+// Checks what an operator does in an incident, in a cluster and on a server that does not lead the
+// stream.
 
 import { encode } from "@msgpack/msgpack";
 import { type JetStreamManager, jetstream, jetstreamManager } from "@nats-io/jetstream";

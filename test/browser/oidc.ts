@@ -1,5 +1,6 @@
-// Checks an OpenID Connect login end to end: a page with nats.js signs in at a real provider (`oidc-provider`) with the
-// authorization code flow, and stays connected through a key rotation and the expiry of its token.
+// Checks an OpenID Connect login end to end: a page with nats.js signs in at a real provider
+// (`oidc-provider`) with the authorization code flow, and stays connected through a key rotation
+// and the expiry of its token.
 
 import { createServer, type RequestListener } from "node:http";
 import { createRequire } from "node:module";
@@ -28,7 +29,10 @@ const resource = "urn:nats";
 /** Long enough for the steps before the expiry, and shorter than a page's timeout. */
 const firstTokenSeconds = 12;
 
-/** The application. It signs in, connects, and lists what happens. The authenticator always presents the latest token. */
+/**
+ * The application. It signs in, connects, and lists what happens. The authenticator always presents
+ * the latest token.
+ */
 const application = `
   import { tokenAuthenticator, wsconnect } from "@nats-io/nats-core";
 
@@ -69,7 +73,10 @@ async function bundle(): Promise<string> {
   return (await built.outputs[0]?.text()) ?? "";
 }
 
-/** Instances share their sessions and refresh tokens, so a new one acts like a restart of the provider with another key. */
+/**
+ * Instances share their sessions and refresh tokens, so a new one acts like a restart of the
+ * provider with another key.
+ */
 function openProvider(
   issuer: string,
   key: SigningKey,

@@ -1,7 +1,8 @@
-// Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections] [file|memory]`. It prints how long each page takes
-// to load, and the longest round trip of a client of each server meanwhile. It exits with 1 if a page takes more than a second or a
-// client waits more than 50 ms. Run it on an idle machine: on Linux, it also prints how long the event loop of the viewed server ran, and
-// how long it waited for a CPU.
+// Measures the dashboard of a large cluster: `bun test/browser/scale.ts [streams] [connections]
+// [file|memory]`. It prints how long each page takes to load, and the longest round trip of a
+// client of each server meanwhile. It exits with 1 if a page takes more than a second or a client
+// waits more than 50 ms. Run it on an idle machine: on Linux, it also prints how long the event
+// loop of the viewed server ran, and how long it waited for a CPU.
 
 import { existsSync, readFileSync } from "node:fs";
 import { jetstreamManager } from "@nats-io/jetstream";
@@ -95,7 +96,10 @@ async function withProbes<T>(
   return [result, longest];
 }
 
-/** Returns the milliseconds that the main thread of a process has run, and has waited for a CPU; null if the kernel does not say. */
+/**
+ * Returns the milliseconds that the main thread of a process has run, and has waited for a CPU;
+ * null if the kernel does not say.
+ */
 function schedulerTimes(pid: number): readonly [running: number, waiting: number] | null {
   const path = `/proc/${pid}/schedstat`;
   if (!existsSync(path)) {
@@ -123,7 +127,10 @@ function watchCpu(pid: number): () => string {
   };
 }
 
-/** Returns the time from the start of the navigation until the text appears, measured inside the browser. */
+/**
+ * Returns the time from the start of the navigation until the text appears, measured inside the
+ * browser.
+ */
 async function load(page: Page, url: string, text: string): Promise<number> {
   await page.goto("about:blank");
   await page.goto(url, { waitUntil: "commit" });

@@ -1,4 +1,5 @@
-// Checks searches in a large stream and a large bucket, mirrored buckets, and lists of subjects in forms.
+// Checks searches in a large stream and a large bucket, mirrored buckets, and lists of subjects in
+// forms.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -79,7 +80,10 @@ async function checkFilters(checks: BrowserChecks, page: Page): Promise<void> {
   await checks.screenshot(page, "search");
 }
 
-/** Makes the stream seem endless to a search for the text "absent", each step of which covers this many messages. */
+/**
+ * Makes the stream seem endless to a search for the text "absent", each step of which covers this
+ * many messages.
+ */
 async function prolongSearches(page: Page, searched: number): Promise<AsyncDisposable> {
   const json = { messages: [], hasReachedLimit: true, searched, lastSearched: manyKeys + 1 };
   await page.route("**/dashboard/messages", (route) =>

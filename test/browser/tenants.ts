@@ -1,5 +1,5 @@
-// Checks what visitors, tenants and users of the system account see of a consumer with a blocked key, and the list of connections
-// of a cluster.
+// Checks what visitors, tenants and users of the system account see of a consumer with a blocked
+// key, and the list of connections of a cluster.
 
 import { connect } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";

@@ -1,4 +1,5 @@
-// Starts the three-server cluster for the browser checks, and fills it with streams, consumers and buckets.
+// Starts the three-server cluster for the browser checks, and fills it with streams, consumers and
+// buckets.
 
 import {
   type ConsumerConfig,

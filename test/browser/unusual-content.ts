@@ -1,4 +1,5 @@
-// Checks that the dashboard of a standalone server shows stored content that is unusual or expensive to read.
+// Checks that the dashboard of a standalone server shows stored content that is unusual or
+// expensive to read.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -1,6 +1,6 @@
-// Compares account imports with nats-server. The same raw clients send the same bytes to both servers, and must receive the same
-// data except for random values and times. Invalid definitions are checked too.
-// Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/accounts.ts
+// Compares account imports with nats-server. The same raw clients send the same bytes to both
+// servers, and must receive the same data except for random values and times. Invalid definitions
+// are checked too. Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/accounts.ts
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -51,8 +51,8 @@ accounts {
 `;
 
 /**
- * A client and the bytes that it sends. "_R_" is replaced by the last `_R_` subject that the client received. After each step,
- * the data received by all clients is collected.
+ * A client and the bytes that it sends. "_R_" is replaced by the last `_R_` subject that the client
+ * received. After each step, the data received by all clients is collected.
  */
 type Step = readonly [name: string, client: Name, bytes: string, waitMillis?: number];
 type Name = "a" | "b" | "c";

@@ -1,5 +1,6 @@
-// Builds a promtool rule test for deploy/alerts.yaml. Its input is what real servers export, first while they are healthy and then
-// after a failure, so that the test notices if a metric or label is renamed.
+// Builds a promtool rule test for deploy/alerts.yaml. Its input is what real servers export, first
+// while they are healthy and then after a failure, so that the test notices if a metric or label is
+// renamed.
 
 import { resolve } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
@@ -22,7 +23,9 @@ function hasFinding(samples: Samples, check: string): boolean {
   return [...samples].some(([series, value]) => series.includes(`check="${check}`) && value > 0);
 }
 
-/** Returns the samples of a healthy cluster, and those with a killed server and a stalled consumer. */
+/**
+ * Returns the samples of a healthy cluster, and those with a killed server and a stalled consumer.
+ */
 async function realSamples(): Promise<readonly [Samples, Samples]> {
   await using mesh = await ServerMesh.start(
     [0, 1, 2].map((at) => ({ config: `server_tags: [t${at}], jetstream { store_dir: streams }` })),
@@ -57,7 +60,10 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
   return [healthy, await until("the failure", isSettled)];
 }
 
-/** Each sample keeps its value for this many minutes, after which exactly these alerts must be firing. */
+/**
+ * Each sample keeps its value for this many minutes, after which exactly these alerts must be
+ * firing.
+ */
 function testCase(
   name: string,
   samples: Samples,

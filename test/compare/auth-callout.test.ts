@@ -1,4 +1,5 @@
-// Compares with nats-server which connections an auth callout service is asked about, what it is told, and the outcome.
+// Compares with nats-server which connections an auth callout service is asked about, what it is
+// told, and the outcome.
 
 import { expect, test } from "bun:test";
 import { createAccount, createUser } from "@nats-io/nkeys";

@@ -1,5 +1,6 @@
-// Runs Midge and nats-server side by side, for tests that send both the same input and expect the same response. MIDGE_REFERENCE
-// names the nats-server executable. Without it, these tests are reported as skipped.
+// Runs Midge and nats-server side by side, for tests that send both the same input and expect the
+// same response. MIDGE_REFERENCE names the nats-server executable. Without it, these tests are
+// reported as skipped.
 
 import { resolve } from "node:path";
 import { RawClient } from "../support/raw-client.ts";
@@ -34,7 +35,10 @@ export async function startBoth(config?: string, monitoring = false): Promise<Bo
   };
 }
 
-/** Connections named by letter, and what each sends, in order. All connections catch up before the next step. */
+/**
+ * Connections named by letter, and what each sends, in order. All connections catch up before the
+ * next step.
+ */
 export interface Script {
   readonly name: string;
   /** CONNECT fields of each connection; null sends no CONNECT. */

@@ -1,5 +1,5 @@
-// Tests accounts in mixed clusters of Midge and nats-server. Only exported messages cross accounts between servers, also if an
-// account has dedicated routes.
+// Tests accounts in mixed clusters of Midge and nats-server. Only exported messages cross accounts
+// between servers, also if an account has dedicated routes.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -1,5 +1,5 @@
-// Tests administrative requests to a three-server cluster, especially rejected ones. Each response must match that of nats-server
-// and arrive once.
+// Tests administrative requests to a three-server cluster, especially rejected ones. Each response
+// must match that of nats-server and arrive once.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection, type Subscription } from "@nats-io/transport-node";
@@ -107,7 +107,10 @@ interface Shown {
   readonly cluster: { readonly leader: string; readonly replicas?: readonly object[] };
 }
 
-/** Returns what info responses and monitoring endpoints report about the cluster once all servers are current. */
+/**
+ * Returns what info responses and monitoring endpoints report about the cluster once all servers
+ * are current.
+ */
 async function shownBy(mesh: ServerMesh, app: NatsConnection): Promise<Record<string, unknown>> {
   const infoOf = async (subject: string): Promise<Shown["cluster"]> => {
     const [answer = "{}"] = await answersTo(app, subject);
@@ -157,7 +160,10 @@ interface Transcript {
   readonly announced: readonly string[];
 }
 
-/** Removes the values that differ between runs or servers: times, versions, leaders and request counts. */
+/**
+ * Removes the values that differ between runs or servers: times, versions, leaders and request
+ * counts.
+ */
 function withoutFacts(answer: string): string {
   return answer.includes('"created"') ? "made" : answer.replace(/"api":.*/, "");
 }

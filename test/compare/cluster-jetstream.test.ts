@@ -1,4 +1,5 @@
-// Tests a cluster in which only one server has JetStream. Clients of the other servers must be able to use its streams.
+// Tests a cluster in which only one server has JetStream. Clients of the other servers must be able
+// to use its streams.
 
 import { describe, expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

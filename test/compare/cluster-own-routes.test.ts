@@ -1,4 +1,5 @@
-// Tests JWT accounts with dedicated routes between Midge and nats-server. The accounts are either preloaded or pushed at runtime.
+// Tests JWT accounts with dedicated routes between Midge and nats-server. The accounts are either
+// preloaded or pushed at runtime.
 
 import { describe, expect, test } from "bun:test";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";

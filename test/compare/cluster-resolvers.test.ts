@@ -1,5 +1,5 @@
-// Tests JWT accounts in mixed clusters of Midge and nats-server. A JWT pushed to one server must take effect on all of them,
-// immediately or when they restart.
+// Tests JWT accounts in mixed clusters of Midge and nats-server. A JWT pushed to one server must
+// take effect on all of them, immediately or when they restart.
 
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Compares tiered JetStream limits in a cluster with nats-server: which requests are rejected, and the limits and usage that are
-// reported to the account.
+// Compares tiered JetStream limits in a cluster with nats-server: which requests are rejected, and
+// the limits and usage that are reported to the account.
 
 import { expect, test } from "bun:test";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";

@@ -1,5 +1,5 @@
-// Tests clusters of two and three servers in every mix of Midge and nats-server. Whichever server dials, official clients must
-// behave the same wherever they are connected.
+// Tests clusters of two and three servers in every mix of Midge and nats-server. Whichever server
+// dials, official clients must behave the same wherever they are connected.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type Msg, type NatsConnection } from "@nats-io/transport-node";
@@ -43,7 +43,9 @@ class ReplicaMessage implements AsyncDisposable {
     return client;
   }
 
-  /** Subscribes at one server, waits until the interest has propagated, and collects the messages. */
+  /**
+   * Subscribes at one server, waits until the interest has propagated, and collects the messages.
+   */
   async subscribe(index: number, subject: string, queue?: string): Promise<string[]> {
     const heard: string[] = [];
     const callback = (_error: Error | null, message: Msg): void => {
@@ -85,7 +87,10 @@ async function passesPublishes(talk: ReplicaMessage): Promise<void> {
   }
 }
 
-/** Checks that each message reaches exactly one queue member, and that members on every server receive some. */
+/**
+ * Checks that each message reaches exactly one queue member, and that members on every server
+ * receive some.
+ */
 async function sharesQueueGroups(talk: ReplicaMessage): Promise<void> {
   const heard: string[][] = [];
   for (const index of talk.clients.keys()) {

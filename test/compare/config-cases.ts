@@ -46,7 +46,10 @@ include|5	|"x"y|{a:1}y|/a|/|//|#|1-2|12345-x|a=b|a:b|a:b:c`
       "a\0b",
     ]);
 
-/** Templates that place a value where it affects the digest. An unknown key is accepted if it is used as a variable. */
+/**
+ * Templates that place a value where it affects the digest. An unknown key is accepted if it is
+ * used as a variable.
+ */
 const frames: readonly ((value: string) => string)[] = [
   (value) => `xx: ${value}\nport: $xx\nport: 4222\n`,
   (value) => `xx ${value}\nport: $xx\nport: 4222\n`,

@@ -1,5 +1,6 @@
-// Writes every stream and consumer setting to Midge and to nats-server, and compares what they return: in the replies to a create
-// request and an update, in infos and lists, and after a restart.
+// Writes every stream and consumer setting to Midge and to nats-server, and compares what they
+// return: in the replies to a create request and an update, in infos and lists, and after a
+// restart.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -87,11 +88,13 @@ const consumerCases: readonly Json[] = [
 
 /** The differences that docs/compatibility.md lists. */
 const intended: readonly RegExp[] = [
-  // nats-server accepts a republish without a destination, and a standalone one then loses the stream at a restart.
+  // nats-server accepts a republish without a destination, and a standalone one then loses the
+  // stream at a restart.
   /\{"republish":\{\}\}: (?:error is "1005[29]"|name is undefined)/,
   // nats-server converts the time to UTC at the first update.
   /(?:update|restart) of .*: pause_until is "[^"Z]+", not "[^"]+Z"$/,
-  // A clustered nats-server takes the unchanged offset +00:00 for a change of the mirror, and rejects the update.
+  // A clustered nats-server takes the unchanged offset +00:00 for a change of the mirror, and
+  // rejects the update.
   /\{"mirror":.*\+00:00"\}\}: (?:error is undefined, not "10055"|name is "|description is "updated")/,
 ];
 

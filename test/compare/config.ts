@@ -1,5 +1,6 @@
-// Gives many configuration texts to Midge and nats-server, and lists the differences in result, digest or message.
-// Run it with the path of nats-server in MIDGE_REFERENCE: bun test/compare/config.ts [a word that the texts contain]
+// Gives many configuration texts to Midge and nats-server, and lists the differences in result,
+// digest or message. Run it with the path of nats-server in MIDGE_REFERENCE: bun
+// test/compare/config.ts [a word that the texts contain]
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

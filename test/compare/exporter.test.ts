@@ -1,5 +1,5 @@
-// Compares /metrics with prometheus-nats-exporter on nats-server: the metric names, their labels, and the sums over a cluster that
-// dashboards show. NATS_EXPORTER names the exporter's executable.
+// Compares /metrics with prometheus-nats-exporter on nats-server: the metric names, their labels,
+// and the sums over a cluster that dashboards show. NATS_EXPORTER names the exporter's executable.
 
 import { expect, test } from "bun:test";
 import { AckPolicy, jetstream, jetstreamManager } from "@nats-io/jetstream";

@@ -1,5 +1,6 @@
-// Tests accounts across gateways in every mix of Midge and nats-server. JWTs stored in one cluster are found from the others,
-// exports cross gateways, and reloads change accounts while gateways stay connected.
+// Tests accounts across gateways in every mix of Midge and nats-server. JWTs stored in one cluster
+// are found from the others, exports cross gateways, and reloads change accounts while gateways
+// stay connected.
 
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

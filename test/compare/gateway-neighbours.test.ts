@@ -1,5 +1,5 @@
-// Tests superclusters with TLS, discovered gateways, attached leaf nodes, and queue groups that lose their local members. Midge
-// and nats-server run on either side.
+// Tests superclusters with TLS, discovered gateways, attached leaf nodes, and queue groups that
+// lose their local members. Midge and nats-server run on either side.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -113,7 +113,8 @@ describe.skipIf(!hasReference)(`gateways combined with other features${skipNote}
       await member.flush();
       await untilLinked(publisher, other);
       expect([await ask(publisher, "work"), here.length, there.length]).toEqual(["re hello", 1, 0]);
-      // Closing alone does not wait for the server, and a request that it still gives to the member is lost.
+      // Closing alone does not wait for the server, and a request that it still gives to the member
+      // is lost.
       await member.drain();
       await waitUntil(
         "the end of the member",

@@ -1,5 +1,6 @@
-// Tests superclusters of two and three clusters in every mix of Midge and nats-server. Whichever server dials, messages must
-// reach the clusters with interest, and clients must behave the same wherever they are connected.
+// Tests superclusters of two and three clusters in every mix of Midge and nats-server. Whichever
+// server dials, messages must reach the clusters with interest, and clients must behave the same
+// wherever they are connected.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type Msg, type NatsConnection } from "@nats-io/transport-node";
@@ -10,7 +11,10 @@ import { Supercluster } from "../support/supercluster.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
-/** One word per cluster and one letter per server: m is Midge and r is nats-server. The others dial the first. */
+/**
+ * One word per cluster and one letter per server: m is Midge and r is nats-server. The others dial
+ * the first.
+ */
 const mixes: readonly string[] = hasReference
   ? ["m r", "r m", "mm rr", "rr mm", "m r r", "r m m", "mr r m"]
   : ["m m", "mm m m"];
@@ -111,7 +115,10 @@ async function passesPublishes(
   }
 }
 
-/** Checks that one queue member receives the message: in the publisher's cluster, or in another if none is left there. */
+/**
+ * Checks that one queue member receives the message: in the publisher's cluster, or in another if
+ * none is left there.
+ */
 async function staysNear(
   talk: ReplicaMessage,
   crews: readonly (readonly string[][])[],

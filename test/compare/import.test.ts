@@ -1,5 +1,5 @@
-// Tests that seeded random stores written by nats-server read the same through Midge's import as through nats-server itself after
-// a restart, which is also the way back.
+// Tests that seeded random stores written by nats-server read the same through Midge's import as
+// through nats-server itself after a restart, which is also the way back.
 
 import { describe, expect, test } from "bun:test";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

@@ -1,5 +1,5 @@
-// Compares the JetStream API with nats-server. Both receive the same requests in the same order, and must return identical JSON
-// except for times, versions and generated names.
+// Compares the JetStream API with nats-server. Both receive the same requests in the same order,
+// and must return identical JSON except for times, versions and generated names.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

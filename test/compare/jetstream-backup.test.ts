@@ -1,4 +1,5 @@
-// Tests that Midge and nats-server restore each other's backups with the same messages, sequences, timestamps and consumers.
+// Tests that Midge and nats-server restore each other's backups with the same messages, sequences,
+// timestamps and consumers.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

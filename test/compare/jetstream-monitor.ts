@@ -1,6 +1,6 @@
-// Compares JetStream monitoring with nats-server. It creates the same streams and consumers on both, then queries every endpoint
-// and request about them. Fields and their types must match, but values need not.
-// Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/jetstream-monitor.ts
+// Compares JetStream monitoring with nats-server. It creates the same streams and consumers on
+// both, then queries every endpoint and request about them. Fields and their types must match, but
+// values need not. Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/jetstream-monitor.ts
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

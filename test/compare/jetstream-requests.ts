@@ -1,5 +1,6 @@
-// Lists the JetStream API requests that both servers receive, in order: valid and invalid creates, infos, lists, purges and
-// deletes. Each entry is a subject after "$JS.API." and a body; "PUB" publishes a message instead.
+// Lists the JetStream API requests that both servers receive, in order: valid and invalid creates,
+// infos, lists, purges and deletes. Each entry is a subject after "$JS.API." and a body; "PUB"
+// publishes a message instead.
 
 export type ApiRequest = readonly [subject: string, body: string];
 

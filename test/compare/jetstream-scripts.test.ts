@@ -1,4 +1,5 @@
-// The generated API scripts of test/simulation/api give the same replies, stream state and /jsz on Midge and on nats-server.
+// The generated API scripts of test/simulation/api give the same replies, stream state and /jsz on
+// Midge and on nats-server.
 
 import { describe, test } from "bun:test";
 import { BunTimers } from "../../src/host/bun-clock.ts";
@@ -49,7 +50,8 @@ function withoutListedDifferences(transcript: readonly Recorded[]): Recorded[] {
   // nats-server reports sequence 0 as deleted in a file stream that never had a message.
   const text = JSON.stringify(transcript).replaceAll(',"num_deleted":1,"deleted":[0]', "");
   return JSON.parse(text, (key, value) => {
-    // In nats-server, a publish that no consumer is interested in sets the time of the last message.
+    // In nats-server, a publish that no consumer is interested in sets the time of the last
+    // message.
     if (key === "last_ts") {
       return undefined;
     }

@@ -1,4 +1,5 @@
-// Sends the same bytes from a fake leaf node to Midge and nats-server, and expects the same lines back.
+// Sends the same bytes from a fake leaf node to Midge and nats-server, and expects the same lines
+// back.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { leafnodePortOf } from "../support/leafnode-pair.ts";
@@ -123,8 +124,8 @@ function plain(text: string): string {
     .replace(/INFO (\{.*\}) ?/g, (_line, json) => `INFO ${infoOf(json)}`)
     .replace(/\$LDS\.\w+/g, "$LDS.x")
     .split("\r\n");
-  // Interest in these subjects differs. Midge omits subjects that the link may not deliver, even system services, and includes
-  // subjects that leaf nodes never send.
+  // Interest in these subjects differs. Midge omits subjects that the link may not deliver, even
+  // system services, and includes subjects that leaf nodes never send.
   const interest = lines.filter((line) => /^LS.(?! (?:\$SYS|\$JS|\$KV|old))/.test(line)).sort();
   // nats-server closes the connection without an error line on an unknown operation.
   const others = lines.filter((line) => !/^LS|^-ERR 'Unknown Protocol/.test(line));

@@ -1,5 +1,5 @@
-// Tests every leaf node authentication method in every mix of Midge and nats-server. A message published at the hub must reach
-// the leaf node.
+// Tests every leaf node authentication method in every mix of Midge and nats-server. A message
+// published at the hub must reach the leaf node.
 
 import { describe, expect, test } from "bun:test";
 import { jetstreamManager } from "@nats-io/jetstream";

@@ -1,4 +1,5 @@
-// Tests the requester information that services receive across a leaf node link, in every mix of Midge and nats-server.
+// Tests the requester information that services receive across a leaf node link, in every mix of
+// Midge and nats-server.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
@@ -97,7 +98,8 @@ describe.each(hasReference ? mixes : mixes.slice(0, 1))(`%s${skipNote}`, (_name,
     await using pair = await startPair(mix);
     const [service, asker] = [await pair.open("hub", "a"), await pair.open("leaf", "b")];
     if (mix.hubCommand === mix.leafCommand) {
-      // Two Midge servers apply the import only on the requester's side, so the request crosses the link of A alone.
+      // Two Midge servers apply the import only on the requester's side, so the request crosses the
+      // link of A alone.
       expect(await heardBy(service, asker, "near")).toMatchObject({ acc: "HA" });
       const named: unknown[] = [];
       service.subscribe("near", {

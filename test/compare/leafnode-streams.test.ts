@@ -1,5 +1,5 @@
-// Tests two JetStream domains joined by a leaf node link, in every mix of Midge and nats-server. Streams are addressed by domain,
-// mirrored, and complete after an outage of the link.
+// Tests two JetStream domains joined by a leaf node link, in every mix of Midge and nats-server.
+// Streams are addressed by domain, mirrored, and complete after an outage of the link.
 
 import { describe, expect, test } from "bun:test";
 import { type JetStreamManager, jetstream, jetstreamManager } from "@nats-io/jetstream";

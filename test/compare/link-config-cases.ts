@@ -1,4 +1,5 @@
-// Lists the configuration texts for server-to-server links that config.ts gives to both Midge and nats-server.
+// Lists the configuration texts for server-to-server links that config.ts gives to both Midge and
+// nats-server.
 
 const seed = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY";
 

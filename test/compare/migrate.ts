@@ -1,6 +1,7 @@
-// Moves an account between three nats-servers and three Midge servers: MIDGE_REFERENCE=... bun test/compare/migrate.ts [PART...].
-// "live" goes there and back under load and kills the command at each step, "in" and "out" move every kind of stream, and "pause"
-// measures the pause of writes with a million messages. Before nats-server 2.15, only "in" applies.
+// Moves an account between three nats-servers and three Midge servers: MIDGE_REFERENCE=... bun
+// test/compare/migrate.ts [PART...]. "live" goes there and back under load and kills the command at
+// each step, "in" and "out" move every kind of stream, and "pause" measures the pause of writes
+// with a million messages. Before nats-server 2.15, only "in" applies.
 
 import assert from "node:assert/strict";
 import {

@@ -1,4 +1,5 @@
-// Follows "Swap the binary" of docs/migrating.md with real nats-servers, running the commands as the guide prints them.
+// Follows "Swap the binary" of docs/migrating.md with real nats-servers, running the commands as
+// the guide prints them.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,6 +1,7 @@
-// Compares monitoring with nats-server. It connects the same clients to both, queries every endpoint over HTTP and from the
-// system account, and collects the events. Fields and their types must match, but values need not.
-// Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/monitor.ts
+// Compares monitoring with nats-server. It connects the same clients to both, queries every
+// endpoint over HTTP and from the system account, and collects the events. Fields and their types
+// must match, but values need not. Run: MIDGE_REFERENCE=/path/to/nats-server bun
+// test/compare/monitor.ts
 
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { ServerProcess } from "../support/server-process.ts";
@@ -117,7 +118,10 @@ const meant: readonly RegExp[] = [
   /\.git_commit\b/,
 ];
 
-/** Events that are not compared. On a reload, nats-server makes all clients reconnect, while Midge keeps authorized ones. */
+/**
+ * Events that are not compared. On a reload, nats-server makes all clients reconnect, while Midge
+ * keeps authorized ones.
+ */
 const notCompared = /^event \$SYS\..*ACCOUNT\.SYS\./;
 
 /** Collects the fields of each event type, regardless of how many events arrive. */

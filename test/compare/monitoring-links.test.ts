@@ -1,5 +1,6 @@
-// Compares monitoring with nats-server on a supercluster with JWT accounts, JetStream and a leaf node. Every endpoint, system
-// request and event must have the same fields and types, except for the differences in docs/compatibility.md.
+// Compares monitoring with nats-server on a supercluster with JWT accounts, JetStream and a leaf
+// node. Every endpoint, system request and event must have the same fields and types, except for
+// the differences in docs/compatibility.md.
 
 import { expect, test } from "bun:test";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
@@ -94,8 +95,9 @@ const meant: readonly RegExp[] = [
 ];
 
 /**
- * nats-server also announces the connections of the system account when servers request them. The fields of a STATSZ event depend
- * on when it was sent, so only the response to the request is compared.
+ * nats-server also announces the connections of the system account when servers request them. The
+ * fields of a STATSZ event depend on when it was sent, so only the response to the request is
+ * compared.
  */
 const notCompared = new RegExp(`^event .*(?:${operator.system.id}|STATSZ)`);
 
@@ -104,7 +106,9 @@ function join(server: ServerProcess, user: keyof typeof credentials): Promise<Na
   return connect({ servers: server.url, authenticator, name: user, reconnect: false });
 }
 
-/** Collects the fields of the events, by subject and by the kind of connection that they describe. */
+/**
+ * Collects the fields of the events, by subject and by the kind of connection that they describe.
+ */
 function gatherEvents(client: NatsConnection, subjects: string, events: Told): void {
   client.subscribe(subjects, {
     callback: (_error, message) => {
@@ -215,7 +219,8 @@ async function observe(command: readonly string[], route: string): Promise<Told>
 test.skipIf(!hasReference)(
   `monitoring of a supercluster with a leaf node has the fields of nats-server${skipNote}`,
   async () => {
-    // nats-server runs JetStream in a cluster only if a route is configured. Midge would wait for that server.
+    // nats-server runs JetStream in a cluster only if a route is configured. Midge would wait for
+    // that server.
     using unused = new DeafListener();
     const theirs = await observe(referenceCommand, `nats://127.0.0.1:${unused.port}`);
     const ours = await observe(serverCommand(), "");

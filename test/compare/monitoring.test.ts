@@ -1,5 +1,5 @@
-// Compares the monitoring endpoints with nats-server. For the same clients, the fields and their types must match, except for
-// features that Midge does not support. Values may differ.
+// Compares the monitoring endpoints with nats-server. For the same clients, the fields and their
+// types must match, except for features that Midge does not support. Values may differ.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";

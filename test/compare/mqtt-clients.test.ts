@@ -1,4 +1,5 @@
-// Runs the examples of MQTT.js and of Mosquitto's command-line clients against the server, in both protocol versions.
+// Runs the examples of MQTT.js and of Mosquitto's command-line clients against the server, in both
+// protocol versions.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "@nats-io/transport-node";

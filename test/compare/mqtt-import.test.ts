@@ -1,4 +1,5 @@
-// Tests that the MQTT sessions and retained messages that nats-server has stored are there after Midge has imported its store.
+// Tests that the MQTT sessions and retained messages that nats-server has stored are there after
+// Midge has imported its store.
 
 import { describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Links Midge as a leaf node to a nats-server that serves MQTT too, and whose JetStream stores the sessions of both.
+// Links Midge as a leaf node to a nats-server that serves MQTT too, and whose JetStream stores the
+// sessions of both.
 
 import { expect, test } from "bun:test";
 import { freePort, startMqttServer } from "../support/mqtt-server.ts";

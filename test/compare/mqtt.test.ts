@@ -1,4 +1,5 @@
-// Compares MQTT 3.1.1 with nats-server: both servers get the same packets, and must send the same bytes.
+// Compares MQTT 3.1.1 with nats-server: both servers get the same packets, and must send the same
+// bytes.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type MqttServer, startMqttServer } from "../support/mqtt-server.ts";

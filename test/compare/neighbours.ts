@@ -1,5 +1,6 @@
-// Runs other projects' test suites against Midge on port 4222, which they expect: bun test/compare/neighbours.ts [name ...].
-// Needs Go, which fetches the projects. MIDGE_SERVER names another server.
+// Runs other projects' test suites against Midge on port 4222, which they expect: bun
+// test/compare/neighbours.ts [name ...]. Needs Go, which fetches the projects. MIDGE_SERVER names
+// another server.
 
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
-// Compares the command line with nats-server: stdout, stderr and the exit code. Names, versions and digests may differ.
+// Compares the command line with nats-server: stdout, stderr and the exit code. Names, versions and
+// digests may differ.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,5 +1,6 @@
-// Checks /metrics and the alert rules with promtool: bun test/compare/promtool.ts [path of promtool]. Exits with 1 on any
-// problem other than style warnings about the metric names that existing dashboards rely on.
+// Checks /metrics and the alert rules with promtool: bun test/compare/promtool.ts [path of
+// promtool]. Exits with 1 on any problem other than style warnings about the metric names that
+// existing dashboards rely on.
 
 import { join } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

@@ -1,5 +1,5 @@
-// Compares the client protocol with nats-server. The same input must produce the same bytes in the same order, and close the same
-// connections.
+// Compares the client protocol with nats-server. The same input must produce the same bytes in the
+// same order, and close the same connections.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

@@ -1,6 +1,7 @@
-// Validates a server's output against the public JSON schemas of NATS. It exercises the API of a standalone server and of a
-// three-server cluster, and validates every response, advisory, metric and event that names its type. Run: bun
-// test/compare/schemas.ts. Needs Go, which fetches the schemas. MIDGE_SERVER names another server.
+// Validates a server's output against the public JSON schemas of NATS. It exercises the API of a
+// standalone server and of a three-server cluster, and validates every response, advisory, metric
+// and event that names its type. Run: bun test/compare/schemas.ts. Needs Go, which fetches the
+// schemas. MIDGE_SERVER names another server.
 
 import { existsSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -220,7 +221,9 @@ const replicated: readonly ApiRequest[] = [
   ["STREAM.PEER.REMOVE.C", '{"peer":"s3"}'],
 ];
 
-/** Sends the requests that need the system account, then triggers the advisories for a lost quorum. */
+/**
+ * Sends the requests that need the system account, then triggers the advisories for a lost quorum.
+ */
 async function playAdministration(mesh: ServerMesh, judge: Judge): Promise<void> {
   await using client = await login(mesh.at(1), "a");
   await using system = await login(mesh.at(1), "s");

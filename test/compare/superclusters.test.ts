@@ -1,5 +1,6 @@
-// Compares JetStream with nats-server in two clusters of three servers: placement, which server responds, and what is rejected.
-// Moves between clusters are tested in test/simulation/streams, because they do not always complete in nats-server.
+// Compares JetStream with nats-server in two clusters of three servers: placement, which server
+// responds, and what is rejected. Moves between clusters are tested in test/simulation/streams,
+// because they do not always complete in nats-server.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -1,11 +1,15 @@
-// Collects the fields and types in a server's monitoring and system responses, and reports where two servers differ.
+// Collects the fields and types in a server's monitoring and system responses, and reports where
+// two servers differ.
 
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type ServerProcess, serverCommand } from "../support/server-process.ts";
 
 const answerMillis = 700;
 
-/** The subject below $SYS.REQ, the requesting user and the body. `ID` is replaced by the server's id. */
+/**
+ * The subject below $SYS.REQ, the requesting user and the body. `ID` is replaced by the server's
+ * id.
+ */
 export type SystemRequest = readonly [subject: string, user: string, body: object | string];
 
 /** The fields that one server returned, by request. */
@@ -71,7 +75,10 @@ function withoutMeant(shape: readonly string[], meant: readonly RegExp[]): reado
   return shape.filter((line) => !meant.some((pattern) => pattern.test(line)));
 }
 
-/** Describes the differences as lines of text. Fields that match `meant` are intentional differences and are left out. */
+/**
+ * Describes the differences as lines of text. Fields that match `meant` are intentional differences
+ * and are left out.
+ */
 export function differences(
   ours: Told,
   theirs: Told,

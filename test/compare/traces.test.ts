@@ -1,5 +1,5 @@
-// Tests traces of messages that cross several servers, in every mix of Midge and nats-server. The trace events must not depend on
-// which implementation sends them.
+// Tests traces of messages that cross several servers, in every mix of Midge and nats-server. The
+// trace events must not depend on which implementation sends them.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
@@ -121,7 +121,9 @@ async function overRoute(mix: string): Promise<readonly object[]> {
   }
 }
 
-/** Returns the trace events of two servers for a response whose requester has only just subscribed. */
+/**
+ * Returns the trace events of two servers for a response whose requester has only just subscribed.
+ */
 async function tracedAnswer(
   asking: NatsConnection,
   answering: NatsConnection,

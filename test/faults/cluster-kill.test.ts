@@ -1,5 +1,6 @@
-// Tests a cluster whose servers fail under load, one at a time. No acknowledged message may be lost, duplicated or reordered.
-// For longer runs: MIDGE_SCALE=75 MIDGE_SEED=7 bun run test test/faults/cluster-kill.test.ts
+// Tests a cluster whose servers fail under load, one at a time. No acknowledged message may be
+// lost, duplicated or reordered. For longer runs: MIDGE_SCALE=75 MIDGE_SEED=7 bun run test
+// test/faults/cluster-kill.test.ts
 
 import { expect, test } from "bun:test";
 import { scaled, seedOr } from "../support/seeds.ts";

@@ -1,5 +1,6 @@
-// Runs three servers on loopback that are killed, paused, partitioned and restarted in turn, while official clients publish to
-// and consume from replicated streams. Every acknowledged message is recorded and checked at the end.
+// Runs three servers on loopback that are killed, paused, partitioned and restarted in turn, while
+// official clients publish to and consume from replicated streams. Every acknowledged message is
+// recorded and checked at the end.
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -29,7 +30,10 @@ const ways: readonly [Way, ...Way[]] = [
   ...(["pause", "cut", "restart", "stepdown", "scale"] as const),
 ];
 
-/** The state of one publisher. Its messages are numbered, and are resent until they are acknowledged. */
+/**
+ * The state of one publisher. Its messages are numbered, and are resent until they are
+ * acknowledged.
+ */
 interface Published {
   readonly publisher: string;
   readonly acknowledged: Map<number, number>;
@@ -47,7 +51,10 @@ export class ClusterWorld implements AsyncDisposable {
   readonly #proxies: RouteProxy[] = [];
   readonly #began: number = performance.now();
   #isOver = false;
-  /** Set once no publish is outstanding. Only then is it known which messages the consumer must receive. */
+  /**
+   * Set once no publish is outstanding. Only then is it known which messages the consumer must
+   * receive.
+   */
   #isAllPublished = false;
   #longestGapMillis = 0;
   /** Until this time the stream has only one replica, so no other server can take over. */
@@ -57,7 +64,10 @@ export class ClusterWorld implements AsyncDisposable {
     this.#dice = new Dice(seed);
   }
 
-  /** The longest time that a publisher waited for its acknowledgement, while there were other replicas. */
+  /**
+   * The longest time that a publisher waited for its acknowledgement, while there were other
+   * replicas.
+   */
   get longestGapMillis(): number {
     return Math.round(this.#longestGapMillis);
   }
@@ -73,7 +83,10 @@ export class ClusterWorld implements AsyncDisposable {
     );
   }
 
-  /** Starts all servers with this command, and replaces them one at a time with the server under test. */
+  /**
+   * Starts all servers with this command, and replaces them one at a time with the server under
+   * test.
+   */
   upgradeFrom(command: readonly string[], publishers: number): Promise<void> {
     return this.#underLoad(publishers, command, () => this.#upgrade());
   }
@@ -161,14 +174,18 @@ export class ClusterWorld implements AsyncDisposable {
     }
   }
 
-  /** After each step an old and a new server lead in turn, so that each version replicates to the other. */
+  /**
+   * After each step an old and a new server lead in turn, so that each version replicates to the
+   * other.
+   */
   async #upgrade(command?: readonly string[], pauseMillis = 0): Promise<void> {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
       await this.#cluster.stop(at, "SIGTERM");
       if (command !== undefined) {
-        // An earlier release refuses the journal, so docs/upgrading.md has the operator take it away.
+        // An earlier release refuses the journal, so docs/upgrading.md has the operator take it
+        // away.
         rmSync(join(this.#cluster.directory, name, "jetstream-cluster", "journal"), {
           recursive: true,
         });
@@ -183,7 +200,10 @@ export class ClusterWorld implements AsyncDisposable {
     }
   }
 
-  /** Makes this server the leader. Publishes must then be acknowledged, and every server must answer direct gets. */
+  /**
+   * Makes this server the leader. Publishes must then be acknowledged, and every server must answer
+   * direct gets.
+   */
   async #serveFrom(at: number): Promise<void> {
     const client = await this.#connect();
     const manager = await again(() => jetstreamManager(client));
@@ -304,7 +324,10 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
   }
 
-  /** Publishes bursts without message ids. Unacknowledged messages are not resent, and may or may not be stored. */
+  /**
+   * Publishes bursts without message ids. Unacknowledged messages are not resent, and may or may
+   * not be stored.
+   */
   async #publishBursts(publisher: string): Promise<void> {
     const client = await this.#connect();
     const streams = jetstream(client, { timeout: 3000 });

@@ -1,4 +1,5 @@
-// Publishes to streams as fast as the server reads, without waiting for acknowledgements, and counts the replies.
+// Publishes to streams as fast as the server reads, without waiting for acknowledgements, and
+// counts the replies.
 
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -13,7 +14,10 @@ export interface FloodResult {
 const bodyBytes = 16 * 1024;
 const burst = 8;
 
-/** Uses one connection for each subject. Each ends after its part of `maxBytes` or after `millis`, once the server has read everything. */
+/**
+ * Uses one connection for each subject. Each ends after its part of `maxBytes` or after `millis`,
+ * once the server has read everything.
+ */
 export async function flood(
   port: number,
   subjects: readonly string[],

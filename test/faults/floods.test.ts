@@ -1,4 +1,5 @@
-// Floods the server with subjects, subscriptions, connections and idle clients. It must stay within its limits and keep serving.
+// Floods the server with subjects, subscriptions, connections and idle clients. It must stay within
+// its limits and keep serving.
 
 import { describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";

@@ -1,4 +1,5 @@
-// Tests that a growing server collects old garbage. It depends on details of the runtime, which differ between the builds.
+// Tests that a growing server collects old garbage. It depends on details of the runtime, which
+// differ between the builds.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";

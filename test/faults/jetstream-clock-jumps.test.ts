@@ -1,5 +1,5 @@
-// Tests streams and consumers while the wall clock jumps forwards and backwards. Nothing may expire early or never, and timeouts
-// based on elapsed time must be unaffected.
+// Tests streams and consumers while the wall clock jumps forwards and backwards. Nothing may expire
+// early or never, and timeouts based on elapsed time must be unaffected.
 
 import { describe, expect, test } from "bun:test";
 import { ConsumerRig, type Received, seconds } from "../unit/jetstream/consumer/consumer-rig.ts";
@@ -61,7 +61,8 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
       rig.time.advance(29_000);
       for (let first = 1; first <= 6; first++) {
         expect(rig.sequences).toEqual(expect.arrayContaining([1, 2, 3, 4, 5, 6].slice(first - 1)));
-        // A timestamp that is now in the future counts from the jump, which is up to 10 seconds after it.
+        // A timestamp that is now in the future counts from the jump, which is up to 10 seconds
+        // after it.
         expect(rig.sequences).not.toContain(first - 3);
         rig.time.advance(5000);
       }

@@ -1,5 +1,5 @@
-// Tests a server that starts with damaged files in one stream or consumer. It must serve the others, report the damage and delete
-// nothing.
+// Tests a server that starts with damaged files in one stream or consumer. It must serve the
+// others, report the damage and delete nothing.
 
 import { expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Generates the inputs of the JetStream protocol fuzzer from one seed: valid, nearly valid and invalid requests, pulls,
-// acknowledgements and publishes.
+// Generates the inputs of the JetStream protocol fuzzer from one seed: valid, nearly valid and
+// invalid requests, pulls, acknowledgements and publishes.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";
 import {

@@ -1,5 +1,5 @@
-// Lists the vocabulary of the JetStream protocol fuzzer: valid and invalid names and values for requests and headers.
-// jetstream-fuzz-makers.ts builds the inputs from them.
+// Lists the vocabulary of the JetStream protocol fuzzer: valid and invalid names and values for
+// requests and headers. jetstream-fuzz-makers.ts builds the inputs from them.
 
 export const oddities: readonly [string, ...string[]] = [
   "",

@@ -1,5 +1,5 @@
-// Sends thousands of seeded inputs to a JetStream server. It must answer or ignore each one, keep running with bounded memory,
-// and recover the accepted data after it is killed.
+// Sends thousands of seeded inputs to a JetStream server. It must answer or ignore each one, keep
+// running with bounded memory, and recover the accepted data after it is killed.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

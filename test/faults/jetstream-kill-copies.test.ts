@@ -1,5 +1,6 @@
-// Kills a server with a mirror, sources and atomic batches at random moments. Copies must end up with each origin message once,
-// batches must be complete, and work that moves between streams must be neither lost nor duplicated.
+// Kills a server with a mirror, sources and atomic batches at random moments. Copies must end up
+// with each origin message once, batches must be complete, and work that moves between streams must
+// be neither lost nor duplicated.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Tests excessive requests, and clients that disconnect or stop reading midway. Memory must stay bounded, the server must keep
-// responding, and other clients must lose nothing.
+// Tests excessive requests, and clients that disconnect or stop reading midway. Memory must stay
+// bounded, the server must keep responding, and other clients must lose nothing.
 
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -69,7 +69,8 @@ async function fill(stream: string, count: number, size: number): Promise<void> 
   for (let sent = 0; sent < count; sent += atOnce) {
     publisher.send(count - sent < atOnce ? frame.repeat(count - sent) : block);
     await waitUntil("room to send", () => publisher.unsentBytes < 4 * mebibyte, 20_000);
-    // While the socket accepts everything, the loop would keep the timers that answer PINGs from running.
+    // While the socket accepts everything, the loop would keep the timers that answer PINGs from
+    // running.
     await new Promise((resolve) => setImmediate(resolve));
   }
   await publisher.roundTrip(30_000);

@@ -1,5 +1,6 @@
-// Runs a bounded JetStream soak test that repeatedly creates, fills, reads, purges and deletes streams, keys and consumers.
-// Memory, descriptors and files must return to their earlier levels, with a margin for what allocators retain.
+// Runs a bounded JetStream soak test that repeatedly creates, fills, reads, purges and deletes
+// streams, keys and consumers. Memory, descriptors and files must return to their earlier levels,
+// with a margin for what allocators retain.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Implements the administrative clients of a kill test round. They purge, delete messages, edit configurations, and create and
-// delete streams and consumers.
+// Implements the administrative clients of a kill test round. They purge, delete messages, edit
+// configurations, and create and delete streams and consumers.
 
 import { AckPolicy, type PurgeOpts } from "@nats-io/jetstream";
 import type { Covers } from "./kill-ledger.ts";

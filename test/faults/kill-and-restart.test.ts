@@ -1,5 +1,5 @@
-// Kills the server under load and restarts it on the same port. Official clients must reconnect, resubscribe and continue, and
-// nothing left by the old process may block the new one.
+// Kills the server under load and restarts it on the same port. Official clients must reconnect,
+// resubscribe and continue, and nothing left by the old process may block the new one.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -21,7 +21,10 @@ interface Load {
   readonly stop: () => Promise<void>;
 }
 
-/** Starts subscribers on one subject, a service, and a publisher and a requester that run continuously. */
+/**
+ * Starts subscribers on one subject, a service, and a publisher and a requester that run
+ * continuously.
+ */
 async function load(server: ServerProcess): Promise<Load> {
   const connections = await Promise.all(Array.from({ length: 6 }, () => client(server)));
   const [publisher, service, ...subscribers] = connections;

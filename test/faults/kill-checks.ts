@@ -1,4 +1,5 @@
-// Compares every ledger of the kill test with the server's contents and reported state after a restart.
+// Compares every ledger of the kill test with the server's contents and reported state after a
+// restart.
 
 import { JetStreamApiError, JetStreamError } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -127,7 +128,10 @@ async function checkAssets(round: Round): Promise<void> {
   }
 }
 
-/** After a kill, resolves the ledgers' outstanding operations and compares the ledgers with the server. */
+/**
+ * After a kill, resolves the ledgers' outstanding operations and compares the ledgers with the
+ * server.
+ */
 export async function checkAll(round: Round): Promise<void> {
   const { world } = round;
   for (const ledger of [world.events, world.work, world.purged]) {

@@ -1,5 +1,5 @@
-// Implements the consumers of a kill test round. They use every kind of acknowledgement and record those that the server
-// confirmed.
+// Implements the consumers of a kill test round. They use every kind of acknowledgement and record
+// those that the server confirmed.
 
 import type { JsMsg } from "@nats-io/jetstream";
 import type { ConsumerLedger } from "./kill-ledger.ts";

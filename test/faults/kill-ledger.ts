@@ -1,5 +1,5 @@
-// Tracks which messages a stream must, may and must not store, based on the responses to publishes and purges. Every message body
-// carries its own identity and a digest.
+// Tracks which messages a stream must, may and must not store, based on the responses to publishes
+// and purges. Every message body carries its own identity and a digest.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";
 
@@ -154,7 +154,10 @@ export class StreamLedger {
     return removal;
   }
 
-  /** Records an acknowledged removal. Messages stored before the request are permanently gone, unless the removal spares some. */
+  /**
+   * Records an acknowledged removal. Messages stored before the request are permanently gone,
+   * unless the removal spares some.
+   */
   removed(removal: Removal, mustBeGone = true): void {
     this.#clock += 1;
     removal.isOver = true;
@@ -179,7 +182,10 @@ export class StreamLedger {
     this.#removals.length = 0;
   }
 
-  /** Compares the ledger with the stream's contents. Afterwards, every message is known to be either stored or deleted. */
+  /**
+   * Compares the ledger with the stream's contents. Afterwards, every message is known to be either
+   * stored or deleted.
+   */
   check(found: readonly FoundMessage[], lastSequence: number): void {
     const seen = new Set<string>();
     let former = 0;
@@ -269,7 +275,10 @@ export class ConsumerLedger {
   /** For each settled sequence, the server run in which it was confirmed. */
   readonly #confirmed: Map<number, number> = new Map();
   #life = 0;
-  /** Counts redeliveries in the same server run as the confirmation. They may already have been in flight. */
+  /**
+   * Counts redeliveries in the same server run as the confirmation. They may already have been in
+   * flight.
+   */
   lateCopies = 0;
 
   constructor(name: string, stream: StreamLedger) {

@@ -1,4 +1,5 @@
-// Implements the publishers of a round. Each runs until the server dies, and records the responses in the ledgers.
+// Implements the publishers of a round. Each runs until the server dies, and records the responses
+// in the ledgers.
 
 import { JetStreamApiError } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -73,7 +74,8 @@ async function publishId(round: Round, one: MessageId): Promise<void> {
 }
 
 /**
- * Resends the unacknowledged messages of the previous round and some acknowledged ones, then sends new ids, some of them twice.
+ * Resends the unacknowledged messages of the previous round and some acknowledged ones, then sends
+ * new ids, some of them twice.
  */
 export async function publishWithIds(round: Round): Promise<void> {
   const { world, dice } = round;
@@ -93,7 +95,10 @@ export async function publishWithIds(round: Round): Promise<void> {
   }
 }
 
-/** Publishes as the only writer of a subject, with an expectation header that is sometimes deliberately wrong. */
+/**
+ * Publishes as the only writer of a subject, with an expectation header that is sometimes
+ * deliberately wrong.
+ */
 export async function publishExpecting(round: Round, subject: string): Promise<void> {
   const { world, dice } = round;
   const { events } = world;

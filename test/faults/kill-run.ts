@@ -1,6 +1,6 @@
-// Runs the seeded kill test: a server is repeatedly started on the same store and killed, and everything is checked between
-// rounds. Periodically all consumers are drained and the streams emptied, so that long runs are checked as thoroughly as short
-// ones.
+// Runs the seeded kill test: a server is repeatedly started on the same store and killed, and
+// everything is checked between rounds. Periodically all consumers are drained and the streams
+// emptied, so that long runs are checked as thoroughly as short ones.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -66,8 +66,8 @@ const cutWrite = /JetStream: (.+): truncating the last \d+ bytes, which were nev
 const pageBytes = 4096;
 
 /**
- * Whether the data in a file stops at a page boundary. Preallocated zeros may follow the data, and the last bytes written may
- * themselves be zeros of a record header.
+ * Whether the data in a file stops at a page boundary. Preallocated zeros may follow the data, and
+ * the last bytes written may themselves be zeros of a record header.
  */
 function stopsAtPageBoundary(path: string): boolean {
   const dataBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;

@@ -1,5 +1,6 @@
-// Keeps the state that persists across the rounds of the kill test: streams, buckets, consumers, and the ledgers of the responses
-// that clients received. A round is one lifetime of the server process.
+// Keeps the state that persists across the rounds of the kill test: streams, buckets, consumers,
+// and the ledgers of the responses that clients received. A round is one lifetime of the server
+// process.
 
 import {
   AckPolicy,
@@ -61,7 +62,10 @@ export class World {
   /** The counters that edits write to the description of a stream and of a consumer. */
   readonly streamEdits: Standing = { answered: 0, asked: 0 };
   readonly consumerEdits: Standing = { answered: 0, asked: 0 };
-  /** The streams and consumers that are repeatedly created and deleted. The value is 1 if one exists. */
+  /**
+   * The streams and consumers that are repeatedly created and deleted. The value is 1 if one
+   * exists.
+   */
   readonly comingStreams: Map<string, Standing> = new Map();
   readonly comingConsumers: Map<string, Standing> = new Map();
   readonly counts: Record<string, number> = {};
@@ -129,7 +133,10 @@ export class Round {
     return this.#isOver;
   }
 
-  /** Returns the response, or null if the server died meanwhile. A rejection by a running server fails the test. */
+  /**
+   * Returns the response, or null if the server died meanwhile. A rejection by a running server
+   * fails the test.
+   */
   async asked<T>(what: string, answer: Promise<T>): Promise<T | null> {
     try {
       return await answer;

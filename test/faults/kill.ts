@@ -1,7 +1,6 @@
-// Kills a server repeatedly and checks its data after each restart:
-// bun test/faults/kill.ts --kills 200 [--seed 1] [--minutes 30] [--sealed]
-// MIDGE_SERVER names another executable. Exits with 1 at the first violation. The seed repeats the random choices, but not the
-// timing.
+// Kills a server repeatedly and checks its data after each restart: bun test/faults/kill.ts --kills
+// 200 [--seed 1] [--minutes 30] [--sealed] MIDGE_SERVER names another executable. Exits with 1 at
+// the first violation. The seed repeats the random choices, but not the timing.
 
 import { killOver } from "./kill-run.ts";
 

@@ -1,4 +1,5 @@
-// Tests that a clustered server keeps the lock of its store for as long as its memory, which outlasts its unfinished writes.
+// Tests that a clustered server keeps the lock of its store for as long as its memory, which
+// outlasts its unfinished writes.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

@@ -1,5 +1,6 @@
-// Tests malformed input on one connection: non-protocol bytes, wrong sizes and names that are not valid text. Each case checks
-// the exact response, whether the connection is closed, and that other clients are still served.
+// Tests malformed input on one connection: non-protocol bytes, wrong sizes and names that are not
+// valid text. Each case checks the exact response, whether the connection is closed, and that other
+// clients are still served.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";

@@ -1,7 +1,7 @@
-// Measures the startup time with a very large stream, after a clean shutdown and after a kill during publishing:
-// bun test/faults/many-messages.ts --messages 100000000 [--size 16]
-// MIDGE_SERVER names another executable. Exits with 1 if an acknowledged message is missing. Needs about 90 bytes of disk per
-// message.
+// Measures the startup time with a very large stream, after a clean shutdown and after a kill
+// during publishing: bun test/faults/many-messages.ts --messages 100000000 [--size 16] MIDGE_SERVER
+// names another executable. Exits with 1 if an acknowledged message is missing. Needs about 90
+// bytes of disk per message.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +29,10 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Encodes many publishes in one buffer. Only the last requests an acknowledgement, which also covers the earlier ones. */
+/**
+ * Encodes many publishes in one buffer. Only the last requests an acknowledgement, which also
+ * covers the earlier ones.
+ */
 function windowBytes(): Uint8Array {
   const body = "x".repeat(size);
   const frames = Array.from({ length: perWindow }, (_, at) => {
@@ -39,7 +42,10 @@ function windowBytes(): Uint8Array {
   return new TextEncoder().encode(frames.join(""));
 }
 
-/** Publishes until the target count is acknowledged or the server is down. Returns the number acknowledged. */
+/**
+ * Publishes until the target count is acknowledged or the server is down. Returns the number
+ * acknowledged.
+ */
 async function publish(
   port: number,
   wanted: number,

@@ -1,5 +1,6 @@
-// Overloads real servers whose memory budget is 512 MiB, and checks their peak private memory. Servers with a slow disk always
-// run from source, which takes more memory than the executable. Each test prints its figures.
+// Overloads real servers whose memory budget is 512 MiB, and checks their peak private memory.
+// Servers with a slow disk always run from source, which takes more memory than the executable.
+// Each test prints its figures.
 
 import { describe, expect, test } from "bun:test";
 import { once } from "node:events";

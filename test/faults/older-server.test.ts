@@ -1,4 +1,5 @@
-// While a cluster has a server of an older release, the settings that this server would ignore are rejected, whichever server leads.
+// While a cluster has a server of an older release, the settings that this server would ignore are
+// rejected, whichever server leads.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -38,7 +39,10 @@ async function orderedBackup(): Promise<Backup> {
   return backup;
 }
 
-/** Repeats the attempt until it fails for the key, because the servers may still be electing a leader. It must never succeed. */
+/**
+ * Repeats the attempt until it fails for the key, because the servers may still be electing a
+ * leader. It must never succeed.
+ */
 async function expectRejected(key: string, attempt: () => Promise<unknown>): Promise<void> {
   const outcome = (): Promise<string | false> =>
     attempt().then(
@@ -57,7 +61,8 @@ async function moveMetaLeader(
     const response = await fetch(`http://127.0.0.1:${server.monitoringPort}/jsz`);
     const { leader } = JSON.parse(await response.text()).meta_cluster;
     if (leader && leader !== name) {
-      // The request may reach the next leader, which rejects it only because it is the preferred server.
+      // The request may reach the next leader, which rejects it only because it is the preferred
+      // server.
       const request = { placement: { preferred: name } };
       await ask(system, "META.LEADER.STEPDOWN", request).catch(() => undefined);
     }
@@ -89,7 +94,8 @@ test.skipIf(previousReleaseProblem(olderRelease) !== null)(
     const create = (): Promise<unknown> => ask(client, "STREAM.CREATE.S", stream).catch(() => null);
     await waitUntil("the stream is created", create, limitMillis);
 
-    // The new server goes first: it protects an old meta leader only after that server's first heartbeat has shown its level.
+    // The new server goes first: it protects an old meta leader only after that server's first
+    // heartbeat has shown its level.
     for (const leader of ["new", "old", "new"]) {
       await moveMetaLeader(server, system, leader);
       for (const [name, metadata] of streamSettings) {

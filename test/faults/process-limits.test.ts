@@ -1,5 +1,5 @@
-// Tests operating system errors: a port in use, an unreadable file and too few file descriptors. The server must either report
-// the error clearly and exit with 1, or keep running.
+// Tests operating system errors: a port in use, an unreadable file and too few file descriptors.
+// The server must either report the error clearly and exit with 1, or keep running.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -187,7 +187,8 @@ describe("a full table of file descriptors", () => {
     }
     await waitUntil("clients until the table is full", () => opened.length >= 20, 8000);
     for (let round = 0; round < 5; round += 1) {
-      // Publish in one turn, so that every stream needs its file opened, written and synced at the same time.
+      // Publish in one turn, so that every stream needs its file opened, written and synced at the
+      // same time.
       js.client.forget();
       js.client.send(names.map((name) => `PUB ${name} answer.${round} 2\r\nok\r\n`).join(""));
       await waitUntil(

@@ -1,4 +1,5 @@
-// Kills a real server whose streams share syncs, and then removes from their files what a power failure could have lost.
+// Kills a real server whose streams share syncs, and then removes from their files what a power
+// failure could have lost.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from "node:fs";

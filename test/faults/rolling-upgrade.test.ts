@@ -1,5 +1,6 @@
-// A cluster of each earlier release is upgraded one server at a time while clients publish and consume. The old servers come from
-// the executable that MIDGE_PREVIOUS names, or else from the git history.
+// A cluster of each earlier release is upgraded one server at a time while clients publish and
+// consume. The old servers come from the executable that MIDGE_PREVIOUS names, or else from the git
+// history.
 
 import { describe, expect, test } from "bun:test";
 import {

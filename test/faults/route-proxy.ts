@@ -1,5 +1,6 @@
-// Proxies one server's cluster port, so that traffic can be delayed in one or both directions as in a partition. The dialling server
-// is identified by its first bytes. Delayed data is delivered when the partition heals, unless its sender has given up.
+// Proxies one server's cluster port, so that traffic can be delayed in one or both directions as in
+// a partition. The dialling server is identified by its first bytes. Delayed data is delivered when
+// the partition heals, unless its sender has given up.
 
 import { connect, createServer, type Server, type Socket } from "node:net";
 

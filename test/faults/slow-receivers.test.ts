@@ -1,5 +1,6 @@
-// Tests slow consumers. A subscriber that stops reading is disconnected with the right reason and its memory is released, while
-// other subscribers lose nothing. How long a subscriber may pause depends on time, so test/unit/broker/connection covers that.
+// Tests slow consumers. A subscriber that stops reading is disconnected with the right reason and
+// its memory is released, while other subscribers lose nothing. How long a subscriber may pause
+// depends on time, so test/unit/broker/connection covers that.
 
 import { describe, expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";
@@ -19,7 +20,9 @@ async function closedReasons(server: ServerProcess): Promise<string> {
   return JSON.stringify(await server.page("/connz?state=closed"));
 }
 
-/** Publishes `count` frames, staying at most a few megabytes ahead of what the kernel has accepted. */
+/**
+ * Publishes `count` frames, staying at most a few megabytes ahead of what the kernel has accepted.
+ */
 async function publish(client: RawClient, count: number): Promise<void> {
   for (let sent = 0; sent < count; sent += 1) {
     client.send(frameBytes);
@@ -56,7 +59,8 @@ describe("a client that stops reading", () => {
       using stalled = await listener(server);
       using publisher = await RawClient.open(server.port);
       stalled.stopReading();
-      // The next messages are published only when the healthy client has the previous ones, so its socket never fills.
+      // The next messages are published only when the healthy client has the previous ones, so its
+      // socket never fills.
       let count = 0;
       const reasons = await waitUntil(
         "the disconnection",
@@ -92,7 +96,8 @@ describe("a client that stops reading", () => {
       await stalled.roundTrip(patienceMillis);
       using publisher = await RawClient.open(server.port);
       stalled.stopReading();
-      // One message is below the limit and two exceed it, so the server has no chance to stall the publisher.
+      // One message is below the limit and two exceed it, so the server has no chance to stall the
+      // publisher.
       const size = 70 * 1024;
       const bulk = `PUB bulk ${size}\r\n${"x".repeat(size)}\r\n`;
       await waitUntil(
@@ -136,7 +141,8 @@ describe("a client that stops reading", () => {
       for (let number = 0; number < 8; number += 1) {
         peaks.push(await round());
       }
-      // Eight outboxes of 32 MB would take 256 MB. The margin allows for garbage that is not yet collected.
+      // Eight outboxes of 32 MB would take 256 MB. The margin allows for garbage that is not yet
+      // collected.
       expect((Math.max(...peaks) - first) / mebibyte).toBeLessThan(192);
       await waitUntil(
         "the memory's return",
@@ -158,7 +164,8 @@ describe("a client that reads slowly", () => {
       });
       using slow = await listener(server);
       using publisher = await RawClient.open(server.port);
-      // This fills the socket many times over. It stays below max_pending, so no pause of this process can disconnect the client.
+      // This fills the socket many times over. It stays below max_pending, so no pause of this
+      // process can disconnect the client.
       const count = 1900;
       slow.stopReading();
       const sending = publish(publisher, count);

@@ -1,5 +1,6 @@
-// Runs a bounded soak test that repeats all client operations, and compares memory and sockets after the first rounds and after
-// the last. The margin covers what allocators retain; a leak of a few hundred bytes per connection would exceed it.
+// Runs a bounded soak test that repeats all client operations, and compares memory and sockets
+// after the first rounds and after the last. The margin covers what allocators retain; a leak of a
+// few hundred bytes per connection would exceed it.
 
 import { expect, test } from "bun:test";
 import { RawClient } from "../support/raw-client.ts";

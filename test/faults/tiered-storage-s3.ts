@@ -1,9 +1,10 @@
-// Tests tiered storage against a real S3 server on loopback, which is `minio` or SeaweedFS's `weed` from PATH:
+// Tests tiered storage against a real S3 server on loopback, which is `minio` or SeaweedFS's `weed`
+// from PATH:
 //
 //   bun test/faults/tiered-storage-s3.ts [--store minio|weed] [--replicas 1|3] [--kills 6]
 //
-// Under load, it kills the S3 server and the NATS servers in turn. It then deletes all their store directories, restores the stream
-// from the bucket, and verifies every message.
+// Under load, it kills the S3 server and the NATS servers in turn. It then deletes all their store
+// directories, restores the stream from the bucket, and verifies every message.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -234,7 +235,10 @@ class Scenario implements AsyncDisposable {
     }
   }
 
-  /** A kill may lose deliveries, so reading then continues with a new consumer. No consumer may skip a message. */
+  /**
+   * A kill may lose deliveries, so reading then continues with a new consumer. No consumer may skip
+   * a message.
+   */
   async #verify(connection: NatsConnection, count: number): Promise<void> {
     const manager = await jetstreamManager(connection, { checkAPI: false });
     const end = performance.now() + patienceMillis;

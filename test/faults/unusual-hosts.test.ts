@@ -1,5 +1,6 @@
-// Tests the real server on hosts that lack something: system calls that a sandbox or a file system denies, SIMD, a JIT compiler, or a
-// reader for the log. test/machines/ covers other kernels and CPUs.
+// Tests the real server on hosts that lack something: system calls that a sandbox or a file system
+// denies, SIMD, a JIT compiler, or a reader for the log. test/machines/ covers other kernels and
+// CPUs.
 
 import { describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
@@ -107,7 +108,8 @@ describe.skipIf(process.platform !== "linux")("a restricted server", () => {
 });
 
 describe.skipIf(process.platform !== "linux")("a log that is not read", () => {
-  // A child's stderr is a socket. The shell puts a pipe in front of it, and `cat` stops reading once the socket is full.
+  // A child's stderr is a socket. The shell puts a pipe in front of it, and `cat` stops reading
+  // once the socket is full.
   test.each([
     ["a socket", 'exec "$@"', true],
     ["a pipe", 'exec "$@" 2> >(cat >&2)', true],

@@ -1,4 +1,5 @@
-// Fuzzes the configuration loader. It must terminate on any text and throw nothing but a ConfigError.
+// Fuzzes the configuration loader. It must terminate on any text and throw nothing but a
+// ConfigError.
 
 import { describe, expect, spyOn, test } from "bun:test";
 import fc from "fast-check";
@@ -45,7 +46,10 @@ function refusalOf(work: () => unknown): string | null {
   }
 }
 
-/** Loads the text, and counts the characters that the lexer consumed, also repeatedly, and how often it looked at one. */
+/**
+ * Loads the text, and counts the characters that the lexer consumed, also repeatedly, and how often
+ * it looked at one.
+ */
 function readingCost(text: string): { readonly consumed: number; readonly looks: number } {
   const { take, skip } = Cursor.prototype;
   let consumed = 0;

@@ -1,5 +1,5 @@
-// Generates and runs the fuzz steps that send stored messages: a consumer's batch and the response to a direct get. The records are
-// written by the stores' own encoders.
+// Generates and runs the fuzz steps that send stored messages: a consumer's batch and the response
+// to a direct get. The records are written by the stores' own encoders.
 
 import { copyBytes } from "../../src/base/bytes.ts";
 import { DeliveryBatch, maxAllowanceBytes, recordLayout } from "../../src/base/delivery-batch.ts";
@@ -27,7 +27,10 @@ interface Stored {
   readonly timeMicros: number;
   readonly restNanos: number;
   readonly expiresMicros: number;
-  /** In a file, what precedes the record: nothing, a tombstone, or a record that was omitted because of damage. */
+  /**
+   * In a file, what precedes the record: nothing, a tombstone, or a record that was omitted because
+   * of damage.
+   */
   readonly after: "" | "tombstone" | "damage";
 }
 
@@ -129,7 +132,9 @@ function memoryBlock({ messages, numbers }: BatchStep): MemoryBlock {
   return block;
 }
 
-/** Sends the batch, and then its first message as a direct get. Returns what the fabric reported. */
+/**
+ * Sends the batch, and then its first message as a direct get. Returns what the fabric reported.
+ */
 export function runBatch(fabric: Fabric, account: AccountIndex, step: BatchStep): string {
   const block = memoryBlock(step);
   const first = new MessageView();

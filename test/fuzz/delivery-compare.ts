@@ -25,7 +25,10 @@ function played(fabric: Fabric, steps: readonly Step[]): DeliveryRunner {
   return runner;
 }
 
-/** Transcript lines that depend on chunking, flush timing or the fabric's earlier history, rather than on this sequence. */
+/**
+ * Transcript lines that depend on chunking, flush timing or the fabric's earlier history, rather
+ * than on this sequence.
+ */
 const incidental = /^(?:pending|stall|totals|dice)|waits for (?:rows|a flush)$/;
 
 /** Returns the transcript lines of one fabric that depend only on this sequence. */
@@ -38,8 +41,9 @@ interface Comparison {
   readonly difference: string | null;
   readonly bytesTaken: number;
   /**
-   * Set if the implementation asked for row routing or a flush earlier than the twin. Later events may then occur in another
-   * order, so the comparison stops there, and the two fabrics' random generators may be out of step.
+   * Set if the implementation asked for row routing or a flush earlier than the twin. Later events
+   * may then occur in another order, so the comparison stops there, and the two fabrics' random
+   * generators may be out of step.
    */
   readonly isCutShort: boolean;
 }
@@ -176,7 +180,10 @@ function withShorterBytes(
   return steps;
 }
 
-/** The garbage collector counts the WASM memory as live heap, and would let gigabytes of garbage accumulate. */
+/**
+ * The garbage collector counts the WASM memory as live heap, and would let gigabytes of garbage
+ * accumulate.
+ */
 const sequencesPerCollection = 200;
 
 export interface Report {
@@ -204,8 +211,9 @@ export interface Run {
 }
 
 /**
- * Runs many sequences on the same two fabrics, so that leftover state affects the next one. A failing sequence is retried and
- * shrunk on fresh fabrics. If it fails only after the earlier ones, it is reported by its number.
+ * Runs many sequences on the same two fabrics, so that leftover state affects the next one. A
+ * failing sequence is retried and shrunk on fresh fabrics. If it fails only after the earlier ones,
+ * it is reported by its number.
  */
 export function compareMany(run: Run): Report {
   let pair = run.makePair();

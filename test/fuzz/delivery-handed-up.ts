@@ -1,5 +1,5 @@
-// Handles the publishes that a fabric passes to its caller during fuzzing. A hash of the operation decides whether each is
-// dropped or delivered.
+// Handles the publishes that a fabric passes to its caller during fuzzing. A hash of the operation
+// decides whether each is dropped or delivered.
 
 import type { Fabric } from "../../src/wasm/fabric.ts";
 import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";

@@ -1,5 +1,5 @@
-// Generates and runs the fuzz steps for links, which open, subscribe, send messages and close. Their output is recorded
-// immediately.
+// Generates and runs the fuzz steps for links, which open, subscribe, send messages and close.
+// Their output is recorded immediately.
 
 import { type Fabric, type Outcome, outcome, type PermissionsSpec } from "../../src/wasm/fabric.ts";
 import {
@@ -214,7 +214,10 @@ export class DeliveryLinks {
     }
   }
 
-  /** All shadow subscriptions of one import deliver under the same subject, as those of a real import do. */
+  /**
+   * All shadow subscriptions of one import deliver under the same subject, as those of a real
+   * import do.
+   */
   #addShadow(
     primary: SubscriptionRef,
     home: AccountIndex,
@@ -288,7 +291,8 @@ export class DeliveryLinks {
         sent += text(this.#fabric.outboxBytes(slot), this.#fabric.outboxOffset(slot), length);
         this.#fabric.took(slot, length);
       }
-      // The order of interest updates depends on table order and on which subscriptions were removed together.
+      // The order of interest updates depends on table order and on which subscriptions were
+      // removed together.
       const interest = sent.match(interestLine) ?? [];
       if (sent !== "") {
         const rest = sent.replaceAll(interestLine, "");

@@ -1,6 +1,6 @@
-// Builds deliveries from inside the server in varied buffer layouts, to catch ignored offsets. The parts are scattered by
-// default. Every second delivery has subject, headers and body contiguous, as in a store, and every third has the reply subject
-// directly after the target subject.
+// Builds deliveries from inside the server in varied buffer layouts, to catch ignored offsets. The
+// parts are scattered by default. Every second delivery has subject, headers and body contiguous,
+// as in a store, and every third has the reply subject directly after the target subject.
 
 import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 import { bytes } from "../contract/fabric/fabric-stage.ts";

@@ -1,4 +1,5 @@
-// Implements the internal receivers of the delivery fuzzer. A receiver's number determines what it does with a row.
+// Implements the internal receivers of the delivery fuzzer. A receiver's number determines what it
+// does with a row.
 
 import type { Fabric } from "../../src/wasm/fabric.ts";
 import {

@@ -1,5 +1,6 @@
-// Runs a sequence on one fabric and records everything observable, with names instead of numbers, so that two implementations can
-// be compared line by line. Its handling of an operation depends only on the operation's contents.
+// Runs a sequence on one fabric and records everything observable, with names instead of numbers,
+// so that two implementations can be compared line by line. Its handling of an operation depends
+// only on the operation's contents.
 
 import {
   type Fabric,
@@ -100,7 +101,10 @@ export class DeliveryRunner {
     this.#transcript.note(`subscriptions left ${this.#fabric.interestStatistics().subscriptions}`);
   }
 
-  /** Both fabrics must have drawn equally many random numbers. A divergence would be hard to trace to its sequence later. */
+  /**
+   * Both fabrics must have drawn equally many random numbers. A divergence would be hard to trace
+   * to its sequence later.
+   */
   #throwDice(): void {
     const account = this.#transcript.account(0);
     const members = Array.from({ length: 31 }, (_, receiver) =>
@@ -244,8 +248,8 @@ export class DeliveryRunner {
   }
 
   /**
-   * A client may be in the middle of a message. The options that validated its control line must not change then, because in
-   * practice they only change with a CONNECT.
+   * A client may be in the middle of a message. The options that validated its control line must
+   * not change then, because in practice they only change with a CONNECT.
    */
   #changeOptions(player: Player, change: OptionChange): void {
     const { connected, headers, pedantic, maxPayload, maxControlLine } = player.options;
@@ -445,7 +449,8 @@ export class DeliveryRunner {
         break;
       case opKind.error:
         player.isBroken = true;
-        // Most such clients are closed. The rest stay open, to check that they accept no more input.
+        // Most such clients are closed. The rest stay open, to check that they accept no more
+        // input.
         if (hashOf(seen) % 4 !== 0) {
           this.#finish(number);
         }

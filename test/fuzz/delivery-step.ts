@@ -1,4 +1,5 @@
-// Defines and generates fuzz steps for a fabric. They are plain data, so a sequence can be replayed, shrunk and printed.
+// Defines and generates fuzz steps for a fabric. They are plain data, so a sequence can be
+// replayed, shrunk and printed.
 
 import type { InternalSource, PermissionsSpec, SlotOptions } from "../../src/wasm/fabric.ts";
 import { type BatchStep, batchStep } from "./delivery-batches.ts";
@@ -19,7 +20,10 @@ import {
   validPattern,
 } from "./delivery-vocabulary.ts";
 
-/** Clients, accounts, permissions and receivers are small numbers. A step that refers to a missing one is skipped. */
+/**
+ * Clients, accounts, permissions and receivers are small numbers. A step that refers to a missing
+ * one is skipped.
+ */
 export type Step =
   | { readonly kind: "open"; readonly client: number; readonly options: OptionChange }
   | { readonly kind: "close"; readonly client: number }
@@ -68,7 +72,10 @@ export type Step =
       readonly reply: string;
       readonly headers: string;
       readonly body: string;
-      /** If set, the message is delivered rather than published, and subscribers see this subject. "" shows the real subject. */
+      /**
+       * If set, the message is delivered rather than published, and subscribers see this subject.
+       * "" shows the real subject.
+       */
       readonly displaySubject?: string;
     }
   | {

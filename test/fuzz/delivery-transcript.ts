@@ -1,5 +1,5 @@
-// Keeps the transcript of a fuzz run. Slots and accounts are recorded by name, because their numbers differ between
-// implementations.
+// Keeps the transcript of a fuzz run. Slots and accounts are recorded by name, because their
+// numbers differ between implementations.
 
 import type { Fabric, SlotOptions } from "../../src/wasm/fabric.ts";
 import {

@@ -1,4 +1,5 @@
-// Collects what a broker reads from the fabric at the end of a turn: touched slots, overflowing slots and interest changes.
+// Collects what a broker reads from the fabric at the end of a turn: touched slots, overflowing
+// slots and interest changes.
 
 import type { Fabric } from "../../src/wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../src/wasm/fabric-handles.ts";

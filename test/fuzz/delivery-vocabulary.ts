@@ -1,4 +1,5 @@
-// Generates client input for the fuzzer: overlapping subjects, nearly valid operations, and ways to corrupt them.
+// Generates client input for the fuzzer: overlapping subjects, nearly valid operations, and ways to
+// corrupt them.
 
 import type { Dice } from "./delivery-dice.ts";
 

@@ -1,4 +1,5 @@
-// Fuzzes the JetStream API: whatever a client sends as a request, it is answered once and nothing throws.
+// Fuzzes the JetStream API: whatever a client sends as a request, it is answered once and nothing
+// throws.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

@@ -1,5 +1,6 @@
-// Runs the delivery and parser fuzzers for a given time: bun test/fuzz/long.ts --minutes 10 [--seed 1]. Prints each round's seed.
-// At the first difference, it prints the shrunk sequence and exits with 1.
+// Runs the delivery and parser fuzzers for a given time: bun test/fuzz/long.ts --minutes 10 [--seed
+// 1]. Prints each round's seed. At the first difference, it prints the shrunk sequence and exits
+// with 1.
 
 import {
   plainImplementation,

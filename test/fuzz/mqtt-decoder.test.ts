@@ -1,5 +1,5 @@
-// Feeds damaged packets to the MQTT decoder. It must throw nothing but PacketError, give the same result however the input is cut,
-// and read what it accepts as mqtt-packet does.
+// Feeds damaged packets to the MQTT decoder. It must throw nothing but PacketError, give the same
+// result however the input is cut, and read what it accepts as mqtt-packet does.
 
 import { expect, test } from "bun:test";
 import { type Packet, parser } from "mqtt-packet";

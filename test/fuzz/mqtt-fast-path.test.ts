@@ -1,4 +1,5 @@
-// Compares the MQTT fast path of the WASM fabric with its twin, on random runs of common, unusual and damaged packets.
+// Compares the MQTT fast path of the WASM fabric with its twin, on random runs of common, unusual
+// and damaged packets.
 
 import { expect, test } from "bun:test";
 import { type Fabric, outcome } from "../../src/wasm/fabric.ts";

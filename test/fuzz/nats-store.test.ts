@@ -1,5 +1,5 @@
-// Fuzzes the reader of nats-server stores. It damages one file of a real store, in half of the cases with the
-// checksums made valid again, and then checks or imports the store.
+// Fuzzes the reader of nats-server stores. It damages one file of a real store, in half of the
+// cases with the checksums made valid again, and then checks or imports the store.
 
 import { expect, test } from "bun:test";
 import { dirname } from "node:path";

@@ -1,5 +1,5 @@
-// Fuzzes the reader of OpenID Connect tokens: damaged tokens, well-signed tokens with arbitrary claims, and arbitrary responses
-// of the provider.
+// Fuzzes the reader of OpenID Connect tokens: damaged tokens, well-signed tokens with arbitrary
+// claims, and arbitrary responses of the provider.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

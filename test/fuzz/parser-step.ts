@@ -1,4 +1,5 @@
-// Generates fuzz sequences for the parser, in which clients take turns sending edge cases of the protocol grammar.
+// Generates fuzz sequences for the parser, in which clients take turns sending edge cases of the
+// protocol grammar.
 
 import type { Dice } from "./delivery-dice.ts";
 import { options, type Step } from "./delivery-step.ts";

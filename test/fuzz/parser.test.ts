@@ -1,5 +1,5 @@
-// Compares both parsers on 30 million bytes of protocol edge cases, and on sessions split at every byte.
-// test/fuzz/long.ts runs for a given time.
+// Compares both parsers on 30 million bytes of protocol edge cases, and on sessions split at every
+// byte. test/fuzz/long.ts runs for a given time.
 
 import { describe, expect, test } from "bun:test";
 import {

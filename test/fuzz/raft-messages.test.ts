@@ -1,5 +1,5 @@
-// Fuzzes Raft messages. Valid ones must survive encoding and decoding, and any other bytes must either be rejected or decode to a
-// message that a member tolerates.
+// Fuzzes Raft messages. Valid ones must survive encoding and decoding, and any other bytes must
+// either be rejected or decode to a message that a member tolerates.
 
 import { expect, test } from "bun:test";
 import { VarintWriter } from "../../src/formats/varint-writer.ts";

@@ -1,4 +1,5 @@
-// Fuzzes the reports in which a leader sends its pull requests, pins and flow control to the other replicas.
+// Fuzzes the reports in which a leader sends its pull requests, pins and flow control to the other
+// replicas.
 
 import { expect, test } from "bun:test";
 import { featureLevels } from "../../src/formats/peer-features.ts";

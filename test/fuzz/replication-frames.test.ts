@@ -1,5 +1,5 @@
-// Fuzzes replication frames from other servers. Any frame that decodes must be one that could have been encoded, and the server
-// must keep running.
+// Fuzzes replication frames from other servers. Any frame that decodes must be one that could have
+// been encoded, and the server must keep running.
 
 import { expect, test } from "bun:test";
 import { concatBytes } from "../../src/base/bytes.ts";

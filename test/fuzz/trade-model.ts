@@ -1,5 +1,5 @@
-// Models which messages may cross accounts, directly from the JWT claims and one message at a time. It uses neither subscriptions
-// nor a fabric.
+// Models which messages may cross accounts, directly from the JWT claims and one message at a time.
+// It uses neither subscriptions nor a fabric.
 
 export interface Offer {
   readonly kind: "stream" | "service";
@@ -59,7 +59,10 @@ function isGranted(traders: readonly Trader[], { kind, from, subject, token }: T
   );
 }
 
-/** All `account subject` under which a message may arrive that a client of `account` publishes on `subject`. */
+/**
+ * All `account subject` under which a message may arrive that a client of `account` publishes on
+ * `subject`.
+ */
 export function reachable(
   traders: readonly Trader[],
   account: number,
@@ -71,7 +74,8 @@ export function reachable(
       return;
     }
     found.add(`${place} ${name}`);
-    // A request goes to the account that exports the service, and follows that account's imports in turn.
+    // A request goes to the account that exports the service, and follows that account's imports in
+    // turn.
     for (const taking of traders[place]?.takings ?? []) {
       const there = taking.isRenamed ? name.slice(renamed.length) : name;
       const isMeant = !taking.isRenamed || name.startsWith(renamed);

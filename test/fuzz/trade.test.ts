@@ -1,5 +1,6 @@
-// Fuzzes stream and service imports between accounts with random claims. No client may receive a message that its account did not
-// import or that its permissions deny. trade-model.ts defines the expected result.
+// Fuzzes stream and service imports between accounts with random claims. No client may receive a
+// message that its account did not import or that its permissions deny. trade-model.ts defines the
+// expected result.
 
 import { expect, test } from "bun:test";
 import { fromSeed, type KeyPair } from "@nats-io/nkeys";

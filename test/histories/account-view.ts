@@ -1,4 +1,5 @@
-// Reads the whole contents of an account's streams, and the state of each consumer as the deliveries that it still makes.
+// Reads the whole contents of an account's streams, and the state of each consumer as the
+// deliveries that it still makes.
 
 import { createInbox, type Msg } from "@nats-io/transport-node";
 import type { ApiSession, Json } from "../support/nats-stores/api-session.ts";
@@ -48,7 +49,10 @@ async function messagesOf(session: ApiSession, stream: string): Promise<Json[]> 
   }
 }
 
-/** The API does not list unacknowledged messages. A NAK of every stored message makes the consumer deliver exactly those again. */
+/**
+ * The API does not list unacknowledged messages. A NAK of every stored message makes the consumer
+ * deliver exactly those again.
+ */
 async function consumerView(
   session: ApiSession,
   stream: string,
@@ -63,7 +67,8 @@ async function consumerView(
     session.connection.publish(ackSubject(sequence), "-NAK");
   }
   if (naks.length > 0) {
-    // An unknown kind of acknowledgement changes nothing. Its reply shows that the NAKs before it were handled.
+    // An unknown kind of acknowledgement changes nothing. Its reply shows that the NAKs before it
+    // were handled.
     await session.connection.request(ackSubject(delivered.stream_seq), "?", { timeout: 20_000 });
   }
   const deliveries = (await pull(session, stream, name, maxMessages))
@@ -99,7 +104,8 @@ export async function pull(
     connection.publish(subject, JSON.stringify({ batch, no_wait: true }), { reply });
     let status = await within(subject, ended, silenceMillis).catch(() => null);
     if (status === null) {
-      // 2.9 keeps a request waiting if it has miscounted the remaining messages. A request is lost during an election.
+      // 2.9 keeps a request waiting if it has miscounted the remaining messages. A request is lost
+      // during an election.
       const { num_waiting } = await session.require(`CONSUMER.INFO.${stream}.${consumer}`);
       status = await within(subject, ended, silenceMillis).catch(() => (num_waiting > 0 ? 0 : 503));
     }
@@ -108,7 +114,10 @@ export async function pull(
   return await waitUntil(subject, attempt, 40_000);
 }
 
-/** Leaves out what depends on the server's version: its own metadata, and settings that are reported although they are unset. */
+/**
+ * Leaves out what depends on the server's version: its own metadata, and settings that are reported
+ * although they are unset.
+ */
 function settingsOf({ metadata: _, ...config }: Json): Json {
   const unset = ["false", "0", '""', '"none"', "{}", "null"];
   return Object.fromEntries(

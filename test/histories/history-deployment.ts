@@ -1,4 +1,5 @@
-// Runs the servers of a history, whose names, encryption and system account change between restarts.
+// Runs the servers of a history, whose names, encryption and system account change between
+// restarts.
 
 import { ApiSession } from "../support/nats-stores/api-session.ts";
 import { Deployment } from "../support/nats-stores/deployment.ts";
@@ -21,12 +22,18 @@ export class HistoryDeployment extends Deployment {
     this.settings = settings;
   }
 
-  /** User a has the streams of the history, user b the restored backups, and user s the system account. */
+  /**
+   * User a has the streams of the history, user b the restored backups, and user s the system
+   * account.
+   */
   session(user: "a" | "b" | "s", server = 0): Promise<ApiSession> {
     return ApiSession.open(this.servers[server]?.url ?? "", user);
   }
 
-  /** Does not wait until the servers are healthy. A failure is thrown only after every start has ended, so that all can be stopped. */
+  /**
+   * Does not wait until the servers are healthy. A failure is thrown only after every start has
+   * ended, so that all can be stopped.
+   */
   async launch(command?: readonly string[]): Promise<void> {
     const starts = this.routePorts.map((_, index) => this.startOne(index, command));
     await Promise.allSettled(starts);

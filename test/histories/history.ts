@@ -1,5 +1,5 @@
-// Runs one seeded history on nats-server, and compares what Midge makes of the resulting stores and backups with what the last
-// nats-server makes of them.
+// Runs one seeded history on nats-server, and compares what Midge makes of the resulting stores and
+// backups with what the last nats-server makes of them.
 
 import { appendFileSync, cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,10 @@ import { Traffic } from "./traffic.ts";
 /** Every seed that is a multiple of this runs on a cluster. */
 export const clusterEvery = 8;
 
-/** How often nats-server restarts on the same stores to show that its cluster can also reach Midge's result. */
+/**
+ * How often nats-server restarts on the same stores to show that its cluster can also reach Midge's
+ * result.
+ */
 const maxFurtherRestarts = 12;
 
 export interface NatsServer {
@@ -38,7 +41,10 @@ export class History {
   readonly notes: string[] = [];
   /** What the operator had to do because the import of a cluster stopped. */
   readonly remedies: string[] = [];
-  /** The differences from the first restart of a cluster that another restart of nats-server has reproduced. */
+  /**
+   * The differences from the first restart of a cluster that another restart of nats-server has
+   * reproduced.
+   */
   readonly reproduced: string[] = [];
   readonly #root: string;
   readonly #random: SimulatedRandom;
@@ -83,7 +89,8 @@ export class History {
       this.notes.push(`2.${version} ${JSON.stringify(deployment.settings)}`);
       await this.#start(deployment);
       await this.#use(deployment, version);
-      // The restore of 2.15 resets a consumer whose ack floor is below the first message, so it cannot be the oracle.
+      // The restore of 2.15 resets a consumer whose ack floor is below the first message, so it
+      // cannot be the oracle.
       isRestorable = version < 15 && !this.#isClustered;
       backups = left === 1 && isRestorable ? await backupsOf(deployment) : {};
       await this.#stop(deployment, version);
@@ -92,7 +99,10 @@ export class History {
     return await this.#restart(deployment.settings, lastVersion, isRestorable ? backups : null);
   }
 
-  /** With `earlier` backups, nats-server restores them. Otherwise it makes them now, and its streams are the oracle for their contents. */
+  /**
+   * With `earlier` backups, nats-server restores them. Otherwise it makes them now, and its streams
+   * are the oracle for their contents.
+   */
   async #restart(
     settings: Settings,
     lastVersion: number,
@@ -129,8 +139,8 @@ export class History {
   }
 
   /**
-   * Midge's restore removes the messages of an interest stream that no consumer needs. nats-server removes them at its next start,
-   * so it is restarted after it has restored those streams.
+   * Midge's restore removes the messages of an interest stream that no consumer needs. nats-server
+   * removes them at its next start, so it is restarted after it has restored those streams.
    */
   async #restoredView(oracle: HistoryDeployment, backups: Outcome["backups"]): Promise<View> {
     const view = await accountView(oracle, "a");
@@ -178,8 +188,9 @@ export class History {
   }
 
   /**
-   * What a nats-server cluster shows after a restart can depend on its elections. A stream or consumer therefore also agrees if
-   * all of its aspects are equal to those of another restart on the same stores. Returns the remaining differences.
+   * What a nats-server cluster shows after a restart can depend on its elections. A stream or
+   * consumer therefore also agrees if all of its aspects are equal to those of another restart on
+   * the same stores. Returns the remaining differences.
    */
   async #unreproduced({ settings, view }: Outcome, found: View): Promise<string[]> {
     const linesOf = (asset: string, expected: View): string[] =>
@@ -208,7 +219,10 @@ export class History {
     }
   }
 
-  /** A catch-up of nats-server can leave a replica with fewer messages than its index counts. This follows the manual's remedy. */
+  /**
+   * A catch-up of nats-server can leave a replica with fewer messages than its index counts. This
+   * follows the manual's remedy.
+   */
   async #skipMiscounted(deployment: HistoryDeployment, index: number): Promise<void> {
     const errors =
       (await this.#import(deployment, index, "--check")).match(/^\s*error: .*/gm) ?? [];
@@ -219,7 +233,10 @@ export class History {
     }
   }
 
-  /** The import may ask for a decision only after a kill, damage or a change of the meta group. The result must then be the same as without the question. */
+  /**
+   * The import may ask for a decision only after a kill, damage or a change of the meta group. The
+   * result must then be the same as without the question.
+   */
   async #accept(deployment: HistoryDeployment): Promise<void> {
     if (!this.#hadFault) {
       throw new Error("the import needs a decision, although the history has no fault");
@@ -272,7 +289,8 @@ export class History {
     }
     await deployment.healthy();
     if (this.#isClustered) {
-      // A server may be healthy before it has applied its logs. A cluster that has lost data on its own is no oracle.
+      // A server may be healthy before it has applied its logs. A cluster that has lost data on its
+      // own is no oracle.
       let assets = "";
       const hasAssets = async (): Promise<boolean> => {
         assets = await assetsOf(deployment);
@@ -354,7 +372,10 @@ export class History {
     }
   }
 
-  /** Damages one of three replicas. nats-server gets the intact stores, because it may elect the damaged replica. Returns its server. */
+  /**
+   * Damages one of three replicas. nats-server gets the intact stores, because it may elect the
+   * damaged replica. Returns its server.
+   */
   async #damageReplica(deployment: HistoryDeployment, view: View): Promise<number | null> {
     const random = this.#random;
     const index = random.below(3);
@@ -444,7 +465,10 @@ async function settled(deployment: HistoryDeployment): Promise<void> {
   await waitUntil("current replicas", isSettled, 40_000, deployment.pollMillis);
 }
 
-/** After a kill, the replicas of nats-server may differ permanently. What it shows then depends on the elections. */
+/**
+ * After a kill, the replicas of nats-server may differ permanently. What it shows then depends on
+ * the elections.
+ */
 async function hasEqualReplicas({ servers }: HistoryDeployment): Promise<boolean> {
   const states = new Map<string, string>();
   const isEqual = (name: string, ...state: readonly number[]): boolean =>
@@ -480,7 +504,10 @@ async function backupsOf(deployment: HistoryDeployment): Promise<Record<string, 
   return backups;
 }
 
-/** The restore of 2.10 gives an unused `last` consumer every message. Midge starts it where it was created. */
+/**
+ * The restore of 2.10 gives an unused `last` consumer every message. Midge starts it where it was
+ * created.
+ */
 function rewoundIn(view: View): string[] {
   const isRewound = ({ config, delivered }: Json): boolean =>
     delivered === 0 && config.deliver_policy === "last" && config.filter_subject === undefined;
@@ -497,7 +524,10 @@ export async function differencesFrom(
   );
 }
 
-/** Reads the streams of the history, and then restores the backups in another account and reads those. */
+/**
+ * Reads the streams of the history, and then restores the backups in another account and reads
+ * those.
+ */
 export async function deploymentView(
   deployment: HistoryDeployment,
   backups: Outcome["backups"],

@@ -1,4 +1,5 @@
-// Saves the outcome of a history in data/, with the stores that it left, and reads it again. Each archive is compressed JSON.
+// Saves the outcome of a history in data/, with the stores that it left, and reads it again. Each
+// archive is compressed JSON.
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
-// Runs seeded histories of nats-server stores and backups, and reports where Midge reads them differently than nats-server.
-// docs/internals/import.md describes the options:
+// Runs seeded histories of nats-server stores and backups, and reports where Midge reads them
+// differently than nats-server. docs/internals/import.md describes the options:
 //
 //   bun test/histories/main.ts [--first 1] [--count 200] [--jobs 12] [--only standalone|clusters] \
 //     [--keep NAME] NATS_SERVER...

@@ -1,5 +1,6 @@
-// Sends seeded random operations to the streams of one account. It reads their state from the server, so it continues after any
-// restart. Nothing that it leaves behind expires within decades, so the result reads the same on any day.
+// Sends seeded random operations to the streams of one account. It reads their state from the
+// server, so it continues after any restart. Nothing that it leaves behind expires within decades,
+// so the result reads the same on any day.
 
 import type { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import type { ApiSession, Json } from "../support/nats-stores/api-session.ts";
@@ -9,7 +10,10 @@ import { pull } from "./account-view.ts";
 const decadesNanos = 2e18;
 const shortestAgeNanos = 1e8;
 
-/** `since` is the minor version of nats-server that a setting needs. A low `max_bytes` gives small blocks. */
+/**
+ * `since` is the minor version of nats-server that a setting needs. A low `max_bytes` gives small
+ * blocks.
+ */
 type Choice = { readonly since?: number } & Record<string, unknown>;
 
 const streamKinds: Readonly<Record<string, Choice>> = {
@@ -64,7 +68,10 @@ export class Traffic {
     }
   }
 
-  /** With `isDegraded`, a server is down, so only publishes, removals and deliveries with three replicas are used. */
+  /**
+   * With `isDegraded`, a server is down, so only publishes, removals and deliveries with three
+   * replicas are used.
+   */
   async run(steps: number, isDegraded = false): Promise<void> {
     const { session, random } = this.#deps;
     const names: string[] = [];

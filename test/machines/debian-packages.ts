@@ -1,4 +1,5 @@
-// Downloads and unpacks Debian packages of any architecture, from the mirror that this machine uses. Nothing is installed.
+// Downloads and unpacks Debian packages of any architecture, from the mirror that this machine
+// uses. Nothing is installed.
 
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

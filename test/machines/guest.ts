@@ -1,6 +1,7 @@
-// Runs inside an emulated machine, and checks that the executable in the first argument keeps subscriptions and stored messages there,
-// and that it stays within the memory limit of a real cgroup.
-// The server releases idle memory on a timer and reports nothing when it does, so this program has to sleep.
+// Runs inside an emulated machine, and checks that the executable in the first argument keeps
+// subscriptions and stored messages there, and that it stays within the memory limit of a real
+// cgroup. The server releases idle memory on a timer and reports nothing when it does, so this
+// program has to sleep.
 
 import { strictEqual } from "node:assert";
 import { once } from "node:events";
@@ -62,7 +63,10 @@ async function start(): Promise<{ server: Bun.Subprocess; client: NatsConnection
   return { server, client: await connect({ port, timeout, reconnect: false }) };
 }
 
-/** A message that arrives in parts takes a temporary buffer, and new subscriptions are then allocated right after it. */
+/**
+ * A message that arrives in parts takes a temporary buffer, and new subscriptions are then
+ * allocated right after it.
+ */
 async function subscribeBetweenLargeMessages(
   client: NatsConnection,
   received: Set<string>,

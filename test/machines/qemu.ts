@@ -1,5 +1,6 @@
-// Boots a Debian kernel under QEMU on machines unlike the developer's, and runs guest.ts there against the compiled executable.
-// It needs a Debian host with qemu-system-arm, qemu-system-x86 and cpio, and keeps its downloads in build/machines/.
+// Boots a Debian kernel under QEMU on machines unlike the developer's, and runs guest.ts there
+// against the compiled executable. It needs a Debian host with qemu-system-arm, qemu-system-x86 and
+// cpio, and keeps its downloads in build/machines/.
 //
 //   bun test/machines/qemu.ts [MACHINE [EXECUTABLE]]
 
@@ -25,7 +26,9 @@ interface Machine {
   readonly emulator: string;
   readonly hardware: readonly string[];
   readonly console: string;
-  /** The line in which the guest must describe itself, which proves that it is the intended machine. */
+  /**
+   * The line in which the guest must describe itself, which proves that it is the intended machine.
+   */
   readonly description: string;
 }
 

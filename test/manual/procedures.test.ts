@@ -1,12 +1,15 @@
-// Runs the shell procedures of the manual as written, except that the example ports are replaced with free ones. It needs `bash`, `jq`
-// and the `nats` CLI in the PATH, and is skipped with a message otherwise.
+// Runs the shell procedures of the manual as written, except that the example ports are replaced
+// with free ones. It needs `bash`, `jq` and the `nats` CLI in the PATH, and is skipped with a
+// message otherwise.
 //
-// A comment directly before an `sh` block, or a `ts` block with a program for Bun, makes the block a step of a procedure:
+// A comment directly before an `sh` block, or a `ts` block with a program for Bun, makes the block
+// a step of a procedure:
 //
 //   <!-- test: PROCEDURE; retry; wait for: TEXT -->
 //
-// The steps of one procedure run in order in one shell, and every command must succeed. `wait for` names output that the step, or a
-// background job, must then print. `retry` repeats a step that a reader would run only after an election or a link has settled.
+// The steps of one procedure run in order in one shell, and every command must succeed. `wait for`
+// names output that the step, or a background job, must then print. `retry` repeats a step that a
+// reader would run only after an election or a link has settled.
 
 import { describe, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -39,7 +42,8 @@ function runProgram(program: string): string {
 }
 
 function readSteps(): readonly Step[] {
-  // Other pages continue with the server that the getting started page starts, so that page comes first.
+  // Other pages continue with the server that the getting started page starts, so that page comes
+  // first.
   const rank = (path: string): number => (path === "docs/getting-started.md" ? 0 : 1);
   return filesBelow("docs", ".md")
     .toSorted((a, b) => rank(a.path) - rank(b.path))
@@ -65,7 +69,10 @@ function withFreePorts(steps: readonly Step[]): readonly Step[] {
   }));
 }
 
-/** A Bash session in an empty directory, in which `midge` is the server under test. Its AWS variables name a mock of S3. */
+/**
+ * A Bash session in an empty directory, in which `midge` is the server under test. Its AWS
+ * variables name a mock of S3.
+ */
 class Shell implements AsyncDisposable {
   readonly #directory = mkdtempSync(join(tmpdir(), "midge-manual-"));
   readonly #s3 = new MockS3();
@@ -100,7 +107,10 @@ class Shell implements AsyncDisposable {
     return readFileSync(join(this.#directory, "output"), "utf8");
   }
 
-  /** Runs a step once, and returns whether it succeeded. Waits until the servers that it starts are ready. */
+  /**
+   * Runs a step once, and returns whether it succeeded. Waits until the servers that it starts are
+   * ready.
+   */
   async attempt({ script, expected, isRetried }: Step): Promise<boolean> {
     const start = this.output.length;
     const printed = (): string => this.output.slice(start);

@@ -1,4 +1,5 @@
-// Advertises subscription interest to links: the existing interest when a link connects, and changes afterwards.
+// Advertises subscription interest to links: the existing interest when a link connects, and
+// changes afterwards.
 
 import { assert } from "../../src/base/assert.ts";
 import { interestSource } from "../../src/wasm/fabric.ts";
@@ -11,7 +12,8 @@ import type { PlainSlot, PlainState } from "./plain-state.ts";
 const { local, route, gateway, leaf, hub, serviceImport, leafOnly } = interestSource;
 
 /**
- * The sources of interest advertised to each kind of link. A route that accepts origins receives leaf node interest separately.
+ * The sources of interest advertised to each kind of link. A route that accepts origins receives
+ * leaf node interest separately.
  */
 const hears = {
   [linkKind.route]: [local, leaf],
@@ -80,7 +82,10 @@ export class PlainAdvertising {
       : slot.options.account === account;
   }
 
-  /** Whether the subscription may be advertised on the link. Interest is never sent back to its source. */
+  /**
+   * Whether the subscription may be advertised on the link. Interest is never sent back to its
+   * source.
+   */
   #isFor({ slot, link }: AdvertisedLink, one: PlainSubscription): boolean {
     const behind = one.link?.cluster ?? "";
     const near =
@@ -156,7 +161,10 @@ export class PlainAdvertising {
     this.#write(target, account, { subject, queue, weight: isWanted ? 1 : 0, origin: "" });
   }
 
-  /** Asks leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws it. */
+  /**
+   * Asks leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws
+   * it.
+   */
   advertiseReply(account: AccountIndex, subject: string, weight: number): void {
     const isLiteral = subject.split(".").every((token) => !["", "*", ">"].includes(token));
     for (const target of isLiteral && !exempt.test(subject) ? this.#advertised.values() : []) {
@@ -282,7 +290,10 @@ export function isOfLeaf({ kind }: LinkOptions): boolean {
   return kind === linkKind.leaf || kind === linkKind.hub;
 }
 
-/** Whether interest in the subject may be advertised, which is the case if the peer may publish to it. */
+/**
+ * Whether interest in the subject may be advertised, which is the case if the peer may publish to
+ * it.
+ */
 export function mayPeerPublish(
   state: PlainState,
   slot: PlainSlot,

@@ -1,4 +1,5 @@
-// Implements the twin's deferred replies: a list of messages, each delivered like any other once its ticket is reached.
+// Implements the twin's deferred replies: a list of messages, each delivered like any other once
+// its ticket is reached.
 
 import {
   type AnswerFate,

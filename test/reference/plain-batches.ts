@@ -1,4 +1,5 @@
-// Delivers a consumer's batch one message at a time, and parses acknowledgements with a regular expression.
+// Delivers a consumer's batch one message at a time, and parses acknowledgements with a regular
+// expression.
 
 import {
   type DeliveryBatch,
@@ -65,7 +66,10 @@ function* memoryRecords(bytes: Uint8Array, view: DataView, first: number): Itera
   }
 }
 
-/** As in a store's filter, `*` needs a token that is not empty, and `>` needs at least one more byte. */
+/**
+ * As in a store's filter, `*` needs a token that is not empty, and `>` needs at least one more
+ * byte.
+ */
 function matches(pattern: string, subject: string): boolean {
   const wanted = pattern.split(".");
   const tokens = subject.split(".");

@@ -1,5 +1,5 @@
-// Implements the twin of the record checksum, XXH64 with seed 0, using bigints and following the published specification. It also
-// handles runs of records that carry this checksum.
+// Implements the twin of the record checksum, XXH64 with seed 0, using bigints and following the
+// published specification. It also handles runs of records that carry this checksum.
 
 const mask = (1n << 64n) - 1n;
 const prime1 = 0x9e3779b185ebca87n;

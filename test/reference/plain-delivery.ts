@@ -1,5 +1,5 @@
-// Delivers one message to all its subscribers: matching, queue groups, frames, rows, and the 503 status if there are none. It
-// does no parsing and checks no publish permissions.
+// Delivers one message to all its subscribers: matching, queue groups, frames, rows, and the 503
+// status if there are none. It does no parsing and checks no publish permissions.
 
 import { holdRole } from "../../src/base/holds.ts";
 import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
@@ -17,13 +17,19 @@ import { hasStandby } from "./plain-standby.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
-/** The result of a delivery. `full` lists the receiving slots that are now above the stall limit, in delivery order. */
+/**
+ * The result of a delivery. `full` lists the receiving slots that are now above the stall limit, in
+ * delivery order.
+ */
 export interface Delivery {
   readonly receivers: number;
   readonly full: readonly SlotIndex[];
 }
 
-/** Delivers to plain subscriptions first, oldest first, and then to one member of each queue group, oldest group first. */
+/**
+ * Delivers to plain subscriptions first, oldest first, and then to one member of each queue group,
+ * oldest group first.
+ */
 export function deliver(state: PlainState, given: Message, source: Source = fromHere): Delivery {
   const full: SlotIndex[] = [];
   let message = given;
@@ -210,7 +216,10 @@ function rememberReply(state: PlainState, slot: PlainSlot, reply: string): void 
   }
 }
 
-/** Writes the 503 status, if the slot requested it and has a plain subscription that matches the reply subject. */
+/**
+ * Writes the 503 status, if the slot requested it and has a plain subscription that matches the
+ * reply subject.
+ */
 export function writeNoResponders(
   state: PlainState,
   slot: PlainSlot,

@@ -1,5 +1,5 @@
-// Implements the twin: the interface of the WASM fabric in slow, obviously correct TypeScript. It throws if a caller breaks the
-// rules of the interface, so that unit tests find the mistake.
+// Implements the twin: the interface of the WASM fabric in slow, obviously correct TypeScript. It
+// throws if a caller breaks the rules of the interface, so that unit tests find the mistake.
 
 import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
@@ -72,7 +72,9 @@ export class PlainFabric implements Fabric {
   readonly links: PlainLinks;
   readonly mqtt: PlainMqttPackets;
   readonly holds: Holds;
-  /** The slot whose input window is unfinished. No other slot may ingest until it is done or saved. */
+  /**
+   * The slot whose input window is unfinished. No other slot may ingest until it is done or saved.
+   */
   #active: SlotIndex = noSlot;
   readonly #saved = new Set<SlotIndex>();
   #stalledBy: SlotIndex = noSlot;

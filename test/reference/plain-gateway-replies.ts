@@ -1,5 +1,5 @@
-// Routes responses across gateways. It wraps reply subjects in a prefix that names their origin, and remembers the wrapped
-// subjects that it receives.
+// Routes responses across gateways. It wraps reply subjects in a prefix that names their origin,
+// and remembers the wrapped subjects that it receives.
 
 import { holdRole } from "../../src/base/holds.ts";
 import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric-handles.ts";
@@ -18,7 +18,9 @@ interface Remembered {
 }
 
 export class PlainGatewayReplies {
-  /** The hashes of this server's cluster and of the server itself, or null if there are no gateways. */
+  /**
+   * The hashes of this server's cluster and of the server itself, or null if there are no gateways.
+   */
   name: readonly [cluster: string, server: string] | null = null;
   advertiseReply: (account: AccountIndex, reply: string, weight: number) => void = () => undefined;
   readonly #state: PlainState;
@@ -41,7 +43,10 @@ export class PlainGatewayReplies {
       : { cluster, server, bare };
   }
 
-  /** Returns the prefix for a local message's reply subject on gateways, or "" if no subscription to it is recent. */
+  /**
+   * Returns the prefix for a local message's reply subject on gateways, or "" if no subscription to
+   * it is recent.
+   */
   wrapFor(account: AccountIndex, reply: string): string {
     if (this.name === null || reply === "") {
       return "";
@@ -114,7 +119,9 @@ export class PlainGatewayReplies {
     return this.#state.slots.get(slot.index) === slot;
   }
 
-  /** The route on which the hub's copy of a response returns to the server that mapped the request. */
+  /**
+   * The route on which the hub's copy of a response returns to the server that mapped the request.
+   */
   routeToHub(account: AccountIndex, subject: string): PlainSlot | null {
     const known = this.#find(account, subject);
     const back = known?.wrap === "" && this.#isOpen(known.origin) ? known.origin : undefined;
@@ -124,7 +131,10 @@ export class PlainGatewayReplies {
     return isUsable ? back : null;
   }
 
-  /** For a response that is awaited across a gateway, returns its wrapped subject and the link to send it on. */
+  /**
+   * For a response that is awaited across a gateway, returns its wrapped subject and the link to
+   * send it on.
+   */
   answer(
     account: AccountIndex,
     subject: string,
@@ -148,7 +158,9 @@ export class PlainGatewayReplies {
     return to === null || isRoutableAck ? null : { to, subject: `${known.wrap}${subject}` };
   }
 
-  /** A leaf node's link that advertises `_GR_.>`: the one that the request came from, or else a hub. */
+  /**
+   * A leaf node's link that advertises `_GR_.>`: the one that the request came from, or else a hub.
+   */
   #linkToGateways(account: AccountIndex, origin: PlainSlot, subject: string): PlainSlot | null {
     const links = this.#state.interest
       .ofAccount(account)
@@ -161,7 +173,10 @@ export class PlainGatewayReplies {
     return slot === null || this.#state.permissionsOf(slot)?.deniesDelivery(subject) ? null : slot;
   }
 
-  /** Responses to a request that another server of this leaf cluster mapped return through it, until the hub asks here. */
+  /**
+   * Responses to a request that another server of this leaf cluster mapped return through it, until
+   * the hub asks here.
+   */
   rememberForHub(account: AccountIndex, reply: string, origin: SlotIndex): void {
     const isKnown = (): boolean =>
       this.#state.interest

@@ -1,4 +1,5 @@
-// The twin of assembly/record/highway-hash.ts. Each 64-bit number is stored as two 32-bit words, low word first.
+// The twin of assembly/record/highway-hash.ts. Each 64-bit number is stored as two 32-bit words,
+// low word first.
 
 const packetBytes = 32;
 const rounds = 4;

@@ -1,5 +1,5 @@
-// Processes the input of one slot, one operation at a time, until it ends or the caller must act. It does not use sockets: the
-// caller handles the outcome and then resumes.
+// Processes the input of one slot, one operation at a time, until it ends or the caller must act.
+// It does not use sockets: the caller handles the outcome and then resumes.
 
 import { reservedQueue } from "../../src/subjects/reserved.ts";
 import { interestSource, type Outcome, outcome } from "../../src/wasm/fabric.ts";
@@ -28,7 +28,10 @@ import { asksForTrace, checkPublish, isMapped, needsInspection } from "./plain-p
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 
-/** These limits are small so that tests encounter both outcomes. The WASM fabric uses different values. */
+/**
+ * These limits are small so that tests encounter both outcomes. The WASM fabric uses different
+ * values.
+ */
 const rowsBeforeRouting = 512;
 const bytesBeforeFlush = 1_048_576;
 
@@ -184,7 +187,9 @@ export class PlainIngress {
       : this.#report({ kind: opKind.linkLine, body: text });
   }
 
-  /** Applies an interest update from a link. Returns false if the caller must decide on it instead. */
+  /**
+   * Applies an interest update from a link. Returns false if the caller must decide on it instead.
+   */
   #takeInterest(slot: PlainSlot, { namesAccount }: LinkOptions, parsed: ParsedInterest): boolean {
     const { isWanted, subject, queue, cluster, weight } = parsed;
     const account = namesAccount ? this.#state.accountNamed(parsed.account) : slot.options.account;

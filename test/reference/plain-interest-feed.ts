@@ -1,5 +1,6 @@
-// Tracks changes of subscription interest for links and watched accounts. Each combination of subject, queue group and source is
-// reported once, and only if its weight differs from the last report.
+// Tracks changes of subscription interest for links and watched accounts. Each combination of
+// subject, queue group and source is reported once, and only if its weight differs from the last
+// report.
 
 import { type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
 import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
@@ -37,7 +38,10 @@ type Changes = Map<string, Noted>;
 export class PlainInterestFeed {
   readonly watched: Set<AccountIndex> = new Set();
   readonly #weightOf: (interest: Interest) => number;
-  /** Pending changes by account, subject, queue, source and origin, each with its weight before the first change. */
+  /**
+   * Pending changes by account, subject, queue, source and origin, each with its weight before the
+   * first change.
+   */
   readonly #forLinks: Changes = new Map();
   readonly #forWatchers: Changes = new Map();
   #hasMissed = false;

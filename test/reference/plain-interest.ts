@@ -1,5 +1,5 @@
-// Stores all subscriptions in creation order and matches subjects against them by linear search. It delivers nothing, and refers
-// to slots only by index.
+// Stores all subscriptions in creation order and matches subjects against them by linear search. It
+// delivers nothing, and refers to slots only by index.
 
 import { assert } from "../../src/base/assert.ts";
 import type { HoldRole } from "../../src/base/holds.ts";
@@ -28,7 +28,10 @@ export interface PlainSubscription {
   readonly subject: string;
   readonly queue: string;
   readonly source: InterestSource;
-  /** For a leaf node's interest, also when received over a route, the leaf node's cluster. Otherwise "". */
+  /**
+   * For a leaf node's interest, also when received over a route, the leaf node's cluster. Otherwise
+   * "".
+   */
   readonly origin: string;
   readonly sid: string;
   readonly filtersDenied: boolean;
@@ -37,7 +40,10 @@ export interface PlainSubscription {
   readonly receiver: number | null;
   /** The template for the subject that the subscriber sees. Null means the published subject. */
   readonly show: string | null;
-  /** For remote interest: the number of remote queue members, and the leaf node cluster that it represents, or "". */
+  /**
+   * For remote interest: the number of remote queue members, and the leaf node cluster that it
+   * represents, or "".
+   */
   readonly link?: { weight: number; readonly cluster: string };
   /** For a link's shadow subscription: the stream import that it belongs to. */
   readonly importNumber?: number;
@@ -84,7 +90,10 @@ export function displaySubjectOf(subscription: PlainSubscription, published: str
   return fillTemplate(subscription.show, captures(subscription.subject, published));
 }
 
-/** A hub's stream import connects two accounts of one leaf cluster: no cluster is excluded from such a shadow. */
+/**
+ * A hub's stream import connects two accounts of one leaf cluster: no cluster is excluded from such
+ * a shadow.
+ */
 export function isLeafShadow({ primary, source }: PlainSubscription): boolean {
   return primary !== null && source === interestSource.leaf;
 }
@@ -149,7 +158,10 @@ export class PlainInterest {
     }
   }
 
-  /** Returns the number of queue members. For plain interest, the result only says whether there is a subscriber. */
+  /**
+   * Returns the number of queue members. For plain interest, the result only says whether there is
+   * a subscriber.
+   */
   weightOf({ account, subject, queue, source, origin }: Interest): number {
     const members: PlainSubscription[] = [];
     for (const one of this.#all.values()) {
@@ -184,8 +196,8 @@ export class PlainInterest {
 }
 
 /**
- * Paginates as the fabric does. A page starts after the last listed subscription or, if that was removed, after the others that
- * were listed.
+ * Paginates as the fabric does. A page starts after the last listed subscription or, if that was
+ * removed, after the others that were listed.
  */
 export function pageOf(
   all: readonly SubscriptionDetail[],

@@ -1,5 +1,5 @@
-// Checks permissions for messages on leaf node links, including the responses that are allowed although the permission lists
-// would deny them.
+// Checks permissions for messages on leaf node links, including the responses that are allowed
+// although the permission lists would deny them.
 
 import { type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
 import { mayPeerPublish } from "./plain-advertising.ts";
@@ -17,13 +17,19 @@ function barest(subject: string): string {
 const givenOut = /^\$JS\.(?:ACK\.|FC\..|SNAPSHOT\.)/s;
 const request = /^\$JS\.(?:[^.]*\.)?API\./s;
 
-/** Whether a response to this message would be a JetStream request that JetStream itself did not solicit. */
+/**
+ * Whether a response to this message would be a JetStream request that JetStream itself did not
+ * solicit.
+ */
 export function isForged(subject: string, reply: string): boolean {
   const [to, back] = [barest(subject), barest(reply)];
   return givenOut.test(back) ? givenOut.test(to) || request.test(to) : request.test(back);
 }
 
-/** Whether this is a request with a Nats-Request-Info header on a link that may not act for other accounts. */
+/**
+ * Whether this is a request with a Nats-Request-Info header on a link that may not act for other
+ * accounts.
+ */
 export function claimsRequester(
   slot: PlainSlot,
   { reply, headers }: { readonly reply: string; readonly headers: string },

@@ -1,4 +1,5 @@
-// Parses the protocol of links into messages with their payloads. Other lines are returned unchanged.
+// Parses the protocol of links into messages with their payloads. Other lines are returned
+// unchanged.
 
 import { type LinkOptions, linkKind } from "../../src/wasm/fabric-links.ts";
 import { type ParseError, parseError } from "../../src/wasm/fabric-ops.ts";

@@ -1,5 +1,5 @@
-// Handles messages to and from links. It decides which links may receive a message from each source, picks one member of each
-// queue group, and writes one line per link.
+// Handles messages to and from links. It decides which links may receive a message from each
+// source, picks one member of each queue group, and writes one line per link.
 
 import { assert } from "../../src/base/assert.ts";
 import { isDirectGet } from "../../src/base/holds.ts";
@@ -58,7 +58,10 @@ export interface Source {
   readonly changedFrom?: LinkOptions;
   /** That hub's account. */
   readonly hubAccount?: LinkMessage["account"];
-  /** Set if a mapping changed it, in which case its reply subject was already checked as that of a link's message. */
+  /**
+   * Set if a mapping changed it, in which case its reply subject was already checked as that of a
+   * link's message.
+   */
   readonly isMapped?: boolean;
   /** Another server of the cluster sends it to the hub. */
   readonly skipsHub?: boolean;
@@ -199,7 +202,10 @@ export class LinkDelivery {
     return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
   }
 
-  /** A returned response is for the queue groups whose members are all behind hubs. Its sender has served the others. */
+  /**
+   * A returned response is for the queue groups whose members are all behind hubs. Its sender has
+   * served the others.
+   */
   #isWanted(name: string, members: readonly PlainSubscription[]): boolean {
     if (this.#held.isReleased || isHoldName(name)) {
       return false;
@@ -279,7 +285,10 @@ export class LinkDelivery {
     );
   }
 
-  /** The priority of a queue member: lower numbers are tried first, and 0 means that it is never chosen. */
+  /**
+   * The priority of a queue member: lower numbers are tried first, and 0 means that it is never
+   * chosen.
+   */
   #choiceOf(one: PlainSubscription): number {
     const choice = this.#usualChoiceOf(one);
     const isAvoided = choice !== 0 && this.#state.slots.get(one.slot)?.isAvoided === true;
@@ -500,7 +509,10 @@ function sendWrapped(
   new LinkDelivery(state, { ...message, subject }, from, nobody).sendTo(to);
 }
 
-/** Sends a response that is awaited across a gateway there, and returns whether it did. It is then delivered nowhere else. */
+/**
+ * Sends a response that is awaited across a gateway there, and returns whether it did. It is then
+ * delivered nowhere else.
+ */
 export function respondsByGateway(state: PlainState, message: Message): boolean {
   const answer = state.gatewayReplies.answer(message.account, message.subject);
   if (answer !== null) {
@@ -524,7 +536,10 @@ export function returnsToHub(state: PlainState, message: Message): boolean {
   return isSent;
 }
 
-/** Handles a response with a wrapped subject. Returns null if it was forwarded, and otherwise the unwrapped subject. */
+/**
+ * Handles a response with a wrapped subject. Returns null if it was forwarded, and otherwise the
+ * unwrapped subject.
+ */
 function takeWrapped(
   state: PlainState,
   slot: PlainSlot,
@@ -725,7 +740,8 @@ export class PlainLinks implements Links {
 }
 
 /**
- * Counts a message from a link, and returns the message to deliver and its source. Returns null if it was forwarded or dropped.
+ * Counts a message from a link, and returns the message to deliver and its source. Returns null if
+ * it was forwarded or dropped.
  */
 export function arrived(
   state: PlainState,

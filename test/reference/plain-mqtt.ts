@@ -1,5 +1,5 @@
-// Implements the fabric's fast path for MQTT. It converts topics and subjects with the functions of src/mqtt, so the fuzzer also
-// proves that the fast path and the general path write the same bytes.
+// Implements the fabric's fast path for MQTT. It converts topics and subjects with the functions of
+// src/mqtt, so the fuzzer also proves that the fast path and the general path write the same bytes.
 
 import { subjectOfTopic, topicOfSubject } from "../../src/mqtt/message/topics.ts";
 import { twoBytes, variableInteger } from "../../src/mqtt/packet/properties.ts";
@@ -17,7 +17,10 @@ function isCommonText(text: string): boolean {
   return /^[ -~]+$/.test(text) && text.length <= maxTopicBytes && !text.startsWith("$");
 }
 
-/** Returns the packet's bytes after the fixed header, or null if it is not a complete PUBLISH without flags. */
+/**
+ * Returns the packet's bytes after the fixed header, or null if it is not a complete PUBLISH
+ * without flags.
+ */
 function contentAt(input: string, start: number): { content: string; end: number } | null {
   const digits = /^0([\x80-\xff]{0,2}[^\0\x80-\xff])/.exec(input.slice(start, start + 4))?.[1];
   if (digits === undefined) {

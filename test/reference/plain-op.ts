@@ -1,4 +1,5 @@
-// Lays out an operation that needs the caller's decision in one buffer, as the fabric's interface requires.
+// Lays out an operation that needs the caller's decision in one buffer, as the fabric's interface
+// requires.
 
 import { type OpKind, opKind, type ParseError, type PendingOp } from "../../src/wasm/fabric-ops.ts";
 import { bytesOf } from "./plain-bytes.ts";
@@ -14,7 +15,10 @@ export interface OpFields {
   readonly body?: string;
 }
 
-/** The body follows the header block. For an error, the body is the error text and there are no headers. */
+/**
+ * The body follows the header block. For an error, the body is the error text and there are no
+ * headers.
+ */
 export function pendingOp(fields: OpFields): PendingOp {
   const { subject = "", reply = "", queue = "", sid = "", headers = "", body = "" } = fields;
   const subjectStart = 1;

@@ -1,5 +1,5 @@
-// Queues the outgoing bytes of one socket in blocks, which are consumed from the front. It enforces no limits and performs no
-// I/O.
+// Queues the outgoing bytes of one socket in blocks, which are consumed from the front. It enforces
+// no limits and performs no I/O.
 
 import { assert } from "../../src/base/assert.ts";
 import { bytesOf } from "./plain-bytes.ts";

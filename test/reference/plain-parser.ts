@@ -1,5 +1,5 @@
-// Parses client input, a string with one character per byte, into control lines. It is stateless: each call receives all
-// unconsumed input, starting at the beginning of an operation.
+// Parses client input, a string with one character per byte, into control lines. It is stateless:
+// each call receives all unconsumed input, starting at the beginning of an operation.
 
 import { type ParseError, parseError } from "../../src/wasm/fabric-ops.ts";
 
@@ -39,7 +39,10 @@ function upperCase(text: string): string {
   return text.replace(/[a-z]/g, (letter) => letter.toUpperCase());
 }
 
-/** Returns the verb at the start of the input, "incomplete" if more input may complete one, or null otherwise. */
+/**
+ * Returns the verb at the start of the input, "incomplete" if more input may complete one, or null
+ * otherwise.
+ */
 function readVerb(input: string): Verb | "incomplete" | null {
   for (const verb of verbs) {
     if (upperCase(input.slice(0, verb.length)) === verb) {
@@ -88,7 +91,10 @@ export function readLine(input: string, maxControlLine: number): Line {
   return lineEnd < 0 ? incomplete : { kind: "line", verb, argument, length: lineEnd + 1 };
 }
 
-/** A lone carriage return separates the arguments of SUB and UNSUB, but not those of PUB and HPUB, as in nats-server. */
+/**
+ * A lone carriage return separates the arguments of SUB and UNSUB, but not those of PUB and HPUB,
+ * as in nats-server.
+ */
 const separators = { publish: /[ \t]+/, subscribe: /[ \t\r]+/ } as const;
 
 function splitArguments(argument: string, kind: keyof typeof separators): string[] {
@@ -108,7 +114,10 @@ export interface PublishLine {
   readonly headerLength: number;
   /** The total size of the header block and the body. */
   readonly size: number;
-  /** The sizes as written. Outgoing frames repeat them, including leading zeros, as nats-server does. */
+  /**
+   * The sizes as written. Outgoing frames repeat them, including leading zeros, as nats-server
+   * does.
+   */
   readonly headerText: string;
   readonly sizeText: string;
 }
@@ -150,7 +159,10 @@ export function readSubscribeLine(argument: string): SubscribeLine | null {
 
 export interface UnsubscribeLine {
   readonly sid: string;
-  /** The message limit. If it is 0 or unparsable, the subscription is removed at once, as in nats-server. */
+  /**
+   * The message limit. If it is 0 or unparsable, the subscription is removed at once, as in
+   * nats-server.
+   */
   readonly max: number;
 }
 

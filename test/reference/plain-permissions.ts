@@ -1,5 +1,5 @@
-// Implements publish permissions, deny filters on delivery, and the temporary permission to respond (`allow_responses`). Users
-// and subscribe permissions are handled outside the fabric.
+// Implements publish permissions, deny filters on delivery, and the temporary permission to respond
+// (`allow_responses`). Users and subscribe permissions are handled outside the fabric.
 
 import type { PermissionsSpec } from "../../src/wasm/fabric.ts";
 import { converted, inward } from "./plain-bytes.ts";
@@ -36,7 +36,10 @@ export class PlainPermissions {
   }
 }
 
-/** The reply subjects that a slot has received, and may publish to although its permission lists do not allow it. */
+/**
+ * The reply subjects that a slot has received, and may publish to although its permission lists do
+ * not allow it.
+ */
 export class PlainReplies {
   readonly #replies = new Map<string, { readonly since: number; uses: number }>();
 
@@ -45,7 +48,10 @@ export class PlainReplies {
     this.#replies.set(reply, { since: now, uses: 0 });
   }
 
-  /** Counts an attempt to publish. The reply subject is forgotten once an attempt exceeds the count or time limit. */
+  /**
+   * Counts an attempt to publish. The reply subject is forgotten once an attempt exceeds the count
+   * or time limit.
+   */
   use(
     subject: string,
     now: number,

@@ -1,4 +1,5 @@
-// Checks a client's publish before delivery, for reserved prefixes, permissions and mapped subjects.
+// Checks a client's publish before delivery, for reserved prefixes, permissions and mapped
+// subjects.
 
 import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
@@ -11,8 +12,9 @@ const raftPrefix = "$NRG.";
 /** The prefix of the traffic between JetStream servers, which no client may use. */
 const clusterPrefix = "$MIDGE.";
 /**
- * Reserved reply subjects: those that the server generates, and JetStream requests, which a responder would otherwise send on the
- * publisher's behalf. Except for `_R_.`, the prefix alone is not reserved, as in nats-server.
+ * Reserved reply subjects: those that the server generates, and JetStream requests, which a
+ * responder would otherwise send on the publisher's behalf. Except for `_R_.`, the prefix alone is
+ * not reserved, as in nats-server.
  */
 const serverReply = /^(?:_R_\.|\$JS\..|_GR_\..|\$GR\..)/s;
 
@@ -23,7 +25,10 @@ export function isMapped(state: PlainState, slot: PlainSlot, subject: string): b
 
 const versionLine = "NATS/1.0\r\n";
 
-/** Whether a trace header name occurs anywhere after the version line. The header's value is not examined. */
+/**
+ * Whether a trace header name occurs anywhere after the version line. The header's value is not
+ * examined.
+ */
 export function asksForTrace(state: PlainState, account: AccountIndex, headers: string): boolean {
   const lines = headers.slice(versionLine.length);
   const { tracesParents } = state.account(account);

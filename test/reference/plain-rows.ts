@@ -1,4 +1,5 @@
-// Queues messages for receivers inside the server, laid out in one buffer as the fabric's interface requires.
+// Queues messages for receivers inside the server, laid out in one buffer as the fabric's interface
+// requires.
 
 import { assert } from "../../src/base/assert.ts";
 import type { SequenceRanges } from "../../src/base/delivery-batch.ts";
@@ -33,7 +34,10 @@ function arePlain(headers: string): boolean {
 
 export class PlainRows implements HandoffRows {
   readonly #rows: { readonly row: PlainRow; readonly start: number }[] = [];
-  /** The first row never starts at offset 0, so that a caller that ignores the start offset fails its tests. */
+  /**
+   * The first row never starts at offset 0, so that a caller that ignores the start offset fails
+   * its tests.
+   */
   #bytes: Uint8Array = new Uint8Array(1024);
   #length = 5;
   acknowledged: SequenceRanges = rangesOf([]);

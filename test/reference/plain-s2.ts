@@ -1,5 +1,5 @@
-// Implements the twin of the compression module from the format specification: CRC-32C bit by bit, and S2 blocks element by
-// element.
+// Implements the twin of the compression module from the format specification: CRC-32C bit by bit,
+// and S2 blocks element by element.
 
 export function plainSum(bytes: Uint8Array): number {
   let sum = 0xffffffff;
@@ -66,7 +66,8 @@ function repeatLength(reader: Reader, code: number): number {
 }
 
 /**
- * One element of a block: literal bytes, or a copy with an offset and a length. `readElement` returns null if it is truncated.
+ * One element of a block: literal bytes, or a copy with an offset and a length. `readElement`
+ * returns null if it is truncated.
  */
 type Element = Uint8Array | { readonly offset: number; readonly length: number };
 

@@ -6,7 +6,10 @@ import type { PlainSubscription } from "./plain-interest.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 
 const { route, leaf, hub } = linkKind;
-/** Members of this group, and of those with a longer name, are for subjects without a plain subscription. */
+/**
+ * Members of this group, and of those with a longer name, are for subjects without a plain
+ * subscription.
+ */
 const standbyGroup = "_midge_standby";
 
 export function isForStandby(

@@ -73,9 +73,15 @@ export interface Message {
   readonly sizeText: string;
   /** Set if the message came through a service import, so that shadows do not receive it. */
   readonly skipsShadows?: boolean;
-  /** The subject that subscribers see. Matching, shadow templates and deny filters still use `subject`. */
+  /**
+   * The subject that subscribers see. Matching, shadow templates and deny filters still use
+   * `subject`.
+   */
   readonly displaySubject?: string;
-  /** The prefix for the reply subject on links: on all links if the message arrived with it, and otherwise only on gateways. */
+  /**
+   * The prefix for the reply subject on links: on all links if the message arrived with it, and
+   * otherwise only on gateways.
+   */
   readonly wrap?: string;
   /** Whether the message arrived with the reply prefix, which all links then receive. */
   readonly isWrapped?: boolean;
@@ -94,7 +100,9 @@ export class PlainSlot {
   publishLine: PublishLine | null = null;
   /** A publish that was passed to the caller, kept for publishMapped and publishTraced. */
   pendingMessage: Message | null = null;
-  /** A full receiver that a publish from this slot encountered, and that has not been reported yet. */
+  /**
+   * A full receiver that a publish from this slot encountered, and that has not been reported yet.
+   */
   stalledBy: SlotIndex | null = null;
   /** Set after a parse error, which permanently stops reading. */
   isBroken = false;
@@ -159,7 +167,10 @@ export class PlainState {
   readonly overflowed: Set<SlotIndex> = new Set();
   readonly random: PlainRandom;
   stallBytes: number = Number.POSITIVE_INFINITY;
-  /** For the message being traced: the headers that links receive. `chosen` contains the interest that selected those links. */
+  /**
+   * For the message being traced: the headers that links receive. `chosen` contains the interest
+   * that selected those links.
+   */
   followed: { readonly headers: string; hops: number; readonly isOnly: boolean } | null = null;
   chosen: readonly PlainSubscription[] = [];
   /** The single link to which a traced message was sent directly, based on its subject. */
@@ -217,7 +228,10 @@ export class PlainState {
     return slot.outbox.pending > (isLink ? this.maxLinkPending : this.maxPending);
   }
 
-  /** Whether the slot is above its limit, so that frames are dropped. If so, it is added to the overflow list. */
+  /**
+   * Whether the slot is above its limit, so that frames are dropped. If so, it is added to the
+   * overflow list.
+   */
   refusesFrames(slot: PlainSlot): boolean {
     if (this.#isOverflowing(slot)) {
       this.overflowed.add(slot.index);

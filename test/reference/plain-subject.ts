@@ -1,6 +1,8 @@
 // Implements the subject rules that the hot path needs, on strings with one character per byte.
 
-/** Whether the pattern is valid for a subscription: no empty token, and `>` only as the last token. */
+/**
+ * Whether the pattern is valid for a subscription: no empty token, and `>` only as the last token.
+ */
 export function isSubscribable(subject: string): boolean {
   const tokens = subject.split(".");
   return tokens.every(
@@ -63,7 +65,10 @@ export function captures(pattern: string, subject: string): string[] {
   return captured;
 }
 
-/** Replaces the tokens $1, $2 and so on in a template. A number without a corresponding wildcard is left unchanged. */
+/**
+ * Replaces the tokens $1, $2 and so on in a template. A number without a corresponding wildcard is
+ * left unchanged.
+ */
 export function fillTemplate(template: string, captured: readonly string[]): string {
   return template
     .split(".")

@@ -1,4 +1,5 @@
-// Counts what consumers on other servers still owe to the reply subjects of forwarded pull requests.
+// Counts what consumers on other servers still owe to the reply subjects of forwarded pull
+// requests.
 
 import { maxTalliedAckBytes, type Tally } from "../../src/base/holds.ts";
 import { outward } from "./plain-bytes.ts";

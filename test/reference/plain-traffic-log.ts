@@ -1,5 +1,5 @@
-// Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions count the bytes that the
-// entries take in the WASM fabric.
+// Logs forwarded requests and acknowledgements, and the responses that may be a stream's. Positions
+// count the bytes that the entries take in the WASM fabric.
 
 import {
   isDirectGet,

@@ -2,8 +2,8 @@
 //
 //   bun test/simulation/long.ts --minutes 60 [--runs 10000] [--seed 1] [--only raft,replication]
 //
-// Each kind of simulation gets a share of the time. A failure is reported with its seed, the remaining runs continue, and the
-// exit code is 1.
+// Each kind of simulation gets a share of the time. A failure is reported with its seed, the
+// remaining runs continue, and the exit code is 1.
 
 import { runCluster } from "./cluster/cluster-run.ts";
 import { ClusterWorld, type World } from "./cluster/cluster-world.ts";
@@ -130,7 +130,8 @@ for (let runs = 0; runs < maxRuns && performance.now() < end; runs++) {
     reported = performance.now();
     report();
   }
-  // The garbage collector counts the space reserved by WASM memories as used, and would run too late.
+  // The garbage collector counts the space reserved by WASM memories as used, and would run too
+  // late.
   if (process.memoryUsage.rss() > minBytes + grownBytes) {
     Bun.gc(true);
     minBytes = process.memoryUsage.rss();

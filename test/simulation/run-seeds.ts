@@ -1,4 +1,5 @@
-// Runs the seeds that the command line names (FIRST COUNT), and prints each failure with its history.
+// Runs the seeds that the command line names (FIRST COUNT), and prints each failure with its
+// history.
 
 export interface SeededRun {
   readonly history: readonly string[];

@@ -1,4 +1,5 @@
-// Sets up two accounts that each have a consumer with a blocked ordering key, for tests of what other viewers may see.
+// Sets up two accounts that each have a consumer with a blocked ordering key, for tests of what
+// other viewers may see.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";

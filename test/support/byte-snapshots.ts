@@ -1,4 +1,5 @@
-// Converts between byte arrays and the interfaces through which large structures are saved and loaded.
+// Converts between byte arrays and the interfaces through which large structures are saved and
+// loaded.
 
 import type { ByteSnapshot, ByteSource } from "../../src/base/byte-snapshot.ts";
 
@@ -25,7 +26,10 @@ export class BytesSource implements ByteSource {
   }
 }
 
-/** Calls `between` before each part is requested. Throws if the parts do not have the announced length. */
+/**
+ * Calls `between` before each part is requested. Throws if the parts do not have the announced
+ * length.
+ */
 export function bytesOf(snapshot: ByteSnapshot, between: () => void = () => {}): Uint8Array {
   const whole = new Uint8Array(snapshot.byteLength);
   let at = 0;

@@ -1,11 +1,14 @@
-// Issues X.509 certificates with any subject, names, dates and extensions, so that tests need neither openssl nor fixtures.
+// Issues X.509 certificates with any subject, names, dates and extensions, so that tests need
+// neither openssl nor fixtures.
 
 import { generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 
 export interface CertificateRequest {
   /** The issuing CA. If omitted, the certificate is self-signed. */
   readonly issuer?: Issued;
-  /** The common name; null gives an empty subject. Bytes are taken as the DER of the whole subject. */
+  /**
+   * The common name; null gives an empty subject. Bytes are taken as the DER of the whole subject.
+   */
   readonly subject: string | Uint8Array | null;
   /** Like "DNS:localhost", "email:ann@example.com", "URI:spiffe://a/b" or "IP:127.0.0.1". */
   readonly names?: readonly string[];

@@ -1,4 +1,5 @@
-// Provides the test certificates as server files: a CA, a server and a client certificate signed by it, and an unrelated one.
+// Provides the test certificates as server files: a CA, a server and a client certificate signed by
+// it, and an unrelated one.
 
 import { authority, client, server, stranger } from "../contract/host/certificates.ts";
 

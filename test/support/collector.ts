@@ -1,5 +1,6 @@
-// Forces a garbage collection when the test process has grown. All test files run in one process, and the collector counts the
-// address space reserved by WASM memories as used, so it would let gigabytes of garbage accumulate.
+// Forces a garbage collection when the test process has grown. All test files run in one process,
+// and the collector counts the address space reserved by WASM memories as used, so it would let
+// gigabytes of garbage accumulate.
 
 import { afterEach } from "bun:test";
 

@@ -1,5 +1,5 @@
-// Opens a loopback port that never accepts. The kernel completes the first connections and ignores later ones. Bun's own
-// listeners always accept, so this one uses the C library.
+// Opens a loopback port that never accepts. The kernel completes the first connections and ignores
+// later ones. Bun's own listeners always accept, so this one uses the C library.
 
 import { dlopen, FFIType, ptr } from "bun:ffi";
 

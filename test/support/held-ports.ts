@@ -1,20 +1,29 @@
-// Chooses free ports for servers whose ports must be known before they start. The ports are reserved until all are chosen.
+// Chooses free ports for servers whose ports must be known before they start. The ports are
+// reserved until all are chosen.
 
 /** Linux and macOS assign only higher ports to outgoing connections and to listeners on port 0. */
 const unassigned = { first: 20_000, count: 12_000 } as const;
 const maxAttempts = 1000;
-/** Ports are taken in sequence, so that a process does not reuse the port of a server that is down. Each process starts elsewhere. */
+/**
+ * Ports are taken in sequence, so that a process does not reuse the port of a server that is down.
+ * Each process starts elsewhere.
+ */
 let nextOffset = process.pid * 997;
 
 export class HeldPorts implements Disposable {
   readonly #listeners: Bun.TCPSocketListener[] = [];
 
-  /** For a peer that must be unreachable: while the port is reserved, every connection to it is closed at once. */
+  /**
+   * For a peer that must be unreachable: while the port is reserved, every connection to it is
+   * closed at once.
+   */
   takeClosing(): number {
     return this.#listen(0, (socket) => socket.terminate());
   }
 
-  /** The kernel gives this port to no other socket before the server starts, or while it is down. */
+  /**
+   * The kernel gives this port to no other socket before the server starts, or while it is down.
+   */
   take(): number {
     for (let attempt = 1; ; attempt++) {
       try {

@@ -1,5 +1,6 @@
-// Starts a server with an HTTP gateway, and calls it. Every response is checked against the OpenAPI description that it serves.
-// With MIDGE_PROXY=nginx, the calls pass through nginx, configured as in the manual.
+// Starts a server with an HTTP gateway, and calls it. Every response is checked against the OpenAPI
+// description that it serves. With MIDGE_PROXY=nginx, the calls pass through nginx, configured as
+// in the manual.
 
 import { expect } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

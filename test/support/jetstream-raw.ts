@@ -1,5 +1,5 @@
-// Sends JetStream API requests over a raw client, with one reply each. It serves tests that count bytes, stop reading, or request
-// more than a client library would.
+// Sends JetStream API requests over a raw client, with one reply each. It serves tests that count
+// bytes, stop reading, or request more than a client library would.
 
 import { RawClient } from "./raw-client.ts";
 

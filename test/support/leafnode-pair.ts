@@ -1,4 +1,5 @@
-// Starts a hub and a leaf node as processes and waits until they are connected. Each can run any server executable.
+// Starts a hub and a leaf node as processes and waits until they are connected. Each can run any
+// server executable.
 
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
 import { Relay } from "./relay.ts";
@@ -44,7 +45,10 @@ export async function leafnodePortOf(server: ServerProcess): Promise<number> {
   );
 }
 
-/** Waits until a request from one side is answered on the other, which shows that interest has propagated. */
+/**
+ * Waits until a request from one side is answered on the other, which shows that interest has
+ * propagated.
+ */
 export async function untilLinked(from: NatsConnection, to: NatsConnection): Promise<void> {
   const subject = `linked.${crypto.randomUUID()}`;
   const answering = to.subscribe(subject, {

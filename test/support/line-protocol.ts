@@ -1,5 +1,6 @@
-// Implements a test-only session protocol with the lines "sub SUBJECT" and "pub SUBJECT TEXT". It is symmetric, so two brokers
-// can use it with each other. Its bytes never pass through the client parser.
+// Implements a test-only session protocol with the lines "sub SUBJECT" and "pub SUBJECT TEXT". It
+// is symmetric, so two brokers can use it with each other. Its bytes never pass through the client
+// parser.
 
 import type { Account } from "../../src/accounts/account.ts";
 import type { Broker } from "../../src/broker/broker.ts";

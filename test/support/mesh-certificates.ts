@@ -1,6 +1,6 @@
-// Provides certificates that are valid for both inbound and outbound server connections: a CA, a member for localhost and
-// 127.0.0.1, and one for other.example. They were created with openssl for the years 2020 to 2119. The keys are used only in
-// tests.
+// Provides certificates that are valid for both inbound and outbound server connections: a CA, a
+// member for localhost and 127.0.0.1, and one for other.example. They were created with openssl for
+// the years 2020 to 2119. The keys are used only in tests.
 
 /** The files to create next to a configuration file. */
 export const meshFiles: Readonly<Record<string, string>> = {

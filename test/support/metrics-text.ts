@@ -1,5 +1,6 @@
-// Parses metrics strictly, in either text format. It checks names, types and escapes, that each family is one block, and that no
-// sample is repeated. It throws on anything that a scraper would reject.
+// Parses metrics strictly, in either text format. It checks names, types and escapes, that each
+// family is one block, and that no sample is repeated. It throws on anything that a scraper would
+// reject.
 
 export interface Sample {
   readonly name: string;

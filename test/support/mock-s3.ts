@@ -1,4 +1,5 @@
-// Serves a small part of the S3 API on a loopback port: one bucket, with signatures, checksums, ranges and paged listings.
+// Serves a small part of the S3 API on a loopback port: one bucket, with signatures, checksums,
+// ranges and paged listings.
 
 import { createHash, createHmac } from "node:crypto";
 

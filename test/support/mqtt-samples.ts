@@ -1,4 +1,5 @@
-// Provides a valid example of every packet that an MQTT client sends, and damages packets at random, for the fuzzers.
+// Provides a valid example of every packet that an MQTT client sends, and damages packets at
+// random, for the fuzzers.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";
 import {
@@ -41,7 +42,10 @@ export function samplePackets(level: Level): readonly [string, ...string[]] {
   ];
 }
 
-/** Changes a few bytes. Usually the remaining length is then corrected, so that the damage reaches the fields. */
+/**
+ * Changes a few bytes. Usually the remaining length is then corrected, so that the damage reaches
+ * the fields.
+ */
 export function damaged(dice: Dice, whole: string): string {
   const keepsFrame = !dice.onceIn(4);
   const head = keepsFrame ? (extentOf(whole)?.head ?? 0) : 0;

@@ -1,5 +1,5 @@
-// Runs a CA whose OCSP responses come from `openssl ocsp`. The HTTP server is this file's own, because that of OpenSSL 3.0 cannot be
-// bound to the loopback address alone.
+// Runs a CA whose OCSP responses come from `openssl ocsp`. The HTTP server is this file's own,
+// because that of OpenSSL 3.0 cannot be bound to the loopback address alone.
 
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

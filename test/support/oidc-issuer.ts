@@ -1,5 +1,6 @@
-// Plays an OpenID Connect provider: it signs tokens, and serves its discovery document and keys over HTTP on loopback or through
-// the HTTP client port. It signs with node:crypto, so that the tests do not check jose against itself.
+// Plays an OpenID Connect provider: it signs tokens, and serves its discovery document and keys
+// over HTTP on loopback or through the HTTP client port. It signs with node:crypto, so that the
+// tests do not check jose against itself.
 
 import { constants, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import type { HttpClientResponse } from "../../src/ports/http-client.ts";

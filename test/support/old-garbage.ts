@@ -1,5 +1,5 @@
-// Is preloaded into a server. On SIGWINCH it drops objects that only a full collection frees, makes the process grow, and reports on
-// stderr when they have been freed.
+// Is preloaded into a server. On SIGWINCH it drops objects that only a full collection frees, makes
+// the process grow, and reports on stderr when they have been freed.
 
 const growthBytes = 64 * 1024 * 1024;
 const kept: unknown[] = [];

@@ -1,5 +1,6 @@
-// Contains a tar archive of a store written before streams had an identity. It contains the stream O with five messages, its
-// consumer D with two acknowledged, its mirror M, and the streams Q and P, which source from O. P has been purged.
+// Contains a tar archive of a store written before streams had an identity. It contains the stream
+// O with five messages, its consumer D with two acknowledged, its mirror M, and the streams Q and
+// P, which source from O. P has been purged.
 
 const archive = `
 H4sIAAAAAAAAA+1cC1ATZx4PCOow1UrxffYaI45WIewrWQlXRUSxJxB8XJ0pYozJGgIhi5tEHg4K45yvalvt6d1Y6vlg0FPP

@@ -7,7 +7,10 @@ import { join, resolve } from "node:path";
 const root: string = resolve(import.meta.dir, "..", "..");
 const executable: string = process.env["MIDGE_PREVIOUS"] ?? "";
 
-/** The releases from which a rolling upgrade must work: commits, or only the executable that MIDGE_PREVIOUS names. */
+/**
+ * The releases from which a rolling upgrade must work: commits, or only the executable that
+ * MIDGE_PREVIOUS names.
+ */
 export const previousReleases: readonly string[] =
   executable === "" ? ["6f5ed1f", "8ef10403", "350c2c8a", "562eb900"] : [executable];
 

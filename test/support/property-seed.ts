@@ -1,4 +1,5 @@
-// Gives the property tests a fixed seed, so that a test run can be repeated exactly. MIDGE_SEED selects another one.
+// Gives the property tests a fixed seed, so that a test run can be repeated exactly. MIDGE_SEED
+// selects another one.
 
 import { configureGlobal } from "fast-check";
 import { seedOr } from "./seeds.ts";

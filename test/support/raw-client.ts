@@ -1,5 +1,5 @@
-// Implements a client that sends exact bytes and records what it receives, for input that no client library would send. The only
-// protocol that it knows is the handshake in `open`.
+// Implements a client that sends exact bytes and records what it receives, for input that no client
+// library would send. The only protocol that it knows is the handshake in `open`.
 
 import { waitUntil } from "./wait-until.ts";
 
@@ -18,7 +18,10 @@ export class RawClient implements Disposable {
   #receivedBytes = 0;
   #isClosed = false;
 
-  /** Connects and reads INFO; with `connect`, also sends CONNECT (with these fields) and waits for PONG. */
+  /**
+   * Connects and reads INFO; with `connect`, also sends CONNECT (with these fields) and waits for
+   * PONG.
+   */
   static async open(port: number, connect: object | null = {}): Promise<RawClient> {
     const client = new RawClient();
     await client.#dial(port);
@@ -142,7 +145,10 @@ export class RawClient implements Disposable {
     }
   }
 
-  /** Sends PING and waits for its PONG, which shows that the server has processed everything sent before. */
+  /**
+   * Sends PING and waits for its PONG, which shows that the server has processed everything sent
+   * before.
+   */
   async roundTrip(limitMillis = 5000): Promise<string> {
     const pongs = this.#text.split("PONG\r\n").length;
     this.send("PING\r\n");

@@ -1,5 +1,5 @@
-// Builds MQTT packets as byte text and exchanges them over a plain socket, for tests that must send exact or invalid bytes. It
-// shares no code with the server.
+// Builds MQTT packets as byte text and exchanges them over a plain socket, for tests that must send
+// exact or invalid bytes. It shares no code with the server.
 
 import type { Socket } from "bun";
 import { within } from "./wait-until.ts";
@@ -84,7 +84,10 @@ export function unsubscribePacket(filter: string, level: Level = 4): string {
   return packet(0xa2, twoBytes(1) + propertiesOf(level) + field(filter));
 }
 
-/** Returns the lengths of the fixed header and of the whole packet at the beginning of the text, or null if it is incomplete. */
+/**
+ * Returns the lengths of the fixed header and of the whole packet at the beginning of the text, or
+ * null if it is incomplete.
+ */
 export function extentOf(text: string): { head: number; whole: number } | null {
   let length = 0;
   for (let at = 1; at < Math.min(text.length, 5); at++) {
@@ -174,7 +177,10 @@ export class RawMqtt implements Disposable {
     return packets;
   }
 
-  /** Sends the text and a PINGREQ. Returns the packets before the PINGRESP, followed by "closed" if that never came. */
+  /**
+   * Sends the text and a PINGREQ. Returns the packets before the PINGRESP, followed by "closed" if
+   * that never came.
+   */
   async exchange(text = ""): Promise<string[]> {
     this.send(text + pingRequest);
     return await this.#until(pingResponse);

@@ -1,5 +1,5 @@
-// Implements a WebSocket peer that sends exact frames, valid or not, and records the frames that it receives. It serves for input
-// that no client library would send, and does not interpret payloads.
+// Implements a WebSocket peer that sends exact frames, valid or not, and records the frames that it
+// receives. It serves for input that no client library would send, and does not interpret payloads.
 
 import { createConnection, type Socket } from "node:net";
 import { waitUntil } from "./wait-until.ts";
@@ -124,7 +124,10 @@ export class RawWebsocket implements Disposable {
       .join("");
   }
 
-  /** The close frame as "1000 reason", "empty" if it has no code or reason, or null if none has arrived. */
+  /**
+   * The close frame as "1000 reason", "empty" if it has no code or reason, or null if none has
+   * arrived.
+   */
   get closing(): string | null {
     const last = this.#frames.find((one) => one.opcode === opcode.close);
     if (last === undefined) {

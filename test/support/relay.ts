@@ -1,4 +1,5 @@
-// Relays TCP connections between two programs on loopback. The relay can delay data, and can be cut and restored.
+// Relays TCP connections between two programs on loopback. The relay can delay data, and can be cut
+// and restored.
 
 interface End {
   write(bytes: Uint8Array): number;
@@ -8,7 +9,9 @@ interface End {
 interface Line {
   readonly near: End;
   far: End | null;
-  /** Data that arrived before the far end connected, or that its destination has not accepted yet. */
+  /**
+   * Data that arrived before the far end connected, or that its destination has not accepted yet.
+   */
   readonly waiting: { readonly toNear: Uint8Array[]; readonly toFar: Uint8Array[] };
 }
 

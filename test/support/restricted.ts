@@ -1,4 +1,5 @@
-// Runs a command under the restrictions of a sandbox or of a limited file system, which it imitates with a seccomp filter.
+// Runs a command under the restrictions of a sandbox or of a limited file system, which it imitates
+// with a seccomp filter.
 //
 //   bun restricted.ts RESTRICTION,... COMMAND...
 

@@ -6,7 +6,10 @@ import type { Host } from "../../src/ports/host.ts";
 
 export interface CommandOptions extends Partial<CommandDeps> {
   readonly errorPrefix?: string;
-  /** The command sees no other variables, so the developer's own context and NATS_URL have no effect. */
+  /**
+   * The command sees no other variables, so the developer's own context and NATS_URL have no
+   * effect.
+   */
   readonly variables?: Readonly<Record<string, string>>;
 }
 

@@ -1,5 +1,6 @@
-// Decides how much of each simulation and fuzzer runs. A test states the amount for the full suite, and MIDGE_SCALE multiplies
-// it. MIDGE_SEED repeats a single seed, and MIDGE_FIRST_SEED starts from another seed than the usual one.
+// Decides how much of each simulation and fuzzer runs. A test states the amount for the full suite,
+// and MIDGE_SCALE multiplies it. MIDGE_SEED repeats a single seed, and MIDGE_FIRST_SEED starts from
+// another seed than the usual one.
 
 function setting(name: string): number | null {
   const text = process.env[name] ?? "";
@@ -31,17 +32,26 @@ export function seedOr(usual: number): number {
   return chosenSeed ?? usual;
 }
 
-/** The seeds of a test that runs once per seed: `count` consecutive ones in the full suite, and always at least one. */
+/**
+ * The seeds of a test that runs once per seed: `count` consecutive ones in the full suite, and
+ * always at least one.
+ */
 export function seeds(count: number, first = 1): number[] {
   return consecutive(seedOr(first), onlySeed === null ? scaled(count) : 1);
 }
 
-/** Like `seeds`, but not reduced in the fast tier. Use it if the test asserts that its seeds reached some case. */
+/**
+ * Like `seeds`, but not reduced in the fast tier. Use it if the test asserts that its seeds reached
+ * some case.
+ */
 export function allSeeds(count: number): number[] {
   return scale >= 1 || onlySeed !== null ? seeds(count) : consecutive(seedOr(1), count);
 }
 
-/** Like `seeds`, for a list that was picked by hand. A longer run continues after the last seed of the list. */
+/**
+ * Like `seeds`, for a list that was picked by hand. A longer run continues after the last seed of
+ * the list.
+ */
 export function pickedSeeds(picked: readonly number[]): number[] {
   const all = seeds(picked.length, (picked.at(-1) ?? 0) + 1 - picked.length);
   return chosenSeed === null ? all.map((seed, at) => picked[at] ?? seed) : all;

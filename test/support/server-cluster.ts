@@ -1,5 +1,6 @@
-// Runs a JetStream cluster of real servers on loopback, for tests and benchmarks. The servers keep their ports and stores, so each can
-// be stopped and started again, also with another executable. A cluster of one is a standalone server.
+// Runs a JetStream cluster of real servers on loopback, for tests and benchmarks. The servers keep
+// their ports and stores, so each can be stopped and started again, also with another executable. A
+// cluster of one is a standalone server.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -78,7 +79,10 @@ export class ServerCluster implements AsyncDisposable {
     return this.servers.map(({ pid }) => pid);
   }
 
-  /** Makes servers that start later reach each other only through these proxies, one for each of the `routePorts`. */
+  /**
+   * Makes servers that start later reach each other only through these proxies, one for each of the
+   * `routePorts`.
+   */
   routeThrough(proxies: readonly { readonly port: number }[]): void {
     this.#proxyPorts = proxies.map(({ port }) => port);
   }

@@ -1,4 +1,5 @@
-// Starts a cluster of Midge or other servers as child processes. Each is configured with a route to the first server only.
+// Starts a cluster of Midge or other servers as child processes. Each is configured with a route to
+// the first server only.
 
 import { ServerProcess, type StartOptions, serverCommand } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";

@@ -1,5 +1,5 @@
-// Runs the real server as a child process on a free port, for black-box tests. It runs from source unless MIDGE_SERVER names
-// another executable, such as dist/midge or nats-server.
+// Runs the real server as a child process on a free port, for black-box tests. It runs from source
+// unless MIDGE_SERVER names another executable, such as dist/midge or nats-server.
 
 import {
   mkdtempSync,

@@ -1,5 +1,6 @@
-// Starts a hub and a leaf node that are connected in both the system account and an ordinary account. Either one of them runs
-// JetStream and both name the same domain, or both run JetStream and neither names a domain.
+// Starts a hub and a leaf node that are connected in both the system account and an ordinary
+// account. Either one of them runs JetStream and both name the same domain, or both run JetStream
+// and neither names a domain.
 
 import { type JetStreamManager, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -1,4 +1,5 @@
-// A preload script for a server that runs from source. While its working directory has a file named `slow`, each sync takes a second.
+// A preload script for a server that runs from source. While its working directory has a file named
+// `slow`, each sync takes a second.
 
 import { existsSync } from "node:fs";
 import { BunDiskFile } from "../../src/host/disk/bun-disk-file.ts";

@@ -1,5 +1,5 @@
-// Starts several clusters of Midge or other server processes, joined by gateways. The first cluster has no remote gateways
-// configured, and all others are given the address of its first server.
+// Starts several clusters of Midge or other server processes, joined by gateways. The first cluster
+// has no remote gateways configured, and all others are given the address of its first server.
 
 import { ServerProcess } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";
@@ -11,7 +11,10 @@ export interface Region {
   /** Additional lines for each server's configuration file, and for its `gateway` block. */
   readonly config?: string;
   readonly gateway?: string;
-  /** A route for the first server, which otherwise has none. nats-server requires one to run JetStream in a cluster. */
+  /**
+   * A route for the first server, which otherwise has none. nats-server requires one to run
+   * JetStream in a cluster.
+   */
   readonly route?: string;
   readonly files?: Readonly<Record<string, string>>;
 }
@@ -36,7 +39,10 @@ export class Supercluster implements AsyncDisposable {
     this.regions = regions;
   }
 
-  /** Starts the clusters and waits until the monitoring endpoints show a gateway from each server to every other cluster. */
+  /**
+   * Starts the clusters and waits until the monitoring endpoints show a gateway from each server to
+   * every other cluster.
+   */
   static async start(regions: readonly Region[]): Promise<Supercluster> {
     const started: Map<string, readonly ServerProcess[]> = new Map();
     for (const region of regions) {

@@ -1,5 +1,6 @@
-// Assigns the test files to tiers. The full tier has every file. The fast tier has a sample of the directories that run real
-// processes or simulations, and every other file that is not listed here as slow.
+// Assigns the test files to tiers. The full tier has every file. The fast tier has a sample of the
+// directories that run real processes or simulations, and every other file that is not listed here
+// as slow.
 
 import { readFileSync } from "node:fs";
 import { join, posix, resolve } from "node:path";
@@ -53,7 +54,10 @@ export const slowFiles: readonly string[] = [
   "test/unit/wasm/s2-chunks.test.ts",
 ];
 
-/** The fast tier's sample of the directories in which most files are slow. Its real servers reserve no ports. */
+/**
+ * The fast tier's sample of the directories in which most files are slow. Its real servers reserve
+ * no ports.
+ */
 export const sampleFiles: readonly string[] = [
   "test/acceptance/core.test.ts",
   "test/acceptance/jetstream-kv.test.ts",
@@ -115,7 +119,10 @@ function importsOf(path: string): readonly string[] {
   );
 }
 
-/** Whether the file imports seeds.ts, directly or through other test code, so that the fast tier runs only a part of it. */
+/**
+ * Whether the file imports seeds.ts, directly or through other test code, so that the fast tier
+ * runs only a part of it.
+ */
 function isScaled(path: string): boolean {
   const reached = new Set([path]);
   for (const file of reached) {

@@ -1,4 +1,5 @@
-// Creates operators, accounts and users with their JWTs, signed with nkeys as the NATS tools do. They have no limits by default.
+// Creates operators, accounts and users with their JWTs, signed with nkeys as the NATS tools do.
+// They have no limits by default.
 
 import { createHash } from "node:crypto";
 import { createAccount, createOperator, createUser, type KeyPair } from "@nats-io/nkeys";
@@ -49,7 +50,10 @@ export class TestAccount {
     this.#name = name;
   }
 
-  /** Returns the account JWT. `nats.limits` overrides the defaults, which are no limits and no JetStream. */
+  /**
+   * Returns the account JWT. `nats.limits` overrides the defaults, which are no limits and no
+   * JetStream.
+   */
   token(nats: Claims = {}, more: Claims = {}): string {
     const limits = { ...unlimited, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 };
     const given = nats["limits"];

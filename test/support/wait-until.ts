@@ -1,6 +1,10 @@
-// Provides helpers that wait for another process by polling a condition with a timeout, instead of sleeping for a fixed time.
+// Provides helpers that wait for another process by polling a condition with a timeout, instead of
+// sleeping for a fixed time.
 
-/** Polls `answer` and returns the first result that is not false, null or undefined. Throws on a timeout. */
+/**
+ * Polls `answer` and returns the first result that is not false, null or undefined. Throws on a
+ * timeout.
+ */
 export async function waitUntil<T>(
   what: string,
   answer: () => T | false | null | undefined | Promise<T | false | null | undefined>,

@@ -1,4 +1,5 @@
-// Has a release of Midge write a small bucket of tiered storage, and prints it as a module for release-stores/:
+// Has a release of Midge write a small bucket of tiered storage, and prints it as a module for
+// release-stores/:
 //
 //   bun test/support/write-release-archive.ts COMMAND... \
 //     > test/support/release-stores/COMMIT-bucket.ts

@@ -3,8 +3,9 @@
 //   bun test/support/write-release-store.ts SERVERS COMMAND... \
 //     > test/support/release-stores/COMMIT.ts
 //
-// SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store must contain.
-// With "mqtt" for SERVERS, one server stores MQTT sessions instead, for test/simulation/mqtt/release-sessions.test.ts.
+// SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store
+// must contain. With "mqtt" for SERVERS, one server stores MQTT sessions instead, for
+// test/simulation/mqtt/release-sessions.test.ts.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -93,7 +94,10 @@ async function write(connection: NatsConnection): Promise<void> {
   await bucket.delete("deleted");
 }
 
-/** The first message of each queue is in a snapshot of the session log, and the second in an entry after it. */
+/**
+ * The first message of each queue is in a snapshot of the session log, and the second in an entry
+ * after it.
+ */
 async function writeSessions(connection: NatsConnection): Promise<void> {
   const will = { topic: "state", payload: "gone", flags: 0x28 };
   const classic = await RawMqtt.connect(mqttPort, "classic", { isPersistent: true, will });

@@ -1,4 +1,5 @@
-// Measures how long an uninvolved client waits. It has its own process, or it would also wait for the load's goroutines and garbage collector.
+// Measures how long an uninvolved client waits. It has its own process, or it would also wait for
+// the load's goroutines and garbage collector.
 package main
 
 import (
@@ -18,14 +19,16 @@ const bystanderFlag = "--bystander"
 // maxPing bounds a ping that the server never answers.
 const maxPing = time.Hour
 
-// wait is the duration of a ping. Its own part omits the time for which the server's main thread was waiting for a CPU.
+// wait is the duration of a ping. Its own part omits the time for which the server's main thread
+// was waiting for a CPU.
 type wait struct{ whole, own time.Duration }
 
 func (w *wait) include(other wait) {
 	w.whole, w.own = max(w.whole, other.whole), max(w.own, other.own)
 }
 
-// bystander returns once the client is connected. It yields the longest wait when the context has ended.
+// bystander returns once the client is connected. It yields the longest wait when the context has
+// ended.
 func bystander(running context.Context, s *server) <-chan wait {
 	command := exec.Command(must(os.Executable()), bystanderFlag, s.Address, strconv.Itoa(s.Process.Pid))
 	input, output := must(command.StdinPipe()), must(command.StdoutPipe())
@@ -43,7 +46,8 @@ func bystander(running context.Context, s *server) <-chan wait {
 	return result
 }
 
-// pingUntilStopped pings every 10 ms until the standard input is closed, and prints the longest wait.
+// pingUntilStopped pings every 10 ms until the standard input is closed, and prints the longest
+// wait.
 func pingUntilStopped(s *server) {
 	connection := must(nats.Connect(s.Address, nats.NoReconnect(), nats.Timeout(phaseLimit)))
 	running, stop := context.WithCancel(ctx)

@@ -63,7 +63,8 @@ func watchers(size int) {
 	phase("resume", func() { update(size) })
 }
 
-// lagging has 100 tenants with 20 subjects each. Each tenant's consumer is halfway through the stream.
+// lagging has 100 tenants with 20 subjects each. Each tenant's consumer is halfway through the
+// stream.
 func lagging(size int) {
 	const tenants, topics = 100, 20
 	stream := createStream(jetstream.StreamConfig{Name: "logs"})

@@ -9,7 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// operations inspects, trims and deletes a stream of events. One subject has messages only at both ends of the stream.
+// operations inspects, trims and deletes a stream of events. One subject has messages only at both
+// ends of the stream.
 func operations(size int) {
 	const history = 400
 	stream := createStream(jetstream.StreamConfig{Name: "orders", MaxMsgsPerSubject: history, AllowRollup: true})
@@ -34,7 +35,8 @@ func operations(size int) {
 	phase("delete", func() { check(js.DeleteStream(ctx, "orders")); time.Sleep(time.Second) })
 }
 
-// overdue lets all messages of an interest stream pass their ack wait, and then acknowledges them at once.
+// overdue lets all messages of an interest stream pass their ack wait, and then acknowledges them
+// at once.
 func overdue(size int) {
 	stream := createStream(jetstream.StreamConfig{Name: "jobs", Retention: jetstream.InterestPolicy})
 	config := jetstream.ConsumerConfig{Durable: "worker", MaxAckPending: -1, AckWait: time.Hour, AckPolicy: jetstream.AckAllPolicy}

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// timed reports the duration of some work and the servers' processor time. It returns false if the work exceeds the limit.
+// timed reports the duration of some work and the servers' processor time. It returns false if the
+// work exceeds the limit.
 func timed(name string, work func()) (inTime bool) {
 	began, cpuBefore := time.Now(), servers.CPUSeconds()
 	done := make(chan struct{})
@@ -59,7 +60,8 @@ func rest() {
 	report("rss_mib", residentMiB())
 }
 
-// idle first lets the server finish what the load has left, such as syncing the files of new consumers.
+// idle first lets the server finish what the load has left, such as syncing the files of new
+// consumers.
 func idle() {
 	if os.Getenv("NO_IDLE") != "" {
 		return
@@ -79,9 +81,9 @@ func stepDown(stream, subject string) {
 	}
 }
 
-// recovery kills a single server and then restarts it cleanly. In a cluster, it kills the stream's leader, and starts it
-// again after the failover.
-// Each phase lasts until a publish to the subject is acknowledged again.
+// recovery kills a single server and then restarts it cleanly. In a cluster, it kills the stream's
+// leader, and starts it again after the failover. Each phase lasts until a publish to the subject
+// is acknowledged again.
 func recovery(stream, subject string) {
 	report("running_mib", peakMiB())
 	if replicas == 1 {

@@ -72,7 +72,8 @@ func bucket(size int) {
 	recovery("KV_users", "$KV.users.probe")
 }
 
-// updates replaces random values of a bucket without history, so that its segments are compacted all the time.
+// updates replaces random values of a bucket without history, so that its segments are compacted
+// all the time.
 func updates(size int) {
 	createBucket(jetstream.KeyValueConfig{Bucket: "users"})
 	put := func(n int) *nats.Msg { return message("$KV.users.user." + id(n) + ".profile") }

@@ -1,4 +1,5 @@
-// Reads in the ways that nats.c offers, with its default options. other_clients.go starts it and describes its input and output.
+// Reads in the ways that nats.c offers, with its default options. other_clients.go starts it and
+// describes its input and output.
 
 #include <inttypes.h>
 #include <nats/nats.h>
@@ -63,7 +64,8 @@ static void fetch(Reader *r) {
   }
 }
 
-// The owner lets the library create the durable consumer, and subscribes again when its subscription has ended.
+// The owner lets the library create the durable consumer, and subscribes again when its
+// subscription has ended.
 static void pull_async(Reader *r) {
   jsOptions options;
   jsOptions_Init(&options);

@@ -1,5 +1,6 @@
-// Performs an auth callout: it sends a signed request to the service in its account and validates the signed response, which
-// contains a user JWT issued for this request only. The caller applies the permissions in that JWT.
+// Performs an auth callout: it sends a signed request to the service in its account and validates
+// the signed response, which contains a user JWT issued for this request only. The caller applies
+// the permissions in that JWT.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
@@ -65,7 +66,10 @@ export interface CalloutRequest {
   readonly issuer: string;
   /** Whether the service expects requests that are signed with ML-DSA. */
   readonly isPostQuantum?: boolean;
-  /** Resolves to an account's ML-DSA public keys by ID. Without it, only Ed25519 responses are accepted. */
+  /**
+   * Resolves to an account's ML-DSA public keys by ID. Without it, only Ed25519 responses are
+   * accepted.
+   */
   readonly publicKeysOf?: (account: string) => Promise<ReadonlyMap<string, string> | undefined>;
   /** The service's X25519 or X-Wing key. With "", the request is sent in plaintext. */
   readonly xkey: string;
@@ -148,7 +152,10 @@ export class CalloutService {
       : await this.#read(reply, callout, userKey, signer.id);
   }
 
-  /** Returns the server's xkey of the same kind as the service's. The X-Wing key is created on first use. */
+  /**
+   * Returns the server's xkey of the same kind as the service's. The X-Wing key is created on first
+   * use.
+   */
   #boxFor(xkey: string): CurveBox | XWingBox {
     if (!isPostQuantumNkey(xkey)) {
       return this.#box;
@@ -179,7 +186,10 @@ export class CalloutService {
     });
   }
 
-  /** Verifies a JWT from the service. An ML-DSA JWT must be signed with a key of the account that it names. */
+  /**
+   * Verifies a JWT from the service. An ML-DSA JWT must be signed with a key of the account that it
+   * names.
+   */
   async #decode(
     kind: "authorization_response" | "user",
     text: string,

@@ -1,5 +1,5 @@
-// Implements the auth callout of the configuration file: it decides which clients go to the service and derives their identity
-// from its response.
+// Implements the auth callout of the configuration file: it decides which clients go to the service
+// and derives their identity from its response.
 
 import { withDenied } from "../../accounts/permissions.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -26,7 +26,10 @@ export interface ConfiguredCalloutDeps {
   readonly warn: (text: string) => void;
 }
 
-/** How long a leaf node that does not need the service's approval waits for it. Shorter than the default authentication timeout. */
+/**
+ * How long a leaf node that does not need the service's approval waits for it. Shorter than the
+ * default authentication timeout.
+ */
 const maxOptionalWaitMillis = 1000;
 
 export class ConfiguredCallout {
@@ -48,8 +51,9 @@ export class ConfiguredCallout {
   }
 
   /**
-   * Whether the service authenticates this connection. `known` is its configured identity, or null if the configuration rejects
-   * it. The service is never asked about its own users, and `allowed_accounts` does not exempt leaf nodes.
+   * Whether the service authenticates this connection. `known` is its configured identity, or null
+   * if the configuration rejects it. The service is never asked about its own users, and
+   * `allowed_accounts` does not exempt leaf nodes.
    */
   decidesOn(known: Identity | null, request: ConnectOptions, client: TransportInfo): boolean {
     const { name } = known?.claim ?? claimOf(request);
@@ -72,9 +76,10 @@ export class ConfiguredCallout {
   }
 
   /**
-   * `implied` contains credentials that the client did not send, but that the request to the service contains. On failure, logs a warning and
-   * returns the reason for the debug log. A leaf node that is configured outside `allowed_accounts` keeps its `known` identity
-   * instead, because the services of existing deployments do not expect to be asked about it.
+   * `implied` contains credentials that the client did not send, but that the request to the
+   * service contains. On failure, logs a warning and returns the reason for the debug log. A leaf
+   * node that is configured outside `allowed_accounts` keeps its `known` identity instead, because
+   * the services of existing deployments do not expect to be asked about it.
    */
   async ask(
     known: Identity | null,
@@ -155,8 +160,9 @@ export class ConfiguredCallout {
 }
 
 /**
- * Keeps auth callout traffic private: only the server may send requests, and only the service may receive them and reply. Adds
- * the denials that apply to every user in the account of a callout service.
+ * Keeps auth callout traffic private: only the server may send requests, and only the service may
+ * receive them and reply. Adds the denials that apply to every user in the account of a callout
+ * service.
  */
 export function withCalloutSubjectsDenied(identity: Identity, isService: boolean): Identity {
   const permissions = withDenied(identity.permissions, {

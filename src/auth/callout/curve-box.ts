@@ -1,5 +1,5 @@
-// Encrypts and decrypts messages between xkeys (curve keys, X...). A message consists of a version marker, a nonce and a NaCl
-// box.
+// Encrypts and decrypts messages between xkeys (curve keys, X...). A message consists of a version
+// marker, a nonce and a NaCl box.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { decodePublicNkey, encodePublicNkey } from "../../formats/nkey.ts";
@@ -27,8 +27,8 @@ export class CurveBox {
   }
 
   /**
-   * The public xkey. It is derived on first use, because that takes as much CPU time as routing thousands of messages and most
-   * servers never need it.
+   * The public xkey. It is derived on first use, because that takes as much CPU time as routing
+   * thousands of messages and most servers never need it.
    */
   get publicKey(): string {
     this.#publicKey ||= encodePublicNkey("curve", this.#boxes.x25519PublicKey(this.#secret));

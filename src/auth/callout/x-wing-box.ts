@@ -1,5 +1,6 @@
-// Encrypts and decrypts messages between post-quantum xkeys (XPQW...). A message consists of a version marker, an HPKE
-// encapsulation and a ciphertext. The ciphertext contains the sender's ML-DSA-44 signature, followed by the payload.
+// Encrypts and decrypts messages between post-quantum xkeys (XPQW...). A message consists of a
+// version marker, an HPKE encapsulation and a ciphertext. The ciphertext contains the sender's
+// ML-DSA-44 signature, followed by the payload.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -81,7 +82,10 @@ export class XWingBox {
     return concatBytes([utf8Bytes("NATS nkeys xkv2 hpke v1"), ...digests]);
   }
 
-  /** Binds the signature to this encryption, so that the recipient cannot forward it as the sender's. */
+  /**
+   * Binds the signature to this encryption, so that the recipient cannot forward it as the
+   * sender's.
+   */
   async #signedBytes(context: HpkeContext, bytes: Uint8Array): Promise<Uint8Array> {
     const binding = await context.exportSecret(utf8Bytes("NATS nkeys xkv2 auth v1"));
     return concatBytes([binding, this.#crypto.sha256(bytes)]);

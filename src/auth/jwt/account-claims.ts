@@ -1,5 +1,5 @@
-// Parses and validates the claims of an account JWT: limits, imports, exports, permissions and signing keys.
-// account-definition.ts converts the claims to an account definition.
+// Parses and validates the claims of an account JWT: limits, imports, exports, permissions and
+// signing keys. account-definition.ts converts the claims to an account definition.
 
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -36,17 +36,25 @@ export interface ExternalAuthorization {
 export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tags" | "issuedAt"> {
   /** The account's public key (A...). */
   readonly subject: string;
-  /** The ID of the account's own key. It differs from the subject after that key was replaced by an ML-DSA key. */
+  /**
+   * The ID of the account's own key. It differs from the subject after that key was replaced by an
+   * ML-DSA key.
+   */
   readonly identityKey: string;
   /** The account's ML-DSA public keys, including signing keys, by ID. */
   readonly publicKeys: ReadonlyMap<string, string>;
   /** Unix time in seconds; 0 means never. */
   readonly expires: number;
-  /** Maps the ID of each signing key to its user permission template, or to null if the key is not scoped. */
+  /**
+   * Maps the ID of each signing key to its user permission template, or to null if the key is not
+   * scoped.
+   */
   readonly signingKeys: ReadonlyMap<string, UserGrants | null>;
   /** The account itself forbids its identity key to sign, whatever its operator requires. */
   readonly requiresSigningKeys: boolean;
-  /** Maps a user's public key, or `*`, to a time. JWTs issued at or before that time are revoked. */
+  /**
+   * Maps a user's public key, or `*`, to a time. JWTs issued at or before that time are revoked.
+   */
   readonly revocations: ReadonlyMap<string, number>;
   readonly refusesBearers: boolean;
   readonly authorization: ExternalAuthorization | null;
@@ -148,7 +156,9 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
     : accepted({ ...claims, unknown: [...diagnostics.unknown] });
 }
 
-/** A revocation may name a full ML-DSA key. If it also names the key's ID, the later time applies. */
+/**
+ * A revocation may name a full ML-DSA key. If it also names the key's ID, the later time applies.
+ */
 function revocationsById(
   revocations: Iterable<readonly [string, number]>,
   { mlDsa }: Crypto,
@@ -349,8 +359,8 @@ function coveredAmong(subjects: readonly string[]): string | null {
 }
 
 /**
- * Reads the JetStream limits of an account JWT: either one set of limits, or one tier per replica count. Returns null if
- * JetStream is not enabled for the account.
+ * Reads the JetStream limits of an account JWT: either one set of limits, or one tier per replica
+ * count. Returns null if JetStream is not enabled for the account.
  */
 function readJetStreamLimits(
   limits: JsonObject,

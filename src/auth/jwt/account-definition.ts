@@ -1,5 +1,6 @@
-// Converts the claims of an account JWT to the same definition that a configuration file would produce. The result depends on the
-// time, because an activation that is expired or not yet valid is ignored.
+// Converts the claims of an account JWT to the same definition that a configuration file would
+// produce. The result depends on the time, because an activation that is expired or not yet valid
+// is ignored.
 
 import { minOf } from "../../base/lists.ts";
 import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/options/options.ts";
@@ -15,8 +16,8 @@ export interface TimedDefinition {
 }
 
 /**
- * With `isStrict`, only the account's signing keys may sign activations, not its identity key. An ML-DSA activation counts only if
- * `isSignedBy` verifies it with the exporter's keys.
+ * With `isStrict`, only the account's signing keys may sign activations, not its identity key. An
+ * ML-DSA activation counts only if `isSignedBy` verifies it with the exporter's keys.
  */
 export function definitionAt(
   claims: AccountClaims,

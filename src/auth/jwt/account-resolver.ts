@@ -1,7 +1,10 @@
-// Defines the interface for looking up account JWTs, and the memory resolver. The caller must validate the JWTs it receives.
+// Defines the interface for looking up account JWTs, and the memory resolver. The caller must
+// validate the JWTs it receives.
 
 export interface AccountResolver {
-  /** Returns the latest JWT of an account, or null if there is none. Rejects if the lookup fails. */
+  /**
+   * Returns the latest JWT of an account, or null if there is none. Rejects if the lookup fails.
+   */
   fetch(publicKey: string, signal?: AbortSignal): string | null | Promise<string | null>;
 }
 

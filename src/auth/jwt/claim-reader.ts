@@ -1,5 +1,5 @@
-// Collects validation errors while the claims of a JWT are read. It also records the names of unknown fields, so that the caller
-// can warn that they have no effect.
+// Collects validation errors while the claims of a JWT are read. It also records the names of
+// unknown fields, so that the caller can warn that they have no effect.
 
 import { subjectError } from "../../config/sections/permissions.ts";
 import { type Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
@@ -27,7 +27,9 @@ export class ClaimDiagnostics {
     return entries.filter(isJsonObject);
   }
 
-  /** Records the type error found by `fields`, if any, and the field names that are not in `known`. */
+  /**
+   * Records the type error found by `fields`, if any, and the field names that are not in `known`.
+   */
   finish(object: JsonObject, fields: Fields, known: ReadonlySet<string>): void {
     this.error(fields.problem);
     for (const name of Object.keys(object)) {

@@ -1,4 +1,5 @@
-// Parses and validates one import in an account JWT, including the activation JWT with which the exporter authorizes it.
+// Parses and validates one import in an account JWT, including the activation JWT with which the
+// exporter authorizes it.
 
 import type { ActivationOptions, ImportOptions } from "../../config/options/options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
@@ -11,7 +12,10 @@ import { type Jwt, previewJwt } from "./jwt.ts";
 export interface ClaimedImport {
   readonly option: ImportOptions;
   readonly activation: ActivationOptions | null;
-  /** The activation JWT. An ML-DSA signature has not been verified yet, because that takes the exporter's key. */
+  /**
+   * The activation JWT. An ML-DSA signature has not been verified yet, because that takes the
+   * exporter's key.
+   */
   readonly token: { readonly text: string; readonly algorithm: string } | null;
   /** The expiry of the activation, as Unix time in seconds; 0 means never. */
   readonly expires: number;
@@ -37,7 +41,8 @@ export function readImport(object: JsonObject, context: ImportContext): ClaimedI
   const option: ImportOptions = {
     kind,
     account: fields.string("account", ""),
-    // In the legacy form of a service import, `subject` is the importer's subject and `to` is the exporter's.
+    // In the legacy form of a service import, `subject` is the importer's subject and `to` is the
+    // exporter's.
     subject: isFormerService ? former : subject,
     to: (isFormerService ? subject : local) || null,
     prefix: (kind === "stream" && former) || null,
@@ -74,7 +79,10 @@ function importError(option: ImportOptions, isNamedTwice: boolean): string | nul
     : null;
 }
 
-/** Records an error if the activation does not match this import. Returns null if it cannot be decoded. */
+/**
+ * Records an error if the activation does not match this import. Returns null if it cannot be
+ * decoded.
+ */
 function activationIn(text: string, option: ImportOptions, context: ImportContext): Jwt | null {
   const { importer, crypto, diagnostics } = context;
   const quoted = JSON.stringify(option.subject);

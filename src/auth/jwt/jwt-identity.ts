@@ -1,4 +1,5 @@
-// Derives a connection's identity from a user JWT, after checking its restrictions on time, source address and connection type.
+// Derives a connection's identity from a user JWT, after checking its restrictions on time, source
+// address and connection type.
 
 import { maxOf } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -28,7 +29,9 @@ export interface GrantedUser {
   readonly proof: Proof;
 }
 
-/** Stands for `confined: true`, because the tools that issue JWTs can set tags but no new fields. */
+/**
+ * Stands for `confined: true`, because the tools that issue JWTs can set tags but no new fields.
+ */
 const confinedTag = "midge:confined";
 const daySeconds = 24 * 60 * 60;
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
@@ -79,7 +82,10 @@ export function identityOfJwt(
   });
 }
 
-/** Only the service knows what it checked. A login counts as anonymous if it contained nothing that could be a secret. */
+/**
+ * Only the service knows what it checked. A login counts as anonymous if it contained nothing that
+ * could be a secret.
+ */
 export function calloutProof({
   password,
   token: parsedJwt,
@@ -89,7 +95,10 @@ export function calloutProof({
   return password || parsedJwt || signature || jwt ? "secret" : "default";
 }
 
-/** Returns null if all listed types are unknown. That allows no connection, whereas an empty list allows all. */
+/**
+ * Returns null if all listed types are unknown. That allows no connection, whereas an empty list
+ * allows all.
+ */
 function allowedTypes(named: readonly string[]): readonly ConnectionType[] | null {
   const types = named.map((name) => name.toUpperCase()).filter(isConnectionType);
   return named.length > 0 && types.length === 0 ? null : types;
@@ -99,7 +108,10 @@ function isConnectionType(name: string): name is ConnectionType {
   return connectionTypes.some((type) => type === name);
 }
 
-/** A malformed entry, which only the template of a scoped signing key can still contain, allows no address. */
+/**
+ * A malformed entry, which only the template of a scoped signing key can still contain, allows no
+ * address.
+ */
 function isFromAllowed(sources: readonly string[], host: string): boolean {
   const ranges = sources.map(parseAddressRange).filter((range) => range !== null);
   return (
@@ -109,8 +121,8 @@ function isFromAllowed(sources: readonly string[], host: string): boolean {
 }
 
 /**
- * Returns how many more milliseconds the user may stay connected according to its allowed times of day, in its time zone:
- * Infinity if unrestricted, 0 if outside all ranges.
+ * Returns how many more milliseconds the user may stay connected according to its allowed times of
+ * day, in its time zone: Infinity if unrestricted, 0 if outside all ranges.
  */
 export function allowedMillisLeft(
   times: readonly TimeRange[],
@@ -135,7 +147,9 @@ export function allowedMillisLeft(
   return left === 0 ? 0 : left * 1000 - (nowMillis % 1000);
 }
 
-/** Returns null for an unknown time zone. Only valid zones are cached, and there are few of them. */
+/**
+ * Returns null for an unknown time zone. Only valid zones are cached, and there are few of them.
+ */
 function formatOf(timeZone: string): Intl.DateTimeFormat | null {
   const known = formats.get(timeZone);
   if (known !== undefined) {

@@ -1,5 +1,6 @@
-// Authenticates clients by user JWT. The JWT must be signed for an account that a trusted operator signed, the client must sign
-// the nonce, and the JWT's time and address restrictions must be met. Accounts are looked up through TrustedAccounts.
+// Authenticates clients by user JWT. The JWT must be signed for an account that a trusted operator
+// signed, the client must sign the nonce, and the JWT's time and address restrictions must be met.
+// Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { algorithmOfNkey } from "../../formats/ml-dsa-nkey.ts";
@@ -29,14 +30,20 @@ export interface TrustedAccount {
 }
 
 export interface TrustedAccounts {
-  /** Returns a promise if the account must be fetched first. On failure, returns the reason for the debug log. */
+  /**
+   * Returns a promise if the account must be fetched first. On failure, returns the reason for the
+   * debug log.
+   */
   find(
     publicKey: string,
     signal?: AbortSignal,
   ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
   /** The account if it is in use, even if it has expired. Fetches nothing. */
   loaded(publicKey: string): TrustedAccount | null;
-  /** Returns an error if the operator that owns this key has expired, which blocks new logins to its accounts. Otherwise null. */
+  /**
+   * Returns an error if the operator that owns this key has expired, which blocks new logins to its
+   * accounts. Otherwise null.
+   */
   expiryError(issuer: string): string | null;
   /** Whether `allowed_algorithms` permits this algorithm. */
   allows(algorithm: string): boolean;
@@ -120,7 +127,8 @@ export class JwtUsers {
     if (!isMlDsa(algorithm)) {
       return proceed(() => signatureError(crypto, key, client.nonce, signature));
     }
-    // This check is asynchronous. It comes first, so that the account cannot change between its validation and the result.
+    // This check is asynchronous. It comes first, so that the account cannot change between its
+    // validation and the result.
     const error = loginSignatureError(
       crypto,
       nonceSignerOf(client),
@@ -140,7 +148,8 @@ export class JwtUsers {
     const { subject, grants } = user;
     const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
       if (!validated.ok) {
-        // A new login gets the generic error. Only established connections get the error that says the user was revoked.
+        // A new login gets the generic error. Only established connections get the error that says
+        // the user was revoked.
         return denied(validated.refusal.detail);
       }
       const error = isBearer ? null : nonceError();
@@ -202,7 +211,10 @@ export class JwtUsers {
     return refused(error);
   }
 
-  /** Authenticates through the account's auth callout service. The client's own JWT only selects that service. */
+  /**
+   * Authenticates through the account's auth callout service. The client's own JWT only selects
+   * that service.
+   */
   async #callService(
     serviceAccount: TrustedAccount,
     service: ExternalAuthorization,
@@ -359,8 +371,8 @@ interface CalloutLogin {
 }
 
 /**
- * Checks that the service's account signed the response (unless it was encrypted) and allows the account that the user is
- * assigned to.
+ * Checks that the service's account signed the response (unless it was encrypted) and allows the
+ * account that the user is assigned to.
  */
 function answerError(
   { token: jwt, isSealed, user }: CalloutResponse,
@@ -370,7 +382,8 @@ function answerError(
   const signer = jwt.issuerAccount || jwt.issuer;
   const isPostQuantum =
     claims.publicKeys.size > 0 || isMlDsa(jwt.algorithm) || isPostQuantumNkey(xkey);
-  // In these cases the key must be an unscoped signing key, or the account's own if that may sign, even in an encrypted response.
+  // In these cases the key must be an unscoped signing key, or the account's own if that may sign,
+  // even in an encrypted response.
   const needsOwnKey = isPostQuantum || claims.requiresSigningKeys;
   const isOwnKey =
     jwt.issuer === claims.identityKey ? !isStrict : claims.signingKeys.get(jwt.issuer) === null;
@@ -415,8 +428,8 @@ function denied(detail: string): { readonly ok: false; readonly refusal: JwtRefu
 }
 
 /**
- * Caches recently verified JWTs. Many connections present the same JWT and most reconnect with it, and verifying the signature is
- * the most expensive part of processing it.
+ * Caches recently verified JWTs. Many connections present the same JWT and most reconnect with it,
+ * and verifying the signature is the most expensive part of processing it.
  */
 export class JwtCache {
   /** Ordered from least to most recently used. */

@@ -1,5 +1,6 @@
-// Decodes and signs NATS JWTs: three base64url parts, signed with the nkey named as the issuer. A decoded JWT has a valid
-// signature. The caller decides whether to trust the issuer and interprets the claims.
+// Decodes and signs NATS JWTs: three base64url parts, signed with the nkey named as the issuer. A
+// decoded JWT has a valid signature. The caller decides whether to trust the issuer and interprets
+// the claims.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { guardedRead } from "../../base/input-guard.ts";
@@ -38,7 +39,10 @@ export interface Jwt {
   readonly algorithm: string;
   readonly id: string;
   readonly subject: string;
-  /** The subject's full public key: `public_key` if that is a post-quantum key, otherwise the subject itself. */
+  /**
+   * The subject's full public key: `public_key` if that is a post-quantum key, otherwise the
+   * subject itself.
+   */
   readonly subjectKey: string;
   readonly issuer: string;
   /** The account on whose behalf a signing key signed the JWT. */
@@ -76,12 +80,15 @@ const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
 /** Finds the ML-DSA public key that has this ID. */
 export type IssuerKeys = (id: string) => string | undefined;
 
-/** With "later", the caller verifies an ML-DSA signature in a second step. With null, ML-DSA is rejected. */
+/**
+ * With "later", the caller verifies an ML-DSA signature in a second step. With null, ML-DSA is
+ * rejected.
+ */
 type KeySource = IssuerKeys | "later" | null;
 
 /**
- * An ML-DSA JWT names its issuer by ID, so the key must come from `keys`. On failure, returns an error message that quotes nothing
- * from the JWT except field names.
+ * An ML-DSA JWT names its issuer by ID, so the key must come from `keys`. On failure, returns an
+ * error message that quotes nothing from the JWT except field names.
  */
 export function decodeJwt(
   text: string,
@@ -92,8 +99,9 @@ export function decodeJwt(
 }
 
 /**
- * Like `decodeJwtOf`, but does not verify an ML-DSA signature. The result serves to find the issuer's key or to compare issue
- * times, and must not grant anything. A `kind` of null accepts any kind.
+ * Like `decodeJwtOf`, but does not verify an ML-DSA signature. The result serves to find the
+ * issuer's key or to compare issue times, and must not grant anything. A `kind` of null accepts any
+ * kind.
  */
 export function previewJwt(
   kind: JwtKind | null,
@@ -163,7 +171,10 @@ function ed25519Signer(
   return isSigned ? accepted(key.role) : refused(`claim failed V${version} signature verification`);
 }
 
-/** The header, the issuer's ID and the key must all name the same algorithm. An operator's own JWT contains its key. */
+/**
+ * The header, the issuer's ID and the key must all name the same algorithm. An operator's own JWT
+ * contains its key.
+ */
 function mlDsaSigner(
   jwt: Jwt,
   { message, signed }: SignedBytes,
@@ -197,8 +208,9 @@ function mlDsaSigner(
 }
 
 /**
- * Checks `public_key` against the subject. Only an account can replace its key and keep its subject. Ed25519 cannot vouch for an
- * ML-DSA identity, which would then be only as strong as Ed25519.
+ * Checks `public_key` against the subject. Only an account can replace its key and keep its
+ * subject. Ed25519 cannot vouch for an ML-DSA identity, which would then be only as strong as
+ * Ed25519.
  */
 function subjectKeyError(
   { kind, algorithm, subject, subjectKey }: Jwt,
@@ -263,7 +275,9 @@ function algorithmOf(header: JsonObject): Result<string, string> {
     : refused("unexpected algorithm");
 }
 
-/** Generic Ed25519 JWTs may have no version field, so they take the version implied by the header. */
+/**
+ * Generic Ed25519 JWTs may have no version field, so they take the version implied by the header.
+ */
 function readClaims(object: JsonObject, algorithm: string): Result<Jwt, string> {
   const headerVersion = algorithm === formerAlgorithm ? 1 : newestVersion;
   const fields = new Fields(object);
@@ -333,7 +347,10 @@ function bytesIn(part: string): Uint8Array | null {
   }
 }
 
-/** Encodes claims as a JWT and signs it with an nkey seed, which is an Ed25519 seed unless `mlDsa` is given. */
+/**
+ * Encodes claims as a JWT and signs it with an nkey seed, which is an Ed25519 seed unless `mlDsa`
+ * is given.
+ */
 export function signClaims(
   crypto: Crypto,
   seed: Uint8Array,

@@ -1,5 +1,6 @@
-// Expands the permission template of a scoped signing key. Expressions such as `{{name()}}` are replaced by values from the user
-// or account JWT. An expression with several values produces one subject per value.
+// Expands the permission template of a scoped signing key. Expressions such as `{{name()}}` are
+// replaced by values from the user or account JWT. An expression with several values produces one
+// subject per value.
 
 import { pushAll } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -81,7 +82,8 @@ function valuesIn(
 }
 
 /**
- * An invalid subject is skipped in an allow list. In a deny list it is an error, because skipping it would widen the permissions.
+ * An invalid subject is skipped in an allow list. In a deny list it is an error, because skipping
+ * it would widen the permissions.
  */
 function expanded(
   list: readonly string[],

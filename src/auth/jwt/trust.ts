@@ -1,4 +1,5 @@
-// Keeps the trusted operators, given as operator JWTs or plain keys, and decides which account issuers are trusted.
+// Keeps the trusted operators, given as operator JWTs or plain keys, and decides which account
+// issuers are trusted.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { bigNanosPerSecond } from "../../base/time-units.ts";
@@ -89,9 +90,9 @@ export class Trust {
   }
 
   /**
-   * Returns the trust for renewed JWTs of the same operators, in the same order. A renewal may change the expiry and add signing
-   * keys, but not change anything that loaded accounts depend on. An unchanged JWT is accepted even if expired. On failure,
-   * returns a configuration error.
+   * Returns the trust for renewed JWTs of the same operators, in the same order. A renewal may
+   * change the expiry and add signing keys, but not change anything that loaded accounts depend on.
+   * An unchanged JWT is accepted even if expired. On failure, returns a configuration error.
    */
   renewed(texts: readonly string[], context: TrustContext): Result<Trust, string> {
     const operators: OperatorClaims[] = [];
@@ -110,7 +111,10 @@ export class Trust {
     return accepted(new Trust(operators, this.#plainKeys, context));
   }
 
-  /** Returns an error if all operators have expired or, with `issuer`, all operators that sign with that key. Otherwise null. */
+  /**
+   * Returns an error if all operators have expired or, with `issuer`, all operators that sign with
+   * that key. Otherwise null.
+   */
   expiryError(nowSeconds: number, issuer: string | null = null): string | null {
     let last: OperatorClaims | null = null;
     for (const operator of this.#operators) {
@@ -148,7 +152,10 @@ export class Trust {
     return this.#operators.map(({ systemAccount }) => systemAccount).filter((name) => name !== "");
   }
 
-  /** The account server URL, if there is exactly one operator and its URL is HTTP or HTTPS. Otherwise null. */
+  /**
+   * The account server URL, if there is exactly one operator and its URL is HTTP or HTTPS.
+   * Otherwise null.
+   */
   get accountServerUrl(): string | null {
     const [only, ...others] = this.#operators;
     const url = only?.accountServerUrl ?? "";

@@ -1,5 +1,5 @@
-// Parses and validates the claims of a user JWT: its identity, its issuer, and the permissions that apply unless a scoped signing
-// key signed it.
+// Parses and validates the claims of a user JWT: its identity, its issuer, and the permissions that
+// apply unless a scoped signing key signed it.
 
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";

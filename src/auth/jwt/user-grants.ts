@@ -1,5 +1,5 @@
-// Parses the permissions and limits of a JWT user. They come from the user JWT or from the scoped signing key that signed it, in
-// which case the user JWT must specify none.
+// Parses the permissions and limits of a JWT user. They come from the user JWT or from the scoped
+// signing key that signed it, in which case the user JWT must specify none.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";

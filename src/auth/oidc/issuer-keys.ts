@@ -1,5 +1,6 @@
-// Caches the signing keys of one OpenID Connect issuer. It refreshes them periodically, and at a bounded rate when a token does
-// not verify. If a refresh fails, the cached keys stay in use; after a restart, those that were saved on disk.
+// Caches the signing keys of one OpenID Connect issuer. It refreshes them periodically, and at a
+// bounded rate when a token does not verify. If a refresh fails, the cached keys stay in use; after
+// a restart, those that were saved on disk.
 
 import { backoffMillis } from "../../base/backoff.ts";
 import { plural } from "../../base/plural.ts";
@@ -30,16 +31,25 @@ export interface IssuerStatus {
   readonly isLoading: boolean;
 }
 
-/** Without a failure, the keys are refreshed at this interval, so that a withdrawn key stops being accepted. */
+/**
+ * Without a failure, the keys are refreshed at this interval, so that a withdrawn key stops being
+ * accepted.
+ */
 const maxKeyAgeMillis = 5 * 60 * 1000;
 /** After a failure, the delay before the next attempt doubles from one second to this. */
 const maxRetryMillis = 30_000;
-/** Tokens that do not verify cause this many refreshes at once, and then one per `demandIntervalMillis`. */
+/**
+ * Tokens that do not verify cause this many refreshes at once, and then one per
+ * `demandIntervalMillis`.
+ */
 const maxDemandBurst = 2;
 const demandIntervalMillis = 5000;
 /** The number of logins that may wait for one refresh. */
 const maxLoginsAwaitingKeys = 16_384;
-/** A login waits this long for refreshes. It covers discovery and the key set, each at its time limit. */
+/**
+ * A login waits this long for refreshes. It covers discovery and the key set, each at its time
+ * limit.
+ */
 export const maxKeyWaitMillis = 11_000;
 
 export class IssuerKeys implements Disposable {
@@ -87,7 +97,10 @@ export class IssuerKeys implements Disposable {
     });
   }
 
-  /** Returns why the token's signature is not accepted, or null. A token that a cached key verifies never waits for the provider. */
+  /**
+   * Returns why the token's signature is not accepted, or null. A token that a cached key verifies
+   * never waits for the provider.
+   */
   async signatureError(
     token: UnverifiedToken,
     check: SignatureCheck,
@@ -95,7 +108,8 @@ export class IssuerKeys implements Disposable {
     const untilMillis = this.#deps.clock.monotonicMillis() + maxKeyWaitMillis;
     let tried = this.#keys;
     let outcome = tried === null ? "unknownKey" : await check(tried);
-    // A refresh that another login started may have begun before a rotation, so one more refresh can follow it.
+    // A refresh that another login started may have begun before a rotation, so one more refresh
+    // can follow it.
     for (let refreshes = 0; refreshes < 2 && outcome !== "valid" && outcome !== null; refreshes++) {
       const isOwn = this.#keys === tried && this.#refreshing === null;
       const isWaiting = this.#keys === tried && this.#demandRefresh();
@@ -116,7 +130,8 @@ export class IssuerKeys implements Disposable {
     if (outcome === "valid") {
       return null;
     }
-    // While the provider is unreachable, an unknown key may be one that it has added since the last refresh.
+    // While the provider is unreachable, an unknown key may be one that it has added since the last
+    // refresh.
     const lacksKey = outcome === "unknownKey" && (this.#keys === null || this.#error !== null);
     return { reason: this.#reasonFor(outcome, token), isTemporary: outcome === null || lacksKey };
   }
@@ -179,7 +194,8 @@ export class IssuerKeys implements Disposable {
       }
       this.saved?.write(keys);
     } else if (loaded.refusal !== this.#error) {
-      // The saved keys are not read before a failure, because the provider may have withdrawn one of them.
+      // The saved keys are not read before a failure, because the provider may have withdrawn one
+      // of them.
       const saved = this.#keys === null ? this.saved?.read() : null;
       if (saved) {
         this.#use(saved);

@@ -1,5 +1,6 @@
-// Loads the signing keys of an OpenID Connect issuer: from a file, from a JWKS URL, or from the URL that discovery names. Every
-// URL, including the target of a redirect, must use HTTPS or stay on loopback.
+// Loads the signing keys of an OpenID Connect issuer: from a file, from a JWKS URL, or from the URL
+// that discovery names. Every URL, including the target of a redirect, must use HTTPS or stay on
+// loopback.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
@@ -108,7 +109,10 @@ async function get(
   }
 }
 
-/** Checks a URL that the response from `base` named. A remote provider cannot direct the server to plain HTTP on loopback. */
+/**
+ * Checks a URL that the response from `base` named. A remote provider cannot direct the server to
+ * plain HTTP on loopback.
+ */
 function referredUrl(what: string, text: unknown, base: string): Result<string, string> {
   const url = typeof text === "string" && text !== "" ? URL.parse(text, base) : null;
   if (url === null) {

@@ -1,5 +1,5 @@
-// Authenticates connections that present a token of a configured OpenID Connect issuer, and applies the issuer's rules to them,
-// at login and again after a reload.
+// Authenticates connections that present a token of a configured OpenID Connect issuer, and applies
+// the issuer's rules to them, at login and again after a reload.
 
 import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -52,7 +52,10 @@ export class OidcLogin {
     return token && this.#byToken(token, client, signal);
   }
 
-  /** The login timeout limits the client, and must not end a login that waits for the provider's keys. */
+  /**
+   * The login timeout limits the client, and must not end a login that waits for the provider's
+   * keys.
+   */
   maxCheckMillis(request: ConnectOptions): number | null {
     return this.#tokenIn(request) === null ? null : maxKeyWaitMillis + checkMarginMillis;
   }
@@ -70,7 +73,10 @@ export class OidcLogin {
     return null;
   }
 
-  /** For a login that `authenticate` did not take: why it was not an acceptable token. Null if it was not meant as one. */
+  /**
+   * For a login that `authenticate` did not take: why it was not an acceptable token. Null if it
+   * was not meant as one.
+   */
   explainIgnored(request: ConnectOptions): string | null {
     const isBareToken = request.user === "" && request.token !== "";
     const secret = secretsOf(request).find(looksLikeJwt) ?? (isBareToken ? request.token : null);
@@ -121,7 +127,8 @@ export class OidcLogin {
       return clientIds;
     }
     const user = loggable(token.subject);
-    // A budget has one rate, so tokens of one subject whose rules set different rates cannot share it.
+    // A budget has one rate, so tokens of one subject whose rules set different rates cannot share
+    // it.
     const rateKey = `oidc:${JSON.stringify([token.issuer, token.subject, rateLimits?.user])}`;
     return accepted({
       account,
@@ -179,7 +186,10 @@ export class OidcLogin {
   }
 }
 
-/** A client that logs in with an nkey, or with a name and an ordinary password, is not overruled by a token in its cookies. */
+/**
+ * A client that logs in with an nkey, or with a name and an ordinary password, is not overruled by
+ * a token in its cookies.
+ */
 function secretsOf({ nkey, user, password, token, jwt }: ConnectOptions): readonly string[] {
   if (nkey !== "") {
     return [];

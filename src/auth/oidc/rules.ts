@@ -1,5 +1,5 @@
-// Applies the rules of an OpenID Connect issuer to the claims of a token: it finds the first rule that matches, and replaces the
-// placeholders in that rule's permissions.
+// Applies the rules of an OpenID Connect issuer to the claims of a token: it finds the first rule
+// that matches, and replaces the placeholders in that rule's permissions.
 
 import { pushAll } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -27,15 +27,21 @@ const maxExpandedSubjects = 1024;
 const scopeClaims: readonly string[] = ["scope", "scp"];
 
 /**
- * The characters that are percent-encoded in a subject: separators, wildcards, `$` (which begins the server's own subjects),
- * invisible characters, the replacement for invalid UTF-8, and `%` itself, which makes the encoding reversible.
+ * The characters that are percent-encoded in a subject: separators, wildcards, `$` (which begins
+ * the server's own subjects), invisible characters, the replacement for invalid UTF-8, and `%`
+ * itself, which makes the encoding reversible.
  */
 const encodedCharacters = /[%.*>$\p{Cc}\p{Cf}\p{Z}\ufffd]/gu;
 
-/** The characters that `{{key(claim)}}` encodes, after `=`. Clients reject most others, and `%`, in the key of a bucket. */
+/**
+ * The characters that `{{key(claim)}}` encodes, after `=`. Clients reject most others, and `%`, in
+ * the key of a bucket.
+ */
 const encodedInKeys = /[^A-Za-z0-9_-]/gu;
 
-/** Returns the first condition of the rule that the claims do not meet, or null if the rule matches. */
+/**
+ * Returns the first condition of the rule that the claims do not meet, or null if the rule matches.
+ */
 export function unmetCondition(rule: OidcRule, claims: JsonObject): ClaimCondition | null {
   const isMet = ({ claim, values }: ClaimCondition): boolean => {
     const value = claimAt(claims, claim);
@@ -47,8 +53,8 @@ export function unmetCondition(rule: OidcRule, claims: JsonObject): ClaimConditi
 }
 
 /**
- * Returns undefined if there is no such claim. A dot may be part of a name, as in `kubernetes.io.namespace`, so the longest name
- * that exists is taken at each level.
+ * Returns undefined if there is no such claim. A dot may be part of a name, as in
+ * `kubernetes.io.namespace`, so the longest name that exists is taken at each level.
  */
 export function claimAt(claims: JsonObject, path: string): unknown {
   let object = claims;
@@ -104,7 +110,10 @@ export function expandPermissions(
   });
 }
 
-/** Returns the permissions of a rule with grants. They allow only the grants, the user's inbox and what the template lists. */
+/**
+ * Returns the permissions of a rule with grants. They allow only the grants, the user's inbox and
+ * what the template lists.
+ */
 export function expandGrants(
   grants: readonly StreamGrant[],
   template: PermissionOptions | null,
@@ -151,8 +160,9 @@ function expandLists(lists: SubjectLists, claims: JsonObject): Result<SubjectLis
 }
 
 /**
- * A claim that is a list gives one subject for each element. An entry whose claim has no usable value is left out if that can
- * only narrow the permissions. That is not so for a denial, or for an entry that restricts a subject to a queue group.
+ * A claim that is a list gives one subject for each element. An entry whose claim has no usable
+ * value is left out if that can only narrow the permissions. That is not so for a denial, or for an
+ * entry that restricts a subject to a queue group.
  */
 export function expandList(
   templates: readonly string[],

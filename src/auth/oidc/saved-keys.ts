@@ -1,5 +1,6 @@
-// Saves the signing keys of one OpenID Connect issuer in a file, for a server that starts while the provider is down. The file is
-// a cache: it is not synced, and one that is damaged or too old is ignored.
+// Saves the signing keys of one OpenID Connect issuer in a file, for a server that starts while the
+// provider is down. The file is a cache: it is not synced, and one that is damaged or too old is
+// ignored.
 
 import { messageOf } from "../../base/server-error.ts";
 import { utf8Bytes } from "../../base/text.ts";

@@ -1,5 +1,5 @@
-// Verifies OpenID Connect tokens. It keeps the keys of the configured issuers across reloads, and spreads the signature checks of
-// many simultaneous logins over turns.
+// Verifies OpenID Connect tokens. It keeps the keys of the configured issuers across reloads, and
+// spreads the signature checks of many simultaneous logins over turns.
 
 import { type Result, refused } from "../../base/result.ts";
 import type { OidcIssuerOptions, OidcKeySource } from "../../config/options/oidc-options.ts";
@@ -16,7 +16,10 @@ import {
   type UnverifiedToken,
 } from "./token.ts";
 
-/** The signature checks that run at once. Further checks start only at the end of a turn, after other connections were served. */
+/**
+ * The signature checks that run at once. Further checks start only at the end of a turn, after
+ * other connections were served.
+ */
 const maxRunningChecks = 16;
 const maxQueuedChecks = 16_384;
 
@@ -45,8 +48,9 @@ export class TokenVerifier implements Disposable {
   }
 
   /**
-   * Starts to load the keys of these entries. Cached keys are kept if their source is unchanged. The keys of an entry without a
-   * `cache_dir` are saved in `defaultCacheDirectory`, if there is one.
+   * Starts to load the keys of these entries. Cached keys are kept if their source is unchanged.
+   * The keys of an entry without a `cache_dir` are saved in `defaultCacheDirectory`, if there is
+   * one.
    */
   load(entries: readonly OidcIssuerOptions[], defaultCacheDirectory: string | null = null): void {
     const former = this.#keys;
@@ -71,7 +75,10 @@ export class TokenVerifier implements Disposable {
     }
   }
 
-  /** One entry for each issuer. If an issuer is listed with several key sources, it describes the one in the worst state. */
+  /**
+   * One entry for each issuer. If an issuer is listed with several key sources, it describes the
+   * one in the worst state.
+   */
   status(): readonly IssuerStatus[] {
     const rank = ({ keys, error, isLoading }: IssuerStatus): number =>
       isLoading ? 1 : (keys === 0 ? 4 : 0) + (error === null ? 0 : 2);
@@ -81,7 +88,10 @@ export class TokenVerifier implements Disposable {
     return [...new Map(all.map((status) => [status.issuer, status])).values()];
   }
 
-  /** `entry` is the configuration of the token's issuer and audience. On failure, returns the reason for the log. */
+  /**
+   * `entry` is the configuration of the token's issuer and audience. On failure, returns the reason
+   * for the log.
+   */
   async verify(
     token: UnverifiedToken,
     entry: OidcIssuerOptions,

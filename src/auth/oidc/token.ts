@@ -1,5 +1,6 @@
-// Reads an OpenID Connect token and checks everything except its signature: the algorithm, issuer, audience and times. The
-// reasons that it returns are logged, so they quote single values and never the token.
+// Reads an OpenID Connect token and checks everything except its signature: the algorithm, issuer,
+// audience and times. The reasons that it returns are logged, so they quote single values and never
+// the token.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { OidcIssuerOptions } from "../../config/options/oidc-options.ts";
@@ -36,7 +37,9 @@ export const signatureAlgorithms: readonly string[] = [
 ];
 
 export const maxTokenBytes: number = 64 * 1024;
-/** How far the provider's clock may be ahead, so that a token that has just been issued is accepted. */
+/**
+ * How far the provider's clock may be ahead, so that a token that has just been issued is accepted.
+ */
 const maxClockSkewMillis = 5000;
 const maxQuotedLength = 128;
 /** The end of the year 9999. Later times are treated as this one. */
@@ -64,21 +67,25 @@ function objectIn(segment: string): JsonObject | null {
   try {
     const bytes = Uint8Array.fromBase64(segment, { alphabet: "base64url" });
     const text = decoder.decode(bytes);
-    // JSON.parse keeps lone surrogates, so that the rules reject such claims instead of merging them.
+    // JSON.parse keeps lone surrogates, so that the rules reject such claims instead of merging
+    // them.
     return parseJsonObject(text).ok ? JSON.parse(text) : null;
   } catch {
     return null;
   }
 }
 
-/** The access tokens of Amazon Cognito have no audience, and name their application in `client_id`. */
+/**
+ * The access tokens of Amazon Cognito have no audience, and name their application in `client_id`.
+ */
 export function lacksAudience({ aud }: JsonObject): boolean {
   return aud === undefined;
 }
 
 /**
- * Finds the first configuration entry that has the token's issuer and one of its audiences. The `client_id` of a token without
- * an audience takes its place; only a rule that matches on that claim admits such a token.
+ * Finds the first configuration entry that has the token's issuer and one of its audiences. The
+ * `client_id` of a token without an audience takes its place; only a rule that matches on that
+ * claim admits such a token.
  */
 export function entryFor(
   claims: JsonObject,
@@ -135,7 +142,10 @@ export function checkClaims(
     : accepted({ issuer, subject, expiresAtMillis: millisOf(exp), claims });
 }
 
-/** Returns null for a value that does not identify anything. Large numbers are among those, because parsing has rounded them. */
+/**
+ * Returns null for a value that does not identify anything. Large numbers are among those, because
+ * parsing has rounded them.
+ */
 export function claimText(value: unknown): string | null {
   if (typeof value === "string") {
     return value !== "" && value.isWellFormed() ? value : null;

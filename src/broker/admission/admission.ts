@@ -1,5 +1,6 @@
-// Admits one connection: it authenticates the credentials, checks the account's connection limit, and then keeps the identity and
-// the limits that follow from it. Sessions of every kind use it and implement none of these rules themselves.
+// Admits one connection: it authenticates the credentials, checks the account's connection limit,
+// and then keeps the identity and the limits that follow from it. Sessions of every kind use it and
+// implement none of these rules themselves.
 
 import type { Account } from "../../accounts/account.ts";
 import {
@@ -33,7 +34,10 @@ export interface AdmittedSession {
   readonly connectionType: ConnectionType;
   /** Null until the session has joined an account. */
   readonly account: Account | null;
-  /** The session has not authenticated but may publish and subscribe, because the server did not require authentication. */
+  /**
+   * The session has not authenticated but may publish and subscribe, because the server did not
+   * require authentication.
+   */
   readonly isOpenToAll: boolean;
   /** The limit of the account that connections of this kind count against. */
   readonly countsAgainst: "maxConnections" | "maxLeafnodes";
@@ -41,9 +45,15 @@ export interface AdmittedSession {
   readonly isExemptFromServerLimits?: boolean;
   readonly mqttClient?: string;
   isBelowConnectionLimit(account: Account): boolean;
-  /** Applies the current limits to the slot, and the current identity. `isChanged` says whether that is a new one. */
+  /**
+   * Applies the current limits to the slot, and the current identity. `isChanged` says whether that
+   * is a new one.
+   */
   renew(isChanged: boolean): void;
-  /** The connection is about to be closed. `request` is null if it had been accepted before, or sent no CONNECT. */
+  /**
+   * The connection is about to be closed. `request` is null if it had been accepted before, or sent
+   * no CONNECT.
+   */
   onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void;
 }
 
@@ -139,8 +149,9 @@ export class Admission {
   // --- authentication
 
   /**
-   * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the connection is suspended until it
-   * is, and the session's authentication deadline keeps running, unless the check has a time limit of its own.
+   * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the
+   * connection is suspended until it is, and the session's authentication deadline keeps running,
+   * unless the check has a time limit of its own.
    */
   authenticate(request: ConnectOptions, onAuthenticated: (identity: Identity) => void): void {
     const { connection } = this.session;
@@ -186,12 +197,17 @@ export class Admission {
     }
   }
 
-  /** Whether a client whose first operation is not CONNECT must be passed to `authenticate`, because a service decides. */
+  /**
+   * Whether a client whose first operation is not CONNECT must be passed to `authenticate`, because
+   * a service decides.
+   */
   get isAskedWithoutConnect(): boolean {
     return this.#deps.authenticator().asksWithoutConnect(this.#transport);
   }
 
-  /** For a client whose first operation is not CONNECT. Null means that the connection was closed. */
+  /**
+   * For a client whose first operation is not CONNECT. Null means that the connection was closed.
+   */
   authenticateWithoutConnect(): Identity | null {
     const identity = this.#deps.authenticator().withoutConnect(this.#transport);
     if (identity === null) {
@@ -201,7 +217,10 @@ export class Admission {
     return identity;
   }
 
-  /** Adopts the identity and returns its account, which the session then joins. Null means that the connection was closed. */
+  /**
+   * Adopts the identity and returns its account, which the session then joins. Null means that the
+   * connection was closed.
+   */
   admit(identity: Identity): Account | null {
     const { session } = this;
     const account = this.#deps.accountNamed(identity.account);
@@ -227,7 +246,10 @@ export class Admission {
     return this.enter(account) ? account : null;
   }
 
-  /** The checks that also apply to a link that this server dialled. False means that the connection was closed. */
+  /**
+   * The checks that also apply to a link that this server dialled. False means that the connection
+   * was closed.
+   */
   enter(account: Account): boolean {
     if (this.#deps.authenticator().hasExpired(account.name)) {
       this.exceed(account, violation.accountExpired);
@@ -267,7 +289,10 @@ export class Admission {
     return hasTooManySubscriptions(maxSubscriptions, this.#limitsIn(account), this.#subscriptions);
   }
 
-  /** Reports a limit to the peer. Many connections can hit the same limit at once, so the log line is throttled. */
+  /**
+   * Reports a limit to the peer. Many connections can hit the same limit at once, so the log line
+   * is throttled.
+   */
   exceed(account: Account, error: Violation): void {
     if (this.#deps.throttle.allows(`${account.name} ${error.text}`)) {
       this.#log("error", error.text);
@@ -281,7 +306,10 @@ export class Admission {
     this.limitRate();
   }
 
-  /** Applies the rate limits, if the session may publish. One that is open to all may do so from the start. */
+  /**
+   * Applies the rate limits, if the session may publish. One that is open to all may do so from the
+   * start.
+   */
   limitRate(): void {
     const { session } = this;
     if (session.account !== null && (this.#identity !== null || session.isOpenToAll)) {
@@ -290,8 +318,9 @@ export class Admission {
   }
 
   /**
-   * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly replication. A user whose entry
-   * sets a limit may therefore connect as a leaf node only if `allowed_connection_types` permits it. A confined user never may.
+   * Leaf nodes are not limited, because one link carries the traffic of many clients, and possibly
+   * replication. A user whose entry sets a limit may therefore connect as a leaf node only if
+   * `allowed_connection_types` permits it. A confined user never may.
    */
   #applyRates(account: Account): void {
     const { connection, countsAgainst } = this.session;
@@ -326,7 +355,10 @@ export class Admission {
 
   // --- changes while connected
 
-  /** Checks the connection against the current authenticator. `former` is the one that accepted it, and may be the same. */
+  /**
+   * Checks the connection against the current authenticator. `former` is the one that accepted it,
+   * and may be the same.
+   */
   review(former: Authenticator): void {
     const { session } = this;
     const authenticator = this.#deps.authenticator();
@@ -384,8 +416,8 @@ export class Admission {
 }
 
 /**
- * Tracks a connection's authentication, from the greeting until it has joined an account. It delivers only the result of the
- * latest check, and none after the connection has closed.
+ * Tracks a connection's authentication, from the greeting until it has joined an account. It
+ * delivers only the result of the latest check, and none after the connection has closed.
  */
 export class AuthenticationProgress<Outcome> {
   #state: AuthenticationState = "greeted";
@@ -408,8 +440,8 @@ export class AuthenticationProgress<Outcome> {
   }
 
   /**
-   * Restarts a pending check after a reload and discards the earlier result. The new check starts in a microtask, so that it
-   * sees the complete reload.
+   * Restarts a pending check after a reload and discards the earlier result. The new check starts
+   * in a microtask, so that it sees the complete reload.
    */
   restart(): void {
     if (this.#open === null) {

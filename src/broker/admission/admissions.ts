@@ -1,5 +1,6 @@
-// Tracks every session that is bound to a single account: clients of every transport, and leaf nodes. Expiry, revocation, reloads
-// and changed limits are applied by iterating over these sessions.
+// Tracks every session that is bound to a single account: clients of every transport, and leaf
+// nodes. Expiry, revocation, reloads and changed limits are applied by iterating over these
+// sessions.
 
 import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
@@ -43,7 +44,10 @@ export class Admissions implements Disposable {
     return admission;
   }
 
-  /** The account that the session has authenticated for, even if it could not join it. "" before authentication. */
+  /**
+   * The account that the session has authenticated for, even if it could not join it. "" before
+   * authentication.
+   */
   accountOf(cid: number): string {
     return this.#open.get(cid)?.identity?.account ?? "";
   }
@@ -54,7 +58,10 @@ export class Admissions implements Disposable {
     this.#expiries.set(cid, 0);
   }
 
-  /** Checks the sessions against the current users and JWTs, and closes those that are no longer accepted. */
+  /**
+   * Checks the sessions against the current users and JWTs, and closes those that are no longer
+   * accepted.
+   */
   review(former: Authenticator, accounts?: ReadonlySet<Account>): void {
     for (const admission of this.#in(accounts)) {
       admission.review(former);
@@ -68,7 +75,10 @@ export class Admissions implements Disposable {
     }
   }
 
-  /** Closes sessions with too many subscriptions, and the newest ones of an account with too many connections or leaf nodes. */
+  /**
+   * Closes sessions with too many subscriptions, and the newest ones of an account with too many
+   * connections or leaf nodes.
+   */
   closeOverLimit(accounts?: ReadonlySet<Account>): void {
     const counts = {
       maxConnections: new Map<Account, number>(),
@@ -80,7 +90,8 @@ export class Admissions implements Disposable {
         continue;
       }
       const earlier = counts[countsAgainst].get(account) ?? 0;
-      // A link that this server dialled counts towards the limit but is not closed, because it would only be dialled again.
+      // A link that this server dialled counts towards the limit but is not closed, because it
+      // would only be dialled again.
       const isDialled = countsAgainst === "maxLeafnodes" && admission.identity === null;
       if (!isDialled && isLimitReached(account.limits[countsAgainst], earlier)) {
         admission.exceed(account, violation.maxAccountConnections);
@@ -96,7 +107,10 @@ export class Admissions implements Disposable {
     this.#expiries[Symbol.dispose]();
   }
 
-  /** Without `accounts`, all sessions. Iterating the map itself skips those that are closed on the way. */
+  /**
+   * Without `accounts`, all sessions. Iterating the map itself skips those that are closed on the
+   * way.
+   */
   *#in(accounts?: ReadonlySet<Account>): Iterable<Admission> {
     for (const admission of this.#open.values()) {
       const { account } = admission.session;

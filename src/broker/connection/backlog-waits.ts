@@ -1,16 +1,23 @@
-// Suspends publishers whose messages go to an internal subscriber that is falling behind, such as a stream that waits for its disk or
-// its replicas. The subscriber would otherwise reach its limit and reject them.
+// Suspends publishers whose messages go to an internal subscriber that is falling behind, such as a
+// stream that waits for its disk or its replicas. The subscriber would otherwise reach its limit
+// and reject them.
 
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { Backlog } from "../subscriber.ts";
 
-/** The longest that a publisher waits for a backlog to shrink. It is below the usual timeout of a JetStream publish. */
+/**
+ * The longest that a publisher waits for a backlog to shrink. It is below the usual timeout of a
+ * JetStream publish.
+ */
 export const maxBacklogWaitMillis = 4000;
 /** The same for a link that also carries replication, where a long pause would cause elections. */
 export const maxSharedBacklogWaitMillis = 250;
-/** After a wait has expired, the backlog suspends no publisher for this long, unless it shrinks first. */
+/**
+ * After a wait has expired, the backlog suspends no publisher for this long, unless it shrinks
+ * first.
+ */
 const stuckMillis = 10_000;
 const pollMillis = 2;
 

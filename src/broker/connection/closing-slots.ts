@@ -1,5 +1,5 @@
-// Releases the slots of closed connections. Removing very many subscriptions takes several turns, during which nothing is
-// delivered to the slot.
+// Releases the slots of closed connections. Removing very many subscriptions takes several turns,
+// during which nothing is delivered to the slot.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -18,7 +18,10 @@ export class ClosingSlots {
     this.#work = work;
   }
 
-  /** If the slot's connection closes, its subscriptions stay advertised until the result is disposed of. */
+  /**
+   * If the slot's connection closes, its subscriptions stay advertised until the result is disposed
+   * of.
+   */
   keepInterest(slot: SlotIndex): Disposable {
     const kept: Disposable = {
       [Symbol.dispose]: (): void => {
@@ -45,7 +48,10 @@ export class ClosingSlots {
     }
   }
 
-  /** Releases all slots immediately. Needed before closing an account in which they may have subscriptions. */
+  /**
+   * Releases all slots immediately. Needed before closing an account in which they may have
+   * subscriptions.
+   */
   finish(): void {
     for (const slot of this.#slots) {
       while (!this.#fabric.closeSlot(slot)) {}

@@ -1,4 +1,5 @@
-// Formats the label of a connection in log messages: its remote address, its ID, and the client details known to its session.
+// Formats the label of a connection in log messages: its remote address, its ID, and the client
+// details known to its session.
 
 import { bracketed } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";

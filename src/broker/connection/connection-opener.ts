@@ -1,5 +1,5 @@
-// Turns accepted or dialled sockets into connections. Each gets a slot in the fabric, a session and an entry in the registry. The
-// caller's session factory determines the protocol.
+// Turns accepted or dialled sockets into connections. Each gets a slot in the fabric, a session and
+// an entry in the registry. The caller's session factory determines the protocol.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
@@ -37,7 +37,10 @@ export class ConnectionOpener {
     this.#log = deps.shared.log;
   }
 
-  /** Opens the connection and greets the peer. If the fabric cannot allocate a slot, ends the socket and returns null. */
+  /**
+   * Opens the connection and greets the peer. If the fabric cannot allocate a slot, ends the socket
+   * and returns null.
+   */
   open(
     socket: Socket,
     sessions: SessionFactory,
@@ -78,7 +81,10 @@ export class ConnectionOpener {
     }
   }
 
-  /** The trace parses only the protocol that the fabric parses, so sessions with their own decoder are not traced. */
+  /**
+   * The trace parses only the protocol that the fabric parses, so sessions with their own decoder
+   * are not traced.
+   */
   #traceOf({ connection, session }: OpenConnection): ProtocolTrace | null {
     const label = (): string => connection.label;
     return this.#log.isTrace && session.decoder === undefined

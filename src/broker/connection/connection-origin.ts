@@ -1,4 +1,5 @@
-// Describes how a client connected if not by plain TCP, and any credentials that its transport supplied before CONNECT.
+// Describes how a client connected if not by plain TCP, and any credentials that its transport
+// supplied before CONNECT.
 
 import type { TlsSession } from "../../ports/tls-session.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
@@ -18,7 +19,10 @@ export interface ConnectionOrigin {
   readonly forwardedAddress: string;
   /** Null for plaintext, or if a proxy terminated TLS. */
   readonly tls: TlsSession | null;
-  /** Set for a dashboard session, which uses an in-process pipe but acts for a browser on the network. */
+  /**
+   * Set for a dashboard session, which uses an in-process pipe but acts for a browser on the
+   * network.
+   */
   readonly dashboard?: { requiresSecret(): boolean };
   /** The same for a caller of the HTTP gateway. */
   readonly httpGateway?: { requiresSecret(): boolean };

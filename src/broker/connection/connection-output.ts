@@ -1,5 +1,5 @@
-// Writes a connection's outbox to its socket, and reports the socket's progress for back-pressure. When the output ends, it keeps the
-// final bytes until the socket has accepted them.
+// Writes a connection's outbox to its socket, and reports the socket's progress for back-pressure.
+// When the output ends, it keeps the final bytes until the socket has accepted them.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Socket } from "../../ports/network.ts";
@@ -12,7 +12,10 @@ import type { FlushList, FlushTarget } from "./flush-list.ts";
 import type { Lingering } from "./lingering.ts";
 import type { Receiver, SlowConsumers } from "./slow-consumer.ts";
 
-/** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
+/**
+ * A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A
+ * PONG does neither.
+ */
 export const pingLength = 6;
 
 export interface OutputDeps {
@@ -33,7 +36,10 @@ interface Writer extends FlushTarget, Receiver {
 }
 
 export class ConnectionOutput {
-  /** The socket has been given its final bytes, although the connection stays for the rest of its input. */
+  /**
+   * The socket has been given its final bytes, although the connection stays for the rest of its
+   * input.
+   */
   isEnded = false;
   trace: ProtocolTrace | null = null;
   readonly #connection: Writer;
@@ -89,7 +95,8 @@ export class ConnectionOutput {
     const offset = fabric.outboxOffset(connection.slot);
     const taken = connection.socket.write(bytes, offset, length);
     if (taken < 0 && connection.limited !== null) {
-      // The peer's last messages may still wait for a rate limit. The socket's close event ends the connection after them.
+      // The peer's last messages may still wait for a rate limit. The socket's close event ends the
+      // connection after them.
       return length;
     }
     connection.limited?.deliveries?.scanner.scan(bytes.subarray(offset, offset + taken));
@@ -102,7 +109,10 @@ export class ConnectionOutput {
     return taken;
   }
 
-  /** Copies out the bytes that the socket does not accept now, because the slot is about to be closed. */
+  /**
+   * Copies out the bytes that the socket does not accept now, because the slot is about to be
+   * closed.
+   */
   takeFinalWrites(): Uint8Array[] {
     const connection = this.#connection;
     const write = (length: number): number => this.#writeBlock(length);

@@ -1,4 +1,5 @@
-// Defines the records that describe open and closed connections in monitoring and events. They contain no secrets.
+// Defines the records that describe open and closed connections in monitoring and events. They
+// contain no secrets.
 
 import type { Identity } from "../../auth/identity.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";

@@ -1,5 +1,5 @@
-// Indexes all open connections by ID and by slot, keeping clients separate from links, and keeps a ring buffer of recently closed
-// connections.
+// Indexes all open connections by ID and by slot, keeping clients separate from links, and keeps a
+// ring buffer of recently closed connections.
 
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { assert } from "../../base/assert.ts";
@@ -84,7 +84,10 @@ export class ConnectionRegistry {
     return this.#bySlot[slot];
   }
 
-  /** Finds a connection of any kind. Clients are looked up by ID; links are few, so they are scanned. */
+  /**
+   * Finds a connection of any kind. Clients are looked up by ID; links are few, so they are
+   * scanned.
+   */
   find(cid: number): OpenConnection | undefined {
     const isMeant = ({ connection }: OpenConnection): boolean => connection.cid === cid;
     return this.#clients.get(cid) ?? this.#links.values().find(isMeant);
@@ -100,7 +103,9 @@ export class ConnectionRegistry {
     return this.#links;
   }
 
-  /** `Link.backlogMillis` of the slot, or 0 if it is no link or has had no input since that time. */
+  /**
+   * `Link.backlogMillis` of the slot, or 0 if it is no link or has had no input since that time.
+   */
   backlogMillisAt(slot: SlotIndex | "longest", sinceMillis = 0): number {
     if (slot === "longest") {
       return this.#links

@@ -1,5 +1,6 @@
-// Declares what a connection needs from its session and its decoder, and from the handshake that may precede them. A session
-// makes the protocol decisions for one connection, while the connection only moves bytes.
+// Declares what a connection needs from its session and its decoder, and from the handshake that
+// may precede them. A session makes the protocol decisions for one connection, while the connection
+// only moves bytes.
 
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
@@ -39,17 +40,24 @@ export interface ConnectionSession {
   greet(): void;
   /** Called when protocol input begins. Starts the authentication deadline. */
   awaitPeer(): void;
-  /** Needed only if the fabric parses the input. The byte ranges of `op` are valid until this returns. */
+  /**
+   * Needed only if the fabric parses the input. The byte ranges of `op` are valid until this
+   * returns.
+   */
   decide?(op: PendingOp): OpResult;
   /** Called after the outcome that follows a `resumeAndReport`. */
   afterResume?(): void;
   /** Called when the deadline that the session set expires. */
   onDue(nowMillis: number): void;
-  /** For a protocol without -ERR and PING: returns the last packet to send before closing, if there is one. */
+  /**
+   * For a protocol without -ERR and PING: returns the last packet to send before closing, if there
+   * is one.
+   */
   closingPacket?(reason: ClosedReason): Uint8Array | null;
   /**
-   * Called if the peer is disconnected, but the connection stays until a rate limit has admitted the rest of its input. It is called
-   * again after each part of that input, which may contain subscriptions.
+   * Called if the peer is disconnected, but the connection stays until a rate limit has admitted
+   * the rest of its input. It is called again after each part of that input, which may contain
+   * subscriptions.
    */
   onPeerClosed?(): void;
   /** Called after the connection and its slot are closed. */
@@ -66,16 +74,19 @@ export interface PendingHandshake {
 }
 
 /**
- * Parses a peer's input. The fabric implements this for the protocols parsed in WASM; a protocol parsed in TypeScript supplies
- * its own decoder.
+ * Parses a peer's input. The fabric implements this for the protocols parsed in WASM; a protocol
+ * parsed in TypeScript supplies its own decoder.
  */
 export interface Decoder {
-  /** Whether the decoder still reads a chunk after `ingest` returns. If not, the chunk's memory is freed at that point. */
+  /**
+   * Whether the decoder still reads a chunk after `ingest` returns. If not, the chunk's memory is
+   * freed at that point.
+   */
   readonly keepsChunks?: boolean;
   /**
-   * Processes a chunk; never called before the previous one is `done`. After publishing one or more messages, the decoder returns
-   * `rows` and is resumed once they are routed and the receivers have space. To wait for an asynchronous result, it suspends the
-   * connection and returns `done`.
+   * Processes a chunk; never called before the previous one is `done`. After publishing one or more
+   * messages, the decoder returns `rows` and is resumed once they are routed and the receivers have
+   * space. To wait for an asynchronous result, it suspends the connection and returns `done`.
    */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
   /** Continues after the last outcome. */
@@ -93,6 +104,9 @@ export interface Metering {
 export interface MeteredDecoder extends Decoder {
   /** Makes the decoder return `beforePublish` once, before its next publish. */
   beginMetering(slot: SlotIndex): void;
-  /** Follows `beforePublish`. Returns a copy of the unprocessed input, after which the decoder is done. */
+  /**
+   * Follows `beforePublish`. Returns a copy of the unprocessed input, after which the decoder is
+   * done.
+   */
   takeInput(slot: SlotIndex): Uint8Array;
 }

@@ -1,5 +1,6 @@
-// Manages one socket from open to close: it passes input to the fabric, stalls for full receivers and decides when the output
-// ends. It acts only on the fabric's outcomes; the session implements the protocol.
+// Manages one socket from open to close: it passes input to the fabric, stalls for full receivers
+// and decides when the output ends. It acts only on the fabric's outcomes; the session implements
+// the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
 import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
@@ -48,8 +49,8 @@ import type {
 const letterO = 0x4f;
 
 /**
- * After this many handoff rows from one chunk, output is flushed before the rest is processed. Later flushes are rarer, because a
- * client that sent still more has enough to do.
+ * After this many handoff rows from one chunk, output is flushed before the rest is processed.
+ * Later flushes are rarer, because a client that sent still more has enough to do.
  */
 const firstPartRows = 128;
 const laterPartRows = 1024;
@@ -66,7 +67,8 @@ export interface ConnectionDeps extends OutputDeps {
   readonly rejections: RecentRejections;
   connectionOf(slot: SlotIndex): Connection | undefined;
   /**
-   * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
+   * Called while the slot is still open, so that its counters can be read. Returns a callback to
+   * run after the slot is closed.
    */
   onClosing(connection: Connection, reason: ClosedReason): () => void;
   onSlowConsumer(connection: Connection, reason: ClosedReason): void;
@@ -80,7 +82,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly origin: ConnectionOrigin | null;
   readonly startWallMillis: number;
   readonly startMillis: number;
-  /** The monotonic time of the last input, or of the end of the last suspension. Keepalive measures silence from here. */
+  /**
+   * The monotonic time of the last input, or of the end of the last suspension. Keepalive measures
+   * silence from here.
+   */
   lastInMillis: number;
   /** The monotonic time at which more than a PING was last received or sent. */
   lastActiveMillis: number;
@@ -281,7 +286,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** Only the socket calls this. All other callers use `closeFor`. */
   close(error?: Error): void {
-    // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn, it must still cancel the will.
+    // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn,
+    // it must still cancel the will.
     while (
       this.#isDeferred &&
       !this.#isClosed &&
@@ -308,7 +314,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** If a rate limit, a pause or a half-closed connection may be delaying input, postpones the close until that is processed, and returns true. */
+  /**
+   * If a rate limit, a pause or a half-closed connection may be delaying input, postpones the close
+   * until that is processed, and returns true.
+   */
   #closesAfterInput(reason: ClosedReason): boolean {
     const limited = this.#limited;
     const mustWait =
@@ -326,14 +335,20 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   // --- bytes in
 
-  /** A socket whose output has ended is read to its end, so that the peer receives the final bytes instead of a reset. */
+  /**
+   * A socket whose output has ended is read to its end, so that the peer receives the final bytes
+   * instead of a reset.
+   */
   #reviewPause(): void {
     this.#setPaused(
       (this.#isSuspended || this.#limited?.isFull === true) && !this.#isDiscardingInput,
     );
   }
 
-  /** Stops processing input until resumeInput(), because an operation awaits a decision or a receiver is full. */
+  /**
+   * Stops processing input until resumeInput(), because an operation awaits a decision or a
+   * receiver is full.
+   */
   suspendInput(): void {
     this.#decoder.saveInput(this.slot);
     this.#isSuspended = true;
@@ -379,7 +394,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Continues with the backlog of a rate limit. A suspended connection does that when it is resumed. */
+  /**
+   * Continues with the backlog of a rate limit. A suspended connection does that when it is
+   * resumed.
+   */
   continueBacklog(): void {
     if (!this.#isSuspended && !this.#isClosed) {
       this.#isSuspended = true;
@@ -406,7 +424,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     router.highBacklog = null;
     while (shouldContinue) {
       const rows = fabric.rows.count;
-      // A decoder other than the fabric returns `outcome.rows` even if its publishes have already been routed.
+      // A decoder other than the fabric returns `outcome.rows` even if its publishes have already
+      // been routed.
       let mayStall = rows > 0 || next === outcome.rows;
       if (rows > 0) {
         router.route();
@@ -441,8 +460,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * Stalls this connection if its messages filled a receiver that no outcome reports: one that routing passed them to, possibly in
-   * another account, or a link that they were forwarded to.
+   * Stalls this connection if its messages filled a receiver that no outcome reports: one that
+   * routing passed them to, possibly in another account, or a link that they were forwarded to.
    */
   #waitsForReceiver(wasRouted: boolean): boolean {
     const { fabric } = this.#deps;
@@ -458,7 +477,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     );
   }
 
-  /** Stalls this connection if its messages went to an internal subscriber that is falling behind. */
+  /**
+   * Stalls this connection if its messages went to an internal subscriber that is falling behind.
+   */
   #waitsForBacklog(): boolean {
     const { router, slowConsumers } = this.#deps;
     const backlog = router.highBacklog;
@@ -475,8 +496,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * If the turn's budget is used up, suspends the connection so that others run before the rest of its input. Returns whether it
-   * did.
+   * If the turn's budget is used up, suspends the connection so that others run before the rest of
+   * its input. Returns whether it did.
    */
   #waitsForTurn(after: Outcome): boolean {
     const { publishing, flushList } = this.#deps;
@@ -509,7 +530,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy, kind);
   }
 
-  /** The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not handle itself. */
+  /**
+   * The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not
+   * handle itself.
+   */
   #decide(): OpResult {
     try {
       return this.#session?.decide?.(this.#deps.fabric.op) ?? opResult.stop;
@@ -524,7 +548,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.closeFor(closedReason.protocolViolation);
   }
 
-  /** Stalls this connection, if necessary, for a receiver that was found full. Returns whether processing must stop. */
+  /**
+   * Stalls this connection, if necessary, for a receiver that was found full. Returns whether
+   * processing must stop.
+   */
   #waitsFor(slot: SlotIndex, kind: PublisherKind): boolean {
     const { slowConsumers } = this.#deps;
     const receiver = this.#deps.connectionOf(slot);
@@ -555,7 +582,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Ends the handshake and starts protocol processing. `rest` is input that has already arrived. */
+  /**
+   * Ends the handshake and starts protocol processing. `rest` is input that has already arrived.
+   */
   enter(rest: Uint8Array): void {
     this.#handshake = null;
     this.#session?.awaitPeer();
@@ -632,14 +661,20 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Like `sendViolation`, but a throttled client's input that has already been read is still processed, at the limited rate. */
+  /**
+   * Like `sendViolation`, but a throttled client's input that has already been read is still
+   * processed, at the limited rate.
+   */
   sendViolationKeepingInput(result: ClosingViolation): void {
     if (!this.disconnectKeepingInput(result.reason, errorLine(result))) {
       this.sendViolation(result);
     }
   }
 
-  /** Disconnects the peer, and stays for its backlog. Without a backlog, it returns false and changes nothing. */
+  /**
+   * Disconnects the peer, and stays for its backlog. Without a backlog, it returns false and
+   * changes nothing.
+   */
   disconnectKeepingInput(reason: ClosedReason, lastLine: Uint8Array | null = null): boolean {
     const stays = this.#closesAfterInput(reason);
     if (stays && !this.#isSocketClosed && !this.#output.isEnded) {
@@ -658,8 +693,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * Ends the output, and continues to process input until the peer closes the connection. Returns false, and changes nothing, while
-   * the socket has not accepted all output.
+   * Ends the output, and continues to process input until the peer closes the connection. Returns
+   * false, and changes nothing, while the socket has not accepted all output.
    */
   halfClose(reason: ClosedReason): boolean {
     this.flush();
@@ -680,7 +715,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return true;
   }
 
-  /** Counts a rejection that leaves the connection open, or that its closed reason does not identify. `account` is "" before a login. */
+  /**
+   * Counts a rejection that leaves the connection open, or that its closed reason does not
+   * identify. `account` is "" before a login.
+   */
   noteRejection(
     cause: RejectionCause | null,
     account: string | undefined = this.#session?.account?.name,
@@ -689,7 +727,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /**
-   * Closes the connection: immediately for the rest of the server, and gracefully on the wire. Only the first reason is recorded.
+   * Closes the connection: immediately for the rest of the server, and gracefully on the wire. Only
+   * the first reason is recorded.
    */
   closeFor(given: ClosedReason): void {
     if (this.#isClosed) {
@@ -726,7 +765,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.socket.end(reason);
       return;
     }
-    // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would lose the final writes.
+    // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would
+    // lose the final writes.
     this.#setPaused(false);
     this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
   }

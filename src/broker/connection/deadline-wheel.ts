@@ -1,13 +1,15 @@
-// Serves the deadlines of all connections with one timer, using buckets of items by due tick. An item is in at most one bucket,
-// so an idle connection costs one field and no timer. Connections opened together are due together, so due items are spread over
-// several turns if necessary.
+// Serves the deadlines of all connections with one timer, using buckets of items by due tick. An
+// item is in at most one bucket, so an idle connection costs one field and no timer. Connections
+// opened together are due together, so due items are spread over several turns if necessary.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** The maximum number of items handled in one turn. Each may cause a write at the end of the turn. */
+/**
+ * The maximum number of items handled in one turn. Each may cause a write at the end of the turn.
+ */
 const maxDuePerTurn = 250;
 
 /** Only the wheel writes `dueTick`. 0 means that the item has no deadline. */
@@ -41,7 +43,10 @@ export class DeadlineWheel<Item extends WheelItem> {
     this.#onDue = onDue;
   }
 
-  /** Replaces the item's deadline. It fires no earlier than the monotonic time `atMillis`, and up to one tick later. */
+  /**
+   * Replaces the item's deadline. It fires no earlier than the monotonic time `atMillis`, and up to
+   * one tick later.
+   */
   set(item: Item, atMillis: number): void {
     const tick = Math.max(1, Math.ceil(atMillis / this.#tickMillis));
     if (item.dueTick === tick) {

@@ -1,5 +1,5 @@
-// Sends the output that is still pending when a connection closes. It is copied from the outbox and written as the socket accepts
-// it.
+// Sends the output that is still pending when a connection closes. It is copied from the outbox and
+// written as the socket accepts it.
 
 import type { Socket } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -51,8 +51,8 @@ export class FinalWrites {
 }
 
 /**
- * Empties an outbox. `write` is called with the length of each block, and the bytes that it does not accept are copied and
- * returned.
+ * Empties an outbox. `write` is called with the length of each block, and the bytes that it does
+ * not accept are copied and returned.
  */
 export function takeFinalWrites(
   fabric: Fabric,

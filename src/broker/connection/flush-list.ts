@@ -1,5 +1,6 @@
-// Flushes every touched outbox once at the end of a turn, and during a turn when the fabric requests it. The connections perform
-// the writes. Those with large backlogs share a write budget per turn.
+// Flushes every touched outbox once at the end of a turn, and during a turn when the fabric
+// requests it. The connections perform the writes. Those with large backlogs share a write budget
+// per turn.
 
 import type { Timers } from "../../ports/timers.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -32,7 +33,9 @@ export interface WriteOrder {
   readonly flushes: number;
   /** Calls back once, when the output of this turn has been passed to the sockets. */
   whenFlushed(action: () => void): void;
-  /** Writes nothing more to this connection until the end of the turn, and then after all others. */
+  /**
+   * Writes nothing more to this connection until the end of the turn, and then after all others.
+   */
   flushLast(slot: SlotIndex): void;
 }
 
@@ -94,8 +97,9 @@ export class FlushList implements WriteOrder {
   }
 
   /**
-   * Registers an action that runs at the end of every turn, after routing and before the flush. It also runs, with `isEnd` false,
-   * before a partial flush in a long turn. `afterwards` runs after the flush that ends a turn. Dispose of the result to remove both.
+   * Registers an action that runs at the end of every turn, after routing and before the flush. It
+   * also runs, with `isEnd` false, before a partial flush in a long turn. `afterwards` runs after
+   * the flush that ends a turn. Dispose of the result to remove both.
    */
   beforeFlush(action: (isEnd: boolean) => void, afterwards?: () => void): Disposable {
     const hook = { action, afterwards };
@@ -147,7 +151,10 @@ export class FlushList implements WriteOrder {
     }
   }
 
-  /** Flushes the output of a long turn so far, so that peers can proceed while the rest is processed. */
+  /**
+   * Flushes the output of a long turn so far, so that peers can proceed while the rest is
+   * processed.
+   */
   flushPart(): void {
     for (const { action } of this.#hooks) {
       action(false);
@@ -157,8 +164,9 @@ export class FlushList implements WriteOrder {
   }
 
   /**
-   * Flushes outboxes that filled up during a read, while their bytes are still in the CPU cache. Unless a target was deferred,
-   * each such flush gets a full write budget; the publishers' time budget limits how many there are in a turn.
+   * Flushes outboxes that filled up during a read, while their bytes are still in the CPU cache.
+   * Unless a target was deferred, each such flush gets a full write budget; the publishers' time
+   * budget limits how many there are in a turn.
    */
   flushFilled(): void {
     if (!this.isBehind) {
@@ -167,7 +175,10 @@ export class FlushList implements WriteOrder {
     this.flushNow();
   }
 
-  /** Returns how many of the next `length` bytes may be written now. With 0, the target is deferred to the next turn. */
+  /**
+   * Returns how many of the next `length` bytes may be written now. With 0, the target is deferred
+   * to the next turn.
+   */
   shareOf(target: FlushTarget, length: number): number {
     if (this.#left <= 0 && this.#fabric.pendingBytes(target.slot) > quickBytes) {
       this.#late.add(target);

@@ -1,5 +1,5 @@
-// Runs the steps of a new connection that precede the protocol: the PROXY header and then TLS, each if configured, with INFO sent
-// at the right point. The handshake object is discarded afterwards.
+// Runs the steps of a new connection that precede the protocol: the PROXY header and then TLS, each
+// if configured, with INFO sent at the right point. The handshake object is discarded afterwards.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -230,7 +230,10 @@ export class ConnectionHandshake implements PendingHandshake {
     this.#connection.enter(nothing);
   }
 
-  /** Timeouts and non-TLS input are not counted and are logged only at debug level, because health probes cause them constantly. */
+  /**
+   * Timeouts and non-TLS input are not counted and are logged only at debug level, because health
+   * probes cause them constantly.
+   */
   #fail(code: string, message: string): void {
     const { peers, log } = this.#deps;
     const text = `TLS ${peers ? `${peers} ` : ""}handshake error: ${message}`;

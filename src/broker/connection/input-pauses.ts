@@ -1,5 +1,6 @@
-// Postpones the input of clients and of leaf nodes while a link that their messages may need moves to another server, and after a freeze of
-// this process. A connection stops being read when it first sends something, so idle ones cost nothing.
+// Postpones the input of clients and of leaf nodes while a link that their messages may need moves
+// to another server, and after a freeze of this process. A connection stops being read when it
+// first sends something, so idle ones cost nothing.
 
 import type { Account } from "../../accounts/account.ts";
 import { FreezeDetector, missedInterest } from "../../base/freeze-detector.ts";
@@ -9,7 +10,10 @@ import type { Host } from "../../ports/host.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 const watchMillis = 1000;
-/** A server that was frozen waits this long for its routes to confirm that it has read their buffered input. */
+/**
+ * A server that was frozen waits this long for its routes to confirm that it has read their
+ * buffered input.
+ */
 const maxCatchUpMillis = 1000;
 /** The time that it then gets to act on that input, and to read its other links. */
 const catchUpMillis = 50;
@@ -43,7 +47,10 @@ export class InputPauses {
     this.#work = work;
   }
 
-  /** Pauses the senders that can reach the account, or those of all accounts with null, until the result is disposed of. */
+  /**
+   * Pauses the senders that can reach the account, or those of all accounts with null, until the
+   * result is disposed of.
+   */
   begin(linked: Account | null): Pause {
     const pause = {
       linked,
@@ -62,7 +69,10 @@ export class InputPauses {
     return pause;
   }
 
-  /** Pauses all senders briefly after each freeze. Their messages would follow subscription interest that is out of date. */
+  /**
+   * Pauses all senders briefly after each freeze. Their messages would follow subscription interest
+   * that is out of date.
+   */
   watchFreezes(
     { clock, timers }: Pick<Host, "clock" | "timers">,
     flushRoutes: (onFlushed: () => void) => void,

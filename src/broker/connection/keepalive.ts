@@ -1,5 +1,6 @@
-// Pings clients once soon after CONNECT to measure the round-trip time, then periodically while they are silent, and closes those
-// that do not reply. Deadlines are kept in the shared wheel and measurements on the connection.
+// Pings clients once soon after CONNECT to measure the round-trip time, then periodically while
+// they are silent, and closes those that do not reply. Deadlines are kept in the shared wheel and
+// measurements on the connection.
 
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
@@ -12,10 +13,16 @@ import type { DeadlineWheel } from "./deadline-wheel.ts";
 export const firstPingMillis = 2000;
 /** A round-trip time older than this is measured again, even if the client is busy. */
 const roundTripAgeMillis = 60 * 60 * 1000;
-/** The first PING is delayed by up to this fraction, so that clients that connected together are not pinged together. */
+/**
+ * The first PING is delayed by up to this fraction, so that clients that connected together are not
+ * pinged together.
+ */
 const spreadShare = 0.2;
 
-/** No PING is sent for this long after a wait for a rate limit, because a busy server may take a while to read more. */
+/**
+ * No PING is sent for this long after a wait for a rate limit, because a busy server may take a
+ * while to read more.
+ */
 const minQuietAfterThrottleMillis = 1000;
 
 const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
@@ -80,12 +87,14 @@ export class Keepalive {
     if (log.isDebug) {
       log.debug(`${connection.label} - Client Ping Timer`);
     }
-    // A suspended client is not silent: its PONG may be in the input that this server is not reading.
+    // A suspended client is not silent: its PONG may be in the input that this server is not
+    // reading.
     const silence = connection.isSuspended ? 0 : now - connection.lastInMillis;
     const isRoundTripKnown =
       connection.pingedAtMillis > 0 && now - connection.pingedAtMillis <= roundTripAgeMillis;
-    // The PONG of a throttled client may be in the part of its backlog that is not read yet. If the client has closed its socket, a
-    // PING would also make its operating system discard the messages that it has not sent yet.
+    // The PONG of a throttled client may be in the part of its backlog that is not read yet. If the
+    // client has closed its socket, a PING would also make its operating system discard the
+    // messages that it has not sent yet.
     const quietMillis = Math.max(this.#intervalOf(connection), minQuietAfterThrottleMillis);
     const isThrottled = connection.limited?.throttle.hasWaitedSince(now - quietMillis);
     if (isThrottled || (silence < this.#intervalOf(connection) && isRoundTripKnown)) {

@@ -1,5 +1,5 @@
-// Closes sockets gracefully: it sends FIN first and closes fully a little later, so that a peer that is still writing reads the
-// final bytes instead of a reset. One timer serves all sockets.
+// Closes sockets gracefully: it sends FIN first and closes fully a little later, so that a peer
+// that is still writing reads the final bytes instead of a reset. One timer serves all sockets.
 
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -7,9 +7,15 @@ import type { Socket } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 
-/** The delay between FIN and the full close. A client that reads the final -ERR closes sooner by itself. */
+/**
+ * The delay between FIN and the full close. A client that reads the final -ERR closes sooner by
+ * itself.
+ */
 const lingerMillis = 50;
-/** An MQTT client that exceeded the Receive Maximum answers thousands of packets before it reads why it was disconnected. */
+/**
+ * An MQTT client that exceeded the Receive Maximum answers thousands of packets before it reads why
+ * it was disconnected.
+ */
 const longLingerMillis = 10_000;
 /** A socket that has not accepted the final bytes within this time is closed anyway. */
 const giveUpMillis = 1000;
@@ -29,8 +35,9 @@ export class Lingering {
   }
 
   /**
-   * Starts the close after everything was written. The caller must keep reading and discarding input. A client that exceeded
-   * max_payload is reset after it had time to read the error, because clients of nats-server expect a broken connection.
+   * Starts the close after everything was written. The caller must keep reading and discarding
+   * input. A client that exceeded max_payload is reset after it had time to read the error, because
+   * clients of nats-server expect a broken connection.
    */
   finish(socket: Socket, reason: ClosedReason): void {
     if (reason === closedReason.maxPayloadExceeded && socket.kind === "tcp") {

@@ -1,5 +1,6 @@
-// Counts the traffic, slow consumers and stale connections of links to other servers; the rest of the server's totals belongs to
-// clients. A slot's counters are lost when it closes, so those of closed links are accumulated here.
+// Counts the traffic, slow consumers and stale connections of links to other servers; the rest of
+// the server's totals belongs to clients. A slot's counters are lost when it closes, so those of
+// closed links are accumulated here.
 
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric, TrafficCounters } from "../../wasm/fabric.ts";

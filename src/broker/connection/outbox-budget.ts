@@ -1,18 +1,25 @@
-// Keeps all outboxes together within their share of the memory budget. It lowers the backlog at which receivers suspend their
-// publishers, and chooses the slow consumers that are disconnected when that is not enough.
+// Keeps all outboxes together within their share of the memory budget. It lowers the backlog at
+// which receivers suspend their publishers, and chooses the slow consumers that are disconnected
+// when that is not enough.
 
 import type { MemoryBudget } from "../../base/memory-budget.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
-/** However many receivers are blocked, each may have this backlog before it suspends its publishers. */
+/**
+ * However many receivers are blocked, each may have this backlog before it suspends its publishers.
+ */
 const minStallBytes: number = 32 * 1024;
 /**
- * A client that makes progress is disconnected only above this backlog. It exceeds what a receiver collects while its publishers
- * are suspended, so these messages come from a link, which does not wait.
+ * A client that makes progress is disconnected only above this backlog. It exceeds what a receiver
+ * collects while its publishers are suspended, so these messages come from a link, which does not
+ * wait.
  */
 const maxSparedBytes: number = 2 * 1024 * 1024;
-/** Disconnections continue down to this fraction of the share, so that the search for the largest backlogs is rare. */
+/**
+ * Disconnections continue down to this fraction of the share, so that the search for the largest
+ * backlogs is rare.
+ */
 const relievedShare = 15 / 16;
 
 export interface BlockedReceiver {
@@ -36,7 +43,10 @@ export class OutboxBudget {
     return outboxBytes + sharedBytes;
   }
 
-  /** The backlog at which a link is closed. It does not shrink with the other shares, because closing a link loses messages. */
+  /**
+   * The backlog at which a link is closed. It does not shrink with the other shares, because
+   * closing a link loses messages.
+   */
   get maxLinkBytes(): number {
     return this.#memory.fullShare("outboxes");
   }
@@ -51,15 +61,18 @@ export class OutboxBudget {
     return this.#memory.share("outboxes") / 4;
   }
 
-  /** The backlog at which each of so many receivers suspends its publishers. A power of two, so that it rarely changes. */
+  /**
+   * The backlog at which each of so many receivers suspends its publishers. A power of two, so that
+   * it rarely changes.
+   */
   stallBytes(blockedCount: number): number {
     const even = this.maxPauseBytes / Math.max(1, blockedCount);
     return Math.max(minStallBytes, 2 ** Math.floor(Math.log2(even)));
   }
 
   /**
-   * Disconnects clients until the outboxes fit their share: stuck ones first, and the largest backlog first. Links may displace only
-   * half of the share.
+   * Disconnects clients until the outboxes fit their share: stuck ones first, and the largest
+   * backlog first. Links may displace only half of the share.
    */
   enforce<Receiver extends BlockedReceiver>(
     blocked: Iterable<Receiver>,

@@ -1,5 +1,5 @@
-// Parses the PROXY protocol header, versions 1 and 2, that a load balancer sends at the start of a connection. It buffers input
-// until the header is complete and returns the bytes that follow it.
+// Parses the PROXY protocol header, versions 1 and 2, that a load balancer sends at the start of a
+// connection. It buffers input until the header is complete and returns the bytes that follow it.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { parseIpv4, parseIpv6 } from "../../formats/address-range.ts";

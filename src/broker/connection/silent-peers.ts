@@ -1,5 +1,5 @@
-// Lists the links to servers that have stopped answering, makes queue groups avoid them, and notifies listeners. The links decide
-// which servers those are (src/links/peer-liveness.ts).
+// Lists the links to servers that have stopped answering, makes queue groups avoid them, and
+// notifies listeners. The links decide which servers those are (src/links/peer-liveness.ts).
 
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";

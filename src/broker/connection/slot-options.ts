@@ -1,4 +1,5 @@
-// Builds the fabric's slot options for clients, before and after authentication, and for links to other servers.
+// Builds the fabric's slot options for clients, before and after authentication, and for links to
+// other servers.
 
 import type { Account } from "../../accounts/account.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
@@ -28,7 +29,8 @@ export function openingSlotOptions(deps: SessionDeps, account: Account): SlotOpt
   return {
     ...connectedSlotOptions(deps, opening),
     connected: !deps.login.isRequired,
-    // The fabric has one limit for all lines. The session checks a CONNECT against a lower `maxConnectLine`.
+    // The fabric has one limit for all lines. The session checks a CONNECT against a lower
+    // `maxConnectLine`.
     maxControlLine: Math.max(deps.limits.maxControlLine, deps.limits.maxConnectLine),
   };
 }

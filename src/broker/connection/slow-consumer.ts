@@ -1,6 +1,7 @@
-// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. A client that makes none is declared
-// stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline. A link to another server keeps
-// stalling them until the write deadline, because closing it loses the messages of all its clients.
+// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. A
+// client that makes none is declared stuck: it no longer stalls them, and is disconnected by
+// max_pending or by the write deadline. A link to another server keeps stalling them until the
+// write deadline, because closing it loses the messages of all its clients.
 
 import { pushAll } from "../../base/lists.ts";
 import { MemoryBudget } from "../../base/memory-budget.ts";
@@ -16,48 +17,73 @@ import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "
 import { OutboxBudget } from "./outbox-budget.ts";
 
 /**
- * A blocked receiver that makes no progress for this long is declared stuck. The period is multiplied by the number of blocked
- * receivers, because several at once suggest that the machine or the network is slow.
+ * A blocked receiver that makes no progress for this long is declared stuck. The period is
+ * multiplied by the number of blocked receivers, because several at once suggest that the machine
+ * or the network is slow.
  */
 export const stuckGraceMillis = 15;
-/** The upper limit of the grace period, which grows for receivers with long gaps in their progress and when many are blocked. */
+/**
+ * The upper limit of the grace period, which grows for receivers with long gaps in their progress
+ * and when many are blocked.
+ */
 const maxStuckGraceMillis = 400;
 /**
- * The grace period while other receivers get little traffic. Declaring a receiver stuck early only serves to protect them, so
- * without them it may pause as long as a garbage collection or a busy machine can stop a process.
+ * The grace period while other receivers get little traffic. Declaring a receiver stuck early only
+ * serves to protect them, so without them it may pause as long as a garbage collection or a busy
+ * machine can stop a process.
  */
 export const lowTrafficGraceMillis = 1000;
-/** Other receivers get little traffic if together they accept less than this fraction of what is sent to the blocked one. */
+/**
+ * Other receivers get little traffic if together they accept less than this fraction of what is
+ * sent to the blocked one.
+ */
 const littleTrafficShare = 0.25;
 /**
- * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait later than clients do, because two
- * servers that both stop reading a link until they can write to it would never continue.
+ * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait
+ * later than clients do, because two servers that both stop reading a link until they can write to
+ * it would never continue.
  */
 export const maxIndirectBytes: number = 64 * 1024 * 1024;
-/** What a link may buffer beyond max_pending before it is closed. Raft frames and replies are written without waiting. */
+/**
+ * What a link may buffer beyond max_pending before it is closed. Raft frames and replies are
+ * written without waiting.
+ */
 export const maxLinkExcessBytes: number = 192 * 1024 * 1024;
 /**
- * The interval at which blocked sockets are retried. The kernel accepts bytes long before it reports a socket as writable (which
- * needs a third of its buffer free), so retrying is what distinguishes slow from stuck.
+ * The interval at which blocked sockets are retried. The kernel accepts bytes long before it
+ * reports a socket as writable (which needs a third of its buffer free), so retrying is what
+ * distinguishes slow from stuck.
  */
 const probeMillis = 2;
-/** A probe closes receivers for this long, and leaves the others to the next one. Freeing a full outbox takes time. */
+/**
+ * A probe closes receivers for this long, and leaves the others to the next one. Freeing a full
+ * outbox takes time.
+ */
 const closingMillis = 10;
 /**
- * A receiver that accepts nothing for this long has paused or stopped reading. Its publishers continue for a while instead of
- * stalling.
+ * A receiver that accepts nothing for this long has paused or stopped reading. Its publishers
+ * continue for a while instead of stalling.
  */
 export const pauseMillis = 2;
 /**
- * The total that may be pending at paused receivers before their publishers stall after all. At most three quarters of
- * max_pending.
+ * The total that may be pending at paused receivers before their publishers stall after all. At
+ * most three quarters of max_pending.
  */
 export const maxPauseBytes: number = 48 * 1024 * 1024;
-/** A stuck receiver stalls its publishers again after its socket has accepted bytes steadily for this long. */
+/**
+ * A stuck receiver stalls its publishers again after its socket has accepted bytes steadily for
+ * this long.
+ */
 export const recoveryMillis = 5;
-/** With this fraction of max_pending used, any progress ends the stuck state, because stalling is better than disconnecting. */
+/**
+ * With this fraction of max_pending used, any progress ends the stuck state, because stalling is
+ * better than disconnecting.
+ */
 const nearlyFullShare = 0.75;
-/** A receiver stalls its publishers above this many pending bytes, or above three quarters of max_pending if that is lower. */
+/**
+ * A receiver stalls its publishers above this many pending bytes, or above three quarters of
+ * max_pending if that is lower.
+ */
 export const maxStallBytes: number = 1024 * 1024;
 /** Publishers resume when the pending bytes have fallen to this fraction of the stall threshold. */
 const resumeShare = 0.5;
@@ -74,20 +100,29 @@ export interface BlockedState {
   meshStalledAt: number | null;
   /** The longest time without progress since the backlog was last small. */
   longestGapMillis: number;
-  /** The bytes that the socket has accepted since it blocked, and the total that all sockets had accepted by then. */
+  /**
+   * The bytes that the socket has accepted since it blocked, and the total that all sockets had
+   * accepted by then.
+   */
   acceptedBytes: number;
   readonly totalBytesBefore: number;
   /**
-   * The socket did not accept all of the last write. If it did, the server is the one that is late, and the receiver is not
-   * penalized.
+   * The socket did not accept all of the last write. If it did, the server is the one that is late,
+   * and the receiver is not penalized.
    */
   isFull: boolean;
   isStuck: boolean;
-  /** The receiver is stuck or paused. The fabric does not report it as full, and only the periodic probe writes to it. */
+  /**
+   * The receiver is stuck or paused. The fabric does not report it as full, and only the periodic
+   * probe writes to it.
+   */
   isSkipped: boolean;
   /** The start of the current period of progress without a gap longer than the grace period. */
   steadySince: number;
-  /** For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be written by `deadlineAt`. */
+  /**
+   * For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be
+   * written by `deadlineAt`.
+   */
   deadlineAt: number;
   owedBytes: number;
   /** Whether its missed deadline was reported (write_timeout retry). */
@@ -98,8 +133,10 @@ export interface BlockedState {
 
 /**
  * - `direct`: a client whose own message filled the receiver.
- * - `indirect`: the server itself, or a connection whose message it passed on through an import or answered.
- * - `forwarded`: a link whose message was forwarded to another link. It carries the traffic of many clients, so it waits last.
+ * - `indirect`: the server itself, or a connection whose message it passed on through an import or
+ *   answered.
+ * - `forwarded`: a link whose message was forwarded to another link. It carries the traffic of many
+ *   clients, so it waits last.
  */
 export type PublisherKind = "direct" | "indirect" | "forwarded";
 
@@ -210,7 +247,10 @@ export class SlowConsumers {
     }
   }
 
-  /** Called after outboxes were flushed, also in the middle of a read. Keeps the rest of their bytes within the memory budget. */
+  /**
+   * Called after outboxes were flushed, also in the middle of a read. Keeps the rest of their bytes
+   * within the memory budget.
+   */
   enforceBudget(): void {
     if (this.#blocked.size > 0 && !this.#isShedding) {
       this.#setThresholds();
@@ -223,14 +263,17 @@ export class SlowConsumers {
     }
   }
 
-  /** Whether a receiver that overflows now is disconnected for the memory budget rather than for max_pending. */
+  /**
+   * Whether a receiver that overflows now is disconnected for the memory budget rather than for
+   * max_pending.
+   */
   get isShedding(): boolean {
     return this.#isShedding;
   }
 
   /**
-   * Like `mustWait`, for an internal subscriber. The wait ends well before the other end of a link would reach its write
-   * deadline.
+   * Like `mustWait`, for an internal subscriber. The wait ends well before the other end of a link
+   * would reach its write deadline.
    */
   mustWaitForBacklog(backlog: Backlog, publisher: Receiver & Waiter, isShared: boolean): boolean {
     const maxWaitMillis = Math.min(
@@ -252,7 +295,10 @@ export class SlowConsumers {
     this.onPutOff(receiver).isFull = true;
   }
 
-  /** Called when a write is deferred because the turn's budget is used up. Publishers stall as if the socket were full. */
+  /**
+   * Called when a write is deferred because the turn's budget is used up. Publishers stall as if
+   * the socket were full.
+   */
   onPutOff(receiver: Receiver): BlockedState {
     if (receiver.blockedState !== null) {
       return receiver.blockedState;
@@ -298,10 +344,12 @@ export class SlowConsumers {
     }
     blockedState.progressAt = now;
     blockedState.isFull = false;
-    // The grace period decays quickly after one long gap, but stays long for a receiver that is always slow.
+    // The grace period decays quickly after one long gap, but stays long for a receiver that is
+    // always slow.
     const earned = Math.min(maxStuckGraceMillis, Math.max(2 * gap, blockedState.graceMillis / 2));
     blockedState.graceMillis = Math.max(stuckGraceMillis, earned);
-    // Require steady progress: the kernels at both ends occasionally accept a megabyte even if the peer reads nothing.
+    // Require steady progress: the kernels at both ends occasionally accept a megabyte even if the
+    // peer reads nothing.
     if (
       blockedState.isStuck &&
       (now - blockedState.steadySince >= recoveryMillis || this.#isNearlyFull(receiver))
@@ -316,7 +364,8 @@ export class SlowConsumers {
       blockedState.isReported = false;
     }
     if (this.#hasSpace(receiver.slot)) {
-      // Only catching up proves that the receiver reads. A few accepted writes can be the kernel's doing.
+      // Only catching up proves that the receiver reads. A few accepted writes can be the kernel's
+      // doing.
       receiver.longestPauseMillis = Math.max(
         receiver.longestPauseMillis,
         blockedState.longestGapMillis,
@@ -325,7 +374,10 @@ export class SlowConsumers {
     }
   }
 
-  /** Restarts the write deadline of a link. On a thin line, the buffers on the way can take longer than that to make space. */
+  /**
+   * Restarts the write deadline of a link. On a thin line, the buffers on the way can take longer
+   * than that to make space.
+   */
   onPeerReading({ blockedState }: Receiver): void {
     if (blockedState !== null) {
       blockedState.peerReadAt = this.#clock.monotonicMillis();
@@ -349,8 +401,8 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is registered, and the caller suspends the
-   * publisher until resumeInput().
+   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is
+   * registered, and the caller suspends the publisher until resumeInput().
    */
   mustWait(receiver: Receiver, kind: PublisherKind, waiter: Waiter): boolean {
     const blockedState = receiver.blockedState;
@@ -364,8 +416,8 @@ export class SlowConsumers {
       return false;
     }
     const isPausing = this.#isPausing(receiver, blockedState);
-    // A receiver that is left alone is checked once per turn, not per message. With a low max_pending, one turn could overflow
-    // it.
+    // A receiver that is left alone is checked once per turn, not per message. With a low
+    // max_pending, one turn could overflow it.
     this.#setSkipped(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
     if (this.#mayContinue(receiver, blockedState, kind)) {
       return false;
@@ -380,7 +432,9 @@ export class SlowConsumers {
     return true;
   }
 
-  /** Called when the receiver has new messages. Returns whether writing them now would be pointless. */
+  /**
+   * Called when the receiver has new messages. Returns whether writing them now would be pointless.
+   */
   isSkipped(receiver: Receiver, blockedState: BlockedState): boolean {
     if (
       blockedState.isSkipped &&
@@ -392,7 +446,10 @@ export class SlowConsumers {
     return blockedState.isSkipped;
   }
 
-  /** Resumes the publishers whose receivers have space again. They may fill the same or other receivers. */
+  /**
+   * Resumes the publishers whose receivers have space again. They may fill the same or other
+   * receivers.
+   */
   releaseReady(): void {
     if (!this.#isReleasing && this.#ready.length > 0) {
       this.#resumeReady();
@@ -402,7 +459,8 @@ export class SlowConsumers {
   #resumeReady(): void {
     this.#isReleasing = true;
     try {
-      // One round per call guarantees termination: a publisher that stalls again waits for the next drain.
+      // One round per call guarantees termination: a publisher that stalls again waits for the next
+      // drain.
       const ready = this.#ready;
       this.#ready = [];
       for (const waiter of ready) {
@@ -447,11 +505,15 @@ export class SlowConsumers {
     if (kind === "direct") {
       return pending < this.#pauseBytes;
     }
-    // Raft frames fill the system route to a frozen peer. Suspending other connections for it would stop the remaining replicas too.
+    // Raft frames fill the system route to a frozen peer. Suspending other connections for it would
+    // stop the remaining replicas too.
     return pending < this.#indirectBytes || (hasPaused && this.#isSystemRoute(receiver.slot));
   }
 
-  /** A leaf node must not slow other accounts for long, nor make the server behind a route miss its own write deadline. */
+  /**
+   * A leaf node must not slow other accounts for long, nor make the server behind a route miss its
+   * own write deadline.
+   */
   #hasStalledMeshTooLong(receiver: Receiver, { meshStalledAt }: BlockedState): boolean {
     const maxMillis =
       Math.min(this.#writeLimits(receiver).writeDeadlineMillis, this.#limits.writeDeadlineMillis) /
@@ -474,7 +536,10 @@ export class SlowConsumers {
     }
   }
 
-  /** How long a client may accept nothing. `slowingCount` is the number of clients that are blocked but not yet stuck. */
+  /**
+   * How long a client may accept nothing. `slowingCount` is the number of clients that are blocked
+   * but not yet stuck.
+   */
   #graceOf(receiver: Receiver, blockedState: BlockedState, slowingCount: number): number {
     const { acceptedBytes, totalBytesBefore, graceMillis } = blockedState;
     const ownBytes = acceptedBytes + this.#fabric.pendingBytes(receiver.slot);

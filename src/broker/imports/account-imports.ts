@@ -1,5 +1,5 @@
-// Applies the imports and mappings of open accounts to their clients' publishes and subscriptions. It implements ImportRouting
-// for the sessions and identifies connections only by slot.
+// Applies the imports and mappings of open accounts to their clients' publishes and subscriptions.
+// It implements ImportRouting for the sessions and identifies connections only by slot.
 
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
@@ -48,9 +48,10 @@ export class AccountImports implements ImportRouting {
   }
 
   /**
-   * Applies changes of the account registry. Added accounts are already open in the fabric. Removed accounts are still open but
-   * have no connections; the broker closes them afterwards. `slots` are the connections whose shadow subscriptions may have to
-   * change. Existing system imports are kept; those of added accounts must be added separately.
+   * Applies changes of the account registry. Added accounts are already open in the fabric. Removed
+   * accounts are still open but have no connections; the broker closes them afterwards. `slots` are
+   * the connections whose shadow subscriptions may have to change. Existing system imports are
+   * kept; those of added accounts must be added separately.
    */
   apply(changes: AccountChanges, slots: Iterable<SlotIndex>): void {
     for (const account of changes.removed) {
@@ -70,7 +71,10 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** Calls `onChanged` whenever the account's imports or mappings may have changed, before a removed exporter is closed. */
+  /**
+   * Calls `onChanged` whenever the account's imports or mappings may have changed, before a removed
+   * exporter is closed.
+   */
   watch(account: Account, onChanged: () => void): Disposable {
     const watchers = this.#watchers.get(account) ?? new Set();
     this.#watchers.set(account, watchers.add(onChanged));
@@ -131,7 +135,9 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** Returns the shadow subscriptions that an internal subscription needs. The caller creates them. */
+  /**
+   * Returns the shadow subscriptions that an internal subscription needs. The caller creates them.
+   */
   internalShadows(account: AccountIndex, subject: string): readonly InternalShadow[] {
     const imports = this.#accountAt(account)?.streamImports ?? [];
     if (imports.length === 0) {
@@ -159,7 +165,10 @@ export class AccountImports implements ImportRouting {
 
   // --- calls from message traces
 
-  /** Returns the import that a shadow subscription in this account belongs to, or null if it no longer exists. */
+  /**
+   * Returns the import that a shadow subscription in this account belongs to, or null if it no
+   * longer exists.
+   */
   shadowOf(
     { slot, sid, subject }: Pick<SubscriptionDetail, "slot" | "sid" | "subject">,
     exporter: Account,

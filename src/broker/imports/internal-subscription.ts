@@ -1,5 +1,6 @@
-// Implements a subscription from inside the server. For stream imports it adds a shadow subscription in each exporting account,
-// whose messages are presented under the importer's subjects.
+// Implements a subscription from inside the server. For stream imports it adds a shadow
+// subscription in each exporting account, whose messages are presented under the importer's
+// subjects.
 
 import { holdRole } from "../../base/holds.ts";
 import type { Fabric, InternalSource } from "../../wasm/fabric.ts";
@@ -32,7 +33,10 @@ export interface InternalSubscriptionSpec {
 
 const noShadows: readonly Disposable[] = [];
 
-/** The owner of internal subscriptions. Every account has dozens, so shared state is kept here rather than in each of them. */
+/**
+ * The owner of internal subscriptions. Every account has dozens, so shared state is kept here
+ * rather than in each of them.
+ */
 export interface SubscriptionOwner {
   readonly fabric: Fabric;
   readonly router: Router;

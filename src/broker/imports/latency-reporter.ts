@@ -1,5 +1,5 @@
-// Measures the latency of requests that cross accounts and publishes the metrics in the exporting account. The caller reports
-// when a request ends.
+// Measures the latency of requests that cross accounts and publishes the metrics in the exporting
+// account. The caller reports when a request ends.
 
 import type { Account } from "../../accounts/account.ts";
 import { newNuid } from "../../base/ids.ts";
@@ -116,7 +116,10 @@ export class LatencyReporter {
     router.route();
   }
 
-  /** Looks up the requester again, because its round-trip time may have been measured since the request. */
+  /**
+   * Looks up the requester again, because its round-trip time may have been measured since the
+   * request.
+   */
   #requestorOf({ requester, origin, disclosure }: Measurement): ClientInfo | null {
     if (requester === null) {
       return null;

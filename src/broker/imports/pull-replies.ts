@@ -1,6 +1,7 @@
-// Gives JetStream pull requests that cross a service import a reply subscription that ends with the requester's interest.
-// Other responses share one permanent `_R_` subscription per account. A consumer would take that for a live client and
-// deliver messages that no client receives, on this server or any other.
+// Gives JetStream pull requests that cross a service import a reply subscription that ends with the
+// requester's interest. Other responses share one permanent `_R_` subscription per account. A
+// consumer would take that for a live client and deliver messages that no client receives, on this
+// server or any other.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -27,7 +28,10 @@ interface ResponseReceiver {
   readonly prefix: string;
 }
 
-/** One per exporting account. It has at most one subscription per pending response, and those are limited. */
+/**
+ * One per exporting account. It has at most one subscription per pending response, and those are
+ * limited.
+ */
 export class PullReplies {
   readonly #fabric: Fabric;
   readonly #forwarder: ResponseReceiver;
@@ -39,7 +43,10 @@ export class PullReplies {
     this.#forwarder = forwarder;
   }
 
-  /** Returns the prefix of the response's `_R_` subject. Call `release` when the response is dropped. */
+  /**
+   * Returns the prefix of the response's `_R_` subject. Call `release` when the response is
+   * dropped.
+   */
   acquire(response: PendingResponse): string {
     const key = keyOf(response);
     let inbox = this.#inboxes.get(key);

@@ -1,4 +1,5 @@
-// Declares the check of a message that a service import, or the mapping of a link's message, gives another subject.
+// Declares the check of a message that a service import, or the mapping of a link's message, gives
+// another subject.
 
 import type { Destination } from "../../accounts/destinations.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";

@@ -1,5 +1,6 @@
-// Builds the Nats-Request-Info header, which identifies a requester to a service in another account. Header blocks are cached per
-// connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
+// Builds the Nats-Request-Info header, which identifies a requester to a service in another
+// account. Header blocks are cached per connection, so that a request needs no JSON encoding. The
+// caller decides how much is disclosed.
 
 import type { Identity } from "../../auth/identity.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -11,7 +12,10 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 export const requestInfoHeader = "Nats-Request-Info";
 
-/** The details of one connection. Immutable: any change, including that of the round-trip time, creates a new object. */
+/**
+ * The details of one connection. Immutable: any change, including that of the round-trip time,
+ * creates a new object.
+ */
 export interface Requester {
   readonly account: string;
   /** 0 until it has been measured. */
@@ -33,12 +37,18 @@ export interface Requester {
   readonly identity?: Identity | null;
 }
 
-/** A client with publish permission, a peer that may only respond there (allow_responses), or this or another server. */
+/**
+ * A client with publish permission, a peer that may only respond there (allow_responses), or this
+ * or another server.
+ */
 export type Publisher = "client" | "answerer" | "server";
 
 /** Looks up the connections that own slots, for account imports. */
 export interface Requesters {
-  /** Null if the slot does not belong to a client or leaf node. Returns the same object as long as nothing changes. */
+  /**
+   * Null if the slot does not belong to a client or leaf node. Returns the same object as long as
+   * nothing changes.
+   */
   requesterOf(slot: SlotIndex): Requester | null;
   /** Classifies the slot (or noSlot) as a publisher on this subject. */
   publisherOf(slot: SlotIndex, subject: string): Publisher;
@@ -55,7 +65,10 @@ export interface ServerNames {
   readonly alternates?: readonly string[];
 }
 
-/** How much is disclosed about a requester. `service` names the intermediate account in a chain of imports, or is "". */
+/**
+ * How much is disclosed about a requester. `service` names the intermediate account in a chain of
+ * imports, or is "".
+ */
 export interface Disclosure {
   readonly isDetailed: boolean;
   readonly namesServer: boolean;
@@ -112,8 +125,9 @@ export function isClientInfo(value: unknown): value is ClientInfo {
 }
 
 /**
- * Reads the header that another server added. A field of the wrong type is left out rather than the whole header ignored,
- * which would make the request look like one of the account that it was relayed in.
+ * Reads the header that another server added. A field of the wrong type is left out rather than the
+ * whole header ignored, which would make the request look like one of the account that it was
+ * relayed in.
  */
 export function readClientInfo(header: string): ClientInfo | null {
   const parsed = parseJsonObject(header);
@@ -199,8 +213,9 @@ export class RequestInfo {
   }
 
   /**
-   * Returns the header block to send instead of `headers` (empty if there are none), or undefined if the slot has no requester.
-   * The cache is keyed by the identity of `disclosure`, so callers should reuse that object. `reply` is included unless it is "".
+   * Returns the header block to send instead of `headers` (empty if there are none), or undefined
+   * if the slot has no requester. The cache is keyed by the identity of `disclosure`, so callers
+   * should reuse that object. `reply` is included unless it is "".
    */
   headersFor(
     slot: SlotIndex,

@@ -1,5 +1,6 @@
-// Writes the requester's account and inbox into the `_R_` subject of an imported pull request. That subject disappears with the server
-// that applied the import, and the consumer's leader then uses the address to send the client a status.
+// Writes the requester's account and inbox into the `_R_` subject of an imported pull request. That
+// subject disappears with the server that applied the import, and the consumer's leader then uses
+// the address to send the client a status.
 
 import type { Account } from "../../accounts/account.ts";
 import { textOfBytes, utf8Bytes } from "../../base/text.ts";
@@ -7,7 +8,10 @@ import { serviceReplyPrefix } from "../../subjects/reserved.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
 import { type PendingResponse, tokenLength } from "./service-response.ts";
 
-/** An imported pull request has no return address if its inbox and account name are longer than this. */
+/**
+ * An imported pull request has no return address if its inbox and account name are longer than
+ * this.
+ */
 const maxReturnAddressBytes = 192;
 const separator = "~";
 const plainSubject = /^[!-~]+$/;
@@ -18,7 +22,10 @@ export interface ReturnAddress {
   readonly inbox: string;
 }
 
-/** Returns the text to put before the response's token, which is empty if the reply subject is not an inbox. */
+/**
+ * Returns the text to put before the response's token, which is empty if the reply subject is not
+ * an inbox.
+ */
 export function encodeReturnAddress(response: PendingResponse): string {
   let first = response;
   while (first.upstream !== null) {
@@ -49,7 +56,10 @@ export function returnAddressOf(reply: string): ReturnAddress | null {
   }
 }
 
-/** Whether the subject has the default inbox prefix, or the random token that client libraries append to a custom one. */
+/**
+ * Whether the subject has the default inbox prefix, or the random token that client libraries
+ * append to a custom one.
+ */
 export function isInbox(subject: string): boolean {
   return inboxSubject.test(subject) && plainSubject.test(subject) && !subject.startsWith("$");
 }

@@ -1,5 +1,6 @@
-// Forwards both directions of a service import: requests into the exporting account, and responses back to the requester. Each
-// direction is an internal subscriber; their common state is in SharedServiceState.
+// Forwards both directions of a service import: requests into the exporting account, and responses
+// back to the requester. Each direction is an internal subscriber; their common state is in
+// SharedServiceState.
 
 import { type Account, mappedSubject, nowhere } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
@@ -32,7 +33,10 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export interface ImportTrace {
   /** Records that the message passes through an import, or back, into `step.account`. */
   pass(step: TracedStep, headers: Uint8Array): Passage;
-  /** Calls `send`, records which subscribers of `subject` in `account` received the message, and returns the result of `send`. */
+  /**
+   * Calls `send`, records which subscribers of `subject` in `account` received the message, and
+   * returns the result of `send`.
+   */
   watch(account: Account, subject: string, send: () => number): number;
 }
 
@@ -42,8 +46,9 @@ export interface TracedStep {
   readonly to: string;
   readonly allowsTrace: boolean;
   /**
-   * Returns a subject in `account` whose messages are forwarded to `subject` in the previous account until the response threshold
-   * expires. For null, returns a subject whose messages go nowhere.
+   * Returns a subject in `account` whose messages are forwarded to `subject` in the previous
+   * account until the response threshold expires. For null, returns a subject whose messages go
+   * nowhere.
    */
   readonly answersTo: (subject: string | null) => string;
 }
@@ -80,13 +85,21 @@ export interface Hop extends HopStart {
   readonly wasDelivered: boolean;
 }
 
-/** Can delay the responses to JetStream API requests that were relayed through the system account. */
+/**
+ * Can delay the responses to JetStream API requests that were relayed through the system account.
+ */
 export interface ResponseGate {
-  /** Returns true if the gate has copied the response, and will itself publish it on `reply` in the requester's account. */
+  /**
+   * Returns true if the gate has copied the response, and will itself publish it on `reply` in the
+   * requester's account.
+   */
   delay(request: string, response: PassingMessage, requester: Account, reply: string): boolean;
 }
 
-/** Returns whether the requester waits for the acknowledgement of a stream in the exporting account, and this response is not it. */
+/**
+ * Returns whether the requester waits for the acknowledgement of a stream in the exporting account,
+ * and this response is not it.
+ */
 export type PrecedesStreamAck = (request: PendingResponse, response: PassingMessage) => boolean;
 
 /** The state shared by all forwarders of a server. */
@@ -107,7 +120,9 @@ export interface SharedServiceState {
   traceOf(row: number, previous: Hop | null): ImportTrace | null;
   /** Returns an `_R_` subject in this account that belongs to no request. */
   deadEnd(account: Account): string;
-  /** Whether the request came over a leaf node link whose other end has applied this import already. */
+  /**
+   * Whether the request came over a leaf node link whose other end has applied this import already.
+   */
   isAppliedByPeer(origin: SlotIndex, forwarder: ServiceImportForwarder): boolean;
   /** Makes the interest in the response's `_R_` subject end when the response is dropped. */
   markAsPull(response: PendingResponse): void;
@@ -126,10 +141,16 @@ export interface SharedServiceState {
   fail(hop: HopStart): void;
 }
 
-/** Direct gets return raw messages, so an empty one can occur mid-batch. A status message marks the end instead. */
+/**
+ * Direct gets return raw messages, so an empty one can occur mid-batch. A status message marks the
+ * end instead.
+ */
 const directGet = /^\$JS\.(?:[^.]+\.)?API\.DIRECT\.GET\./;
 
-/** Requests for a stream or consumer get one response. If they stayed pending until they expire, every scan would visit them. */
+/**
+ * Requests for a stream or consumer get one response. If they stayed pending until they expire,
+ * every scan would visit them.
+ */
 const assetRequest = /^\$JS\.API\.(?:STREAM|CONSUMER)\./;
 
 const acting = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT|(?:[^.]*\.)?API)\./;
@@ -154,8 +175,8 @@ export class ServiceImportForwarder implements Subscriber {
   readonly #from: string | null;
   readonly #to: string;
   /**
-   * The disclosure for requests that come directly from their publisher. It is one object, because it is a key in the header
-   * cache.
+   * The disclosure for requests that come directly from their publisher. It is one object, because
+   * it is a key in the header cache.
    */
   readonly #disclosure: Disclosure;
   /** The disclosures for requests that came through another import, by that import's disclosure. */
@@ -287,7 +308,10 @@ export class ServiceImportForwarder implements Subscriber {
     }
   }
 
-  /** Like `targetOf`, but also returns null for a JetStream request that its publisher did not intend. */
+  /**
+   * Like `targetOf`, but also returns null for a JetStream request that its publisher did not
+   * intend.
+   */
   #allowedTarget(
     subject: string,
     reply: string,
@@ -371,7 +395,9 @@ export class ServiceImportForwarder implements Subscriber {
     };
   }
 
-  /** Returns the headers that a request directly from its publisher would have after this import. */
+  /**
+   * Returns the headers that a request directly from its publisher would have after this import.
+   */
   headersAfter(origin: SlotIndex, headers: Uint8Array, reply: string): Uint8Array {
     const { info } = this.#shared;
     return info.headersFor(origin, this.#disclosure, headers, forwardedReply(reply)) ?? headers;
@@ -391,13 +417,18 @@ export class ServiceImportForwarder implements Subscriber {
     return this.#shared.replySubjectOf(pending);
   }
 
-  /** Whether both are the same import or use the same export. A request must not pass through both. */
+  /**
+   * Whether both are the same import or use the same export. A request must not pass through both.
+   */
   isSamePath(other: ServiceImportForwarder): boolean {
     const { offer } = this.taken;
     return other === this || (offer !== null && other.taken.offer === offer);
   }
 
-  /** Returns the subject in the exporting account, with its mappings applied, or null if a mapping drops the message. */
+  /**
+   * Returns the subject in the exporting account, with its mappings applied, or null if a mapping
+   * drops the message.
+   */
   targetOf(subject: string): string | null {
     const { keepsSubject, transform } = this.taken;
     const unmapped = keepsSubject ? subject : this.#to;
@@ -431,7 +462,9 @@ export class ServiceImportForwarder implements Subscriber {
     return false;
   }
 
-  /** Keeps the level of detail chosen at the first import, and names the last account in the chain. */
+  /**
+   * Keeps the level of detail chosen at the first import, and names the last account in the chain.
+   */
   #disclosureAfter(previous: Hop | null): Disclosure {
     if (previous === null || previous.forwarder === null) {
       return this.#disclosure;
@@ -538,7 +571,10 @@ export class ReplyForwarder implements Subscriber {
     return { account, from, to: to ?? nowhere, allowsTrace: false, answersTo: () => nowhere };
   }
 
-  /** A response may itself have a reply subject, which then gets an `_R_` subject in the original requester's account. */
+  /**
+   * A response may itself have a reply subject, which then gets an `_R_` subject in the original
+   * requester's account.
+   */
   #hopBack(message: PassingMessage, answered: PendingResponse, origin: SlotIndex): HopStart {
     const { rows } = this.#shared.fabric;
     const row = message.row;
@@ -570,15 +606,16 @@ export class ReplyForwarder implements Subscriber {
 }
 
 /**
- * Whether the message ends a streamed response. One with a reply subject does not: it is a stream message awaiting
- * acknowledgement.
+ * Whether the message ends a streamed response. One with a reply subject does not: it is a stream
+ * message awaiting acknowledgement.
  */
 function isBare({ headerLength, bodyLength, replyLength }: PassingMessage): boolean {
   return headerLength === 0 && bodyLength === 0 && replyLength === 0;
 }
 
 /**
- * A fast batch publisher encodes batch details in its reply subject, so the stream in the exporting account needs that subject.
+ * A fast batch publisher encodes batch details in its reply subject, so the stream in the exporting
+ * account needs that subject.
  */
 function forwardedReply(reply: string): string {
   return reply.endsWith(fastBatchEnd) ? reply : "";
@@ -600,17 +637,19 @@ function firstOf(hop: Hop): Hop {
 const noDisclosure: Disclosure = { isDetailed: false, namesServer: false, service: "" };
 
 /**
- * Whether a message on this subject controls JetStream or poses as a JetStream event. An import can expose `$JS.API.>` under
- * another subject, which the checks on reply and deliver subjects do not recognize. A client could use that subject to make the
- * server or a service send a request on its behalf.
+ * Whether a message on this subject controls JetStream or poses as a JetStream event. An import can
+ * expose `$JS.API.>` under another subject, which the checks on reply and deliver subjects do not
+ * recognize. A client could use that subject to make the server or a service send a request on its
+ * behalf.
  */
 function actsOnStreams(subject: string): boolean {
   return subject.startsWith("$JS.") && acting.test(subject);
 }
 
 /**
- * Whether a message that reaches JetStream under an imported subject is an unintended request. A server's own requests (mirrors,
- * sources) and those it forwards for clients have a reply subject. Its deliveries have none, or an acknowledgement subject.
+ * Whether a message that reaches JetStream under an imported subject is an unintended request. A
+ * server's own requests (mirrors, sources) and those it forwards for clients have a reply subject.
+ * Its deliveries have none, or an acknowledgement subject.
  */
 function isBorrowed(publisher: Publisher, reply: string): boolean {
   return publisher === "server" ? reply === "" || isForJetStream(reply) : publisher === "answerer";
@@ -625,8 +664,9 @@ function isForJetStream(reply: string): boolean {
 }
 
 /**
- * Identifies an import by its effect, so that two servers can tell whether they define the same one. `exporter` replaces the
- * exporting account's name, which may differ between a leaf node and its hub.
+ * Identifies an import by its effect, so that two servers can tell whether they define the same
+ * one. `exporter` replaces the exporting account's name, which may differ between a leaf node and
+ * its hub.
  */
 export function importKey(
   kind: ImportKind,

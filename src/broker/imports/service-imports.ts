@@ -1,5 +1,6 @@
-// Manages service imports: requests on imported subjects are forwarded into the exporting account, and responses on `_R_`
-// subjects back to the requester. Messages are forwarded in place, without reading their bodies.
+// Manages service imports: requests on imported subjects are forwarded into the exporting account,
+// and responses on `_R_` subjects back to the requester. Messages are forwarded in place, without
+// reading their bodies.
 
 import type { Account } from "../../accounts/account.ts";
 import { defaultResponseThresholdMillis, type ServiceExport } from "../../accounts/exports.ts";
@@ -35,7 +36,10 @@ export interface ServiceDeps extends LatencyDeps {
   isSystem(account: Account): boolean;
 }
 
-/** The internal subscriptions of one account: its imports, and those that receive the responses of its own services. */
+/**
+ * The internal subscriptions of one account: its imports, and those that receive the responses of
+ * its own services.
+ */
 interface OpenAccount {
   readonly account: Account;
   readonly forwarders: ServiceImportForwarder[];
@@ -53,14 +57,20 @@ export class ServiceImports implements SharedServiceState {
   guard: RedirectGuard | null = null;
   precedesStreamAck: PrecedesStreamAck | null = null;
   readonly #open: Map<Account, OpenAccount> = new Map();
-  /** By subscription, to distinguish import subscriptions from others when deciding whether to send "no responders". */
+  /**
+   * By subscription, to distinguish import subscriptions from others when deciding whether to send
+   * "no responders".
+   */
   readonly #forwarders: Map<SubscriptionRef, ServiceImportForwarder> = new Map();
   readonly #receivers: Set<number> = new Set();
   /** By export, so that all imports of it share one threshold. */
   readonly #queues: Map<ServiceExport | null, ResponseQueue> = new Map();
   /** By row, for the rows that forwarding produced in the current pass of the router. */
   readonly #hops: Map<number, Hop> = new Map();
-  /** By leaf node link: the keys of the imports that its peer applies to a request before sending it here. */
+  /**
+   * By leaf node link: the keys of the imports that its peer applies to a request before sending it
+   * here.
+   */
   readonly #appliedByPeer: Map<SlotIndex, ReadonlySet<string>> = new Map();
   /** The trace that follows all rows numbered less than `below`. */
   #traced: { readonly trace: ImportTrace; readonly below: number } | null = null;
@@ -90,7 +100,10 @@ export class ServiceImports implements SharedServiceState {
     }
   }
 
-  /** Adds an implicit import of a system account service. Does nothing if the account already imports that subject from there. */
+  /**
+   * Adds an implicit import of a system account service. Does nothing if the account already
+   * imports that subject from there.
+   */
   addSystemImport(
     account: Account,
     system: Account,
@@ -112,7 +125,10 @@ export class ServiceImports implements SharedServiceState {
     }
   }
 
-  /** Removes the imports that the account defines. Responses in flight are still delivered, until `dropAccount`. */
+  /**
+   * Removes the imports that the account defines. Responses in flight are still delivered, until
+   * `dropAccount`.
+   */
   close(account: Account): void {
     const forwarders = this.#open.get(account)?.forwarders ?? [];
     for (const forwarder of forwarders.splice(0)) {
@@ -157,7 +173,10 @@ export class ServiceImports implements SharedServiceState {
     return this.#appliedByPeer.get(origin)?.has(forwarder.key) ?? false;
   }
 
-  /** Call this when exports may have been recompiled. Responses that are already pending keep their old threshold. */
+  /**
+   * Call this when exports may have been recompiled. Responses that are already pending keep their
+   * old threshold.
+   */
   forgetExports(): void {
     this.#queues.clear();
   }
@@ -225,8 +244,8 @@ export class ServiceImports implements SharedServiceState {
   }
 
   /**
-   * Forwards a row and returns whether any subscriber may have received it. A further import that is routed later in this pass
-   * counts as a receiver until it fails.
+   * Forwards a row and returns whether any subscriber may have received it. A further import that
+   * is routed later in this pass counts as a receiver until it fails.
    */
   forward(
     row: number,
@@ -255,8 +274,8 @@ export class ServiceImports implements SharedServiceState {
   }
 
   /**
-   * Handles a hop that reached no subscriber: drops its pending response, and fails the previous hop if this was its last
-   * receiver.
+   * Handles a hop that reached no subscriber: drops its pending response, and fails the previous
+   * hop if this was its last receiver.
    */
   fail(last: HopStart): void {
     for (let hop = last; ; hop = hop.previous) {
@@ -291,7 +310,10 @@ export class ServiceImports implements SharedServiceState {
     }
   }
 
-  /** Sends a 503 to the requester unless another subscriber received the request. If several imports fail, only one sends it. */
+  /**
+   * Sends a 503 to the requester unless another subscriber received the request. If several imports
+   * fail, only one sends it.
+   */
   #sendNoResponders({ reply, origin, subject, importer, forwarder }: HopStart): void {
     const { fabric, requesters } = this.deps;
     if (reply === "" || origin === noSlot || requesters.requesterOf(origin) === null) {

@@ -1,5 +1,5 @@
-// Decides which requests to exported services are sampled, and formats their latency metrics as JSON (ADR-3). The caller tracks
-// the requests and supplies their times and outcomes.
+// Decides which requests to exported services are sampled, and formats their latency metrics as
+// JSON (ADR-3). The caller tracks the requests and supplies their times and outcomes.
 
 import type { LatencyOptions } from "../../config/options/options.ts";
 import { goJson, omitEmpty, sortedMap } from "../../formats/go-json.ts";
@@ -23,8 +23,8 @@ export const latencyStatus = {
 export type LatencyStatus = (typeof latencyStatus)[keyof typeof latencyStatus];
 
 /**
- * Returns null if this request is not sampled, or else the tracing headers that triggered sampling (none if it was chosen at
- * random). `headers` is called only if the decision depends on them.
+ * Returns null if this request is not sampled, or else the tracing headers that triggered sampling
+ * (none if it was chosen at random). `headers` is called only if the decision depends on them.
  */
 export function sampled(
   latency: LatencyOptions,
@@ -65,7 +65,10 @@ function triggeredBy(headers: Headers): TriggerHeaders | null {
     : null;
 }
 
-/** The format is trace:span:parent:flags. The flags are one or two hexadecimal digits, and the lowest bit means sampled. */
+/**
+ * The format is trace:span:parent:flags. The flags are one or two hexadecimal digits, and the
+ * lowest bit means sampled.
+ */
 function isUberSampled(value: string): boolean {
   const flags = value.split(":")[3] ?? "";
   return value.split(":").length === 4 && /^[0-9a-fA-F]{1,2}$/.test(flags) && isOdd(flags);

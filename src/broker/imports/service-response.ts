@@ -1,5 +1,6 @@
-// Tracks requests that await a response from another account: their `_R_` reply subjects, their expiry, and whether the requester
-// still has interest. It only looks up where a response belongs; the forwarders deliver it.
+// Tracks requests that await a response from another account: their `_R_` reply subjects, their
+// expiry, and whether the requester still has interest. It only looks up where a response belongs;
+// the forwarders deliver it.
 
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
@@ -14,12 +15,16 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { InterestFeed } from "../interest-feed.ts";
 import type { Measurement } from "./latency-reporter.ts";
 
-/** The limit per export. The oldest is dropped first, so that a flood of unanswered requests cannot exhaust memory. */
+/**
+ * The limit per export. The oldest is dropped first, so that a flood of unanswered requests cannot
+ * exhaust memory.
+ */
 export const maxPendingPerExport: number = 1 << 17;
 /** The limit for the whole server. */
 export const maxPending: number = 1 << 19;
 /**
- * With a table larger than this, the scan for responses that lost interest is delayed instead of running at the end of the turn.
+ * With a table larger than this, the scan for responses that lost interest is delayed instead of
+ * running at the end of the turn.
  */
 const scanLimit = 2048;
 const busyScanMillis = 100;
@@ -30,7 +35,9 @@ const prefixDigits = 6;
 const pairCount = base * base;
 export const tokenLength = 8;
 
-/** All two-digit base-62 numbers, so that a token is built from four pieces. Created on first use. */
+/**
+ * All two-digit base-62 numbers, so that a token is built from four pieces. Created on first use.
+ */
 let pairs: readonly string[] | null = null;
 const noDigit = 255;
 /** Digit values, by character code. */
@@ -42,7 +49,10 @@ for (let value = 0; value < base; value++) {
 /** Why a pending response was dropped. */
 export type DropReason = "answered" | "noDelivery" | "timeout" | "interestLost";
 
-/** Beyond this many lost patterns in one account, patterns are not matched and every reply subject counts as affected. */
+/**
+ * Beyond this many lost patterns in one account, patterns are not matched and every reply subject
+ * counts as affected.
+ */
 const maxPatterns = 64;
 
 interface Awaiting {
@@ -85,7 +95,10 @@ export class PendingResponse {
   isSingle: boolean;
   /** Whether an empty message ends the response. */
   endsByEmpty = true;
-  /** The responder has finished, and the only further response that is forwarded is the acknowledgement of a stream. */
+  /**
+   * The responder has finished, and the only further response that is forwarded is the
+   * acknowledgement of a stream.
+   */
   isAnswered = false;
   hasResponse = false;
   measurement: Measurement | null = null;
@@ -164,7 +177,10 @@ export class PendingResponses {
     return this.#count;
   }
 
-  /** Whether a request that was made since then has had no response. Pull requests do not count, because they wait by design. */
+  /**
+   * Whether a request that was made since then has had no response. Pull requests do not count,
+   * because they wait by design.
+   */
   awaitsFirstResponseSince(sinceMillis: number): boolean {
     for (const { newest } of this.#armed) {
       for (let one = newest; one !== null && one.usedAtMillis >= sinceMillis; one = one.older) {
@@ -273,7 +289,10 @@ export class PendingResponses {
     }
   }
 
-  /** Schedules a check of this connection's requests, which may lose interest when it closes before the end of the turn. */
+  /**
+   * Schedules a check of this connection's requests, which may lose interest when it closes before
+   * the end of the turn.
+   */
   onSlotClosing(slot: SlotIndex): void {
     if (this.#count > 0) {
       this.#closedSlots.add(slot);
@@ -306,12 +325,18 @@ export class PendingResponses {
     this.#lost.clear();
   }
 
-  /** A requester that has not subscribed yet may still do so. Only interest that was lost is a reason to check. */
+  /**
+   * A requester that has not subscribed yet may still do so. Only interest that was lost is a
+   * reason to check.
+   */
   #mayBeUnwanted({ upstream, origin, requester, reply }: PendingResponse): boolean {
     return upstream !== null || this.#closedSlots.has(origin) || this.#lost.has(requester, reply);
   }
 
-  /** If the account maps the reply subject, the interest is on another subject, so such responses stay until they expire. */
+  /**
+   * If the account maps the reply subject, the interest is on another subject, so such responses
+   * stay until they expire.
+   */
   #isWanted({ upstream, requester, reply }: PendingResponse): boolean {
     if (upstream !== null) {
       return upstream.isLive;
@@ -346,7 +371,10 @@ export class PendingResponses {
     }
   }
 
-  /** Returns a four-digit xorshift random number. Reply subjects need not be secret, only unlikely to collide. */
+  /**
+   * Returns a four-digit xorshift random number. Reply subjects need not be secret, only unlikely
+   * to collide.
+   */
   #nextNonce(): number {
     let state = this.#nonceState;
     state ^= state << 13;
@@ -364,7 +392,9 @@ function makePairs(): readonly string[] {
   );
 }
 
-/** Returns two digits of a number: the low ones if `by` is 1, the high ones if it is `pairCount`. */
+/**
+ * Returns two digits of a number: the low ones if `by` is 1, the high ones if it is `pairCount`.
+ */
 function pair(number: number, by: number): string {
   pairs ??= makePairs();
   const text = pairs[Math.floor(number / by) % pairCount];
@@ -409,15 +439,16 @@ function detach(response: PendingResponse): void {
   } else {
     newer.older = older;
   }
-  // Clear the links, or one old response that is still referenced would keep all later ones in memory.
+  // Clear the links, or one old response that is still referenced would keep all later ones in
+  // memory.
   response.older = null;
   response.newer = null;
   queue.count -= 1;
 }
 
 /**
- * Tracks, per account, the reply subjects that recently lost a subscriber. It watches the interest feed only for accounts with
- * pending responses.
+ * Tracks, per account, the reply subjects that recently lost a subscriber. It watches the interest
+ * feed only for accounts with pending responses.
  */
 class LostListeners {
   readonly #feed: InterestFeed;

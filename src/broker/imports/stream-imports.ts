@@ -1,5 +1,6 @@
-// Computes the shadow subscriptions that a subscription needs in exporting accounts for its stream imports, and the subjects
-// under which the client sees their messages. The fabric does the delivery.
+// Computes the shadow subscriptions that a subscription needs in exporting accounts for its stream
+// imports, and the subjects under which the client sees their messages. The fabric does the
+// delivery.
 
 import type { StreamImport } from "../../accounts/imports.ts";
 import { parseMappingFunction } from "../../subjects/mapping-function.ts";
@@ -12,13 +13,18 @@ export interface ShadowSpec {
   readonly exporter: string;
   /** The pattern in the exporting account. */
   readonly subject: string;
-  /** The subject that the client sees, with $1, $2... for the wildcards of `subject`. Null keeps the published subject. */
+  /**
+   * The subject that the client sees, with $1, $2... for the wildcards of `subject`. Null keeps the
+   * published subject.
+   */
   readonly show: string | null;
   /** Whether message traces may follow its messages. */
   readonly allowsTrace: boolean;
 }
 
-/** Returns one shadow subscription for each import that can deliver to a subscription on `subject`. */
+/**
+ * Returns one shadow subscription for each import that can deliver to a subscription on `subject`.
+ */
 export function shadowsFor(
   subject: string,
   imports: readonly StreamImport[],
@@ -29,7 +35,10 @@ export function shadowsFor(
   });
 }
 
-/** Returns the intersection of the subscription and the import, in the importer's subjects, or null if there is none. */
+/**
+ * Returns the intersection of the subscription and the import, in the importer's subjects, or null
+ * if there is none.
+ */
 function sharedPart(subject: string, imported: string): string | null {
   if (subject === imported || isSubset(subject, imported)) {
     return subject;
@@ -45,7 +54,10 @@ function sharedPart(subject: string, imported: string): string | null {
   return isSubsetOfTokens(narrowed, importedTokens) ? narrowed.join(".") : null;
 }
 
-/** Returns the subscription's tokens, with each wildcard replaced by the import's tokens at that position. */
+/**
+ * Returns the subscription's tokens, with each wildcard replaced by the import's tokens at that
+ * position.
+ */
 function narrow(tokens: readonly string[], imported: readonly string[]): readonly string[] {
   const narrowed = tokens.map((token, position) => {
     const other = imported[position];
@@ -95,7 +107,10 @@ export function displaySubject({ subject, show }: ShadowSpec, published: string)
     .join(".");
 }
 
-/** Rewrites the import's destination, whose $n refer to the wildcards of `from`, to refer to those of the narrower `subject`. */
+/**
+ * Rewrites the import's destination, whose $n refer to the wildcards of `from`, to refer to those
+ * of the narrower `subject`.
+ */
 function displayTemplate(destination: string, from: string, subject: string): string {
   const fromTokens = tokensOf(from);
   const filled = tokensOf(withPlaceholders(subject));

@@ -1,5 +1,6 @@
-// Disconnects the clients and accepted links of a stopping server without losing what is in flight. Each connection first stops
-// getting the messages of queue groups, is then half-closed at a quiet moment, and is read until its peer closes it.
+// Disconnects the clients and accepted links of a stopping server without losing what is in flight.
+// Each connection first stops getting the messages of queue groups, is then half-closed at a quiet
+// moment, and is read until its peer closes it.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { Timer } from "../../base/timer.ts";
@@ -18,11 +19,20 @@ const finishMillis = 400;
 const quietMillis = 15;
 /** A closing connection that is never quiet moves on after this long. */
 const maxQuietWaitMillis = 150;
-/** The `lang` of nats.js with its three transports. It discards what is published while it reconnects. */
+/**
+ * The `lang` of nats.js with its three transports. It discards what is published while it
+ * reconnects.
+ */
 const discardingLanguages: readonly string[] = ["nats.js", "nats.deno", "nats.ws"];
-/** A closing connection of nats.js gets this long to send a request, so that it reconnects while its application waits for the reply. */
+/**
+ * A closing connection of nats.js gets this long to send a request, so that it reconnects while its
+ * application waits for the reply.
+ */
 const maxRequestWaitMillis = 600;
-/** A half-closed connection is read for this long if its peer does not close it, and its inboxes are awaited for as long. */
+/**
+ * A half-closed connection is read for this long if its peer does not close it, and its inboxes are
+ * awaited for as long.
+ */
 const maxCloseWaitMillis = 1000;
 /** The same for an idle connection. */
 const idleCloseWaitMillis = 50;
@@ -36,11 +46,17 @@ interface Departure extends Owner {
 
 export interface DeparturesDeps extends Pick<Host, "clock" | "timers"> {
   readonly broker: Broker;
-  /** Whether the other servers of the cluster can pass on queue messages and serve kept inboxes without duplicates. */
+  /**
+   * Whether the other servers of the cluster can pass on queue messages and serve kept inboxes
+   * without duplicates.
+   */
   readonly isSupportedByPeers: () => boolean;
   /** Resolves, within a time limit, when a link's peer has stopped sending. */
   readonly prepareLink: (opened: OpenConnection) => Promise<void>;
-  /** Waits a limited time for routes and hubs to read all output so far. A link leaves the resulting set when it has. */
+  /**
+   * Waits a limited time for routes and hubs to read all output so far. A link leaves the resulting
+   * set when it has.
+   */
   readonly flushPeers: () => Promise<ReadonlySet<unknown>>;
 }
 
@@ -55,7 +71,10 @@ export class Departures implements Disposable {
     this.#inboxes = new KeptInboxes(deps.broker, deps);
   }
 
-  /** Whether all connections have closed, and their clients have reconnected elsewhere or are not expected to. */
+  /**
+   * Whether all connections have closed, and their clients have reconnected elsewhere or are not
+   * expected to.
+   */
   get isDone(): boolean {
     return this.#leaving.size === 0 && !this.#inboxes.isAwaitingClient;
   }
@@ -167,8 +186,9 @@ export class Departures implements Disposable {
       await this.#deps.prepareLink(opened);
       this.#takeSubscriptions(departure);
     }
-    // A server that knows both the old subscription and its successor sends each message to both. The flush also keeps the messages of
-    // the next connection from overtaking the last ones of this one.
+    // A server that knows both the old subscription and its successor sends each message to both.
+    // The flush also keeps the messages of the next connection from overtaking the last ones of
+    // this one.
     departure.outdatedLinks = await this.#deps.flushPeers();
     departure.phase = "settling";
   }
@@ -197,7 +217,10 @@ export class Departures implements Disposable {
   }
 }
 
-/** A wait ends at the start of a gap in the traffic if possible. A client that sends at intervals then has the most time to reconnect. */
+/**
+ * A wait ends at the start of a gap in the traffic if possible. A client that sends at intervals
+ * then has the most time to reconnect.
+ */
 function hasWaited(millis: number, waitedMillis: number, silenceMillis: number): boolean {
   const beginsGap = silenceMillis >= quietMillis && silenceMillis < quietMillis + 2 * tickMillis;
   return waitedMillis >= millis + (beginsGap ? 0 : maxQuietWaitMillis);

@@ -1,6 +1,7 @@
-// Keeps the messages for the inboxes of a connection that this server is closing, and publishes them when the same inbox appears on
-// another server. Requests and pull requests in flight then complete after the client has reconnected. A message that any other
-// subscription matches is dropped instead, because that subscription has received the original.
+// Keeps the messages for the inboxes of a connection that this server is closing, and publishes
+// them when the same inbox appears on another server. Requests and pull requests in flight then
+// complete after the client has reconnected. A message that any other subscription matches is
+// dropped instead, because that subscription has received the original.
 
 import { assert } from "../../base/assert.ts";
 import { maxOf } from "../../base/lists.ts";
@@ -16,34 +17,49 @@ import type { OpenConnection } from "../connection/connection-registry.ts";
 import type { PassingMessage } from "../message.ts";
 import type { Session } from "../session/session.ts";
 
-/** The inboxes that a stopping server keeps at once. The messages for further ones are lost while their clients reconnect. */
+/**
+ * The inboxes that a stopping server keeps at once. The messages for further ones are lost while
+ * their clients reconnect.
+ */
 const maxKeptInboxes = 20_000;
 /** The messages that a stopping server keeps for all inboxes together. Further ones are dropped. */
 const maxKeptBytes = 64 * 1024 * 1024;
 /** Only the first subscriptions of a closing connection are searched for inboxes. */
 const maxSearchedSubscriptions = 10_000;
-/** The same for a leaf node, which is searched after the clients of the stopping server have left. */
+/**
+ * The same for a leaf node, which is searched after the clients of the stopping server have left.
+ */
 const maxSearchedLeafSubscriptions = 200_000;
-/** An inbox is given up after this long. Clients wait two seconds before they try a server again. */
+/**
+ * An inbox is given up after this long. Clients wait two seconds before they try a server again.
+ */
 const maxKeepMillis = 2500;
 /** A new subscription is assumed to reach other clusters within this time and a round trip. */
 const minSpreadMillis = 150;
 /** What a kept message costs in addition to its bytes. */
 const messageOverheadBytes = 512;
 
-/** The default prefix, its usual variants, the responses of a leaf node's service imports, or the shared reply subscription that clients create under any prefix. */
+/**
+ * The default prefix, its usual variants, the responses of a leaf node's service imports, or the
+ * shared reply subscription that clients create under any prefix.
+ */
 const inboxSubject = /^_INBOX|^_R_\.|\.[0-9A-Za-z]{22}\.\*$/;
 /** The requests for a leaf node's JetStream domain are kept like the messages for an inbox. */
 const domainApi = /^\$JS\.[^.*]+\.API\./;
 
-/** Like `standbyGroup`, for the inboxes behind a leaf node link. A dot and the leaf cluster follow. It gets no message from that cluster, which may have delivered it itself. */
+/**
+ * Like `standbyGroup`, for the inboxes behind a leaf node link. A dot and the leaf cluster follow.
+ * It gets no message from that cluster, which may have delivered it itself.
+ */
 export const standbyGroupOfLeaf = "_midge_standby_leaf";
 
 /**
  * The phases of a closing connection.
  * - `finishing`: it is served as usual, except by queue groups.
- * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its consumers continue.
- * - `preparing`: its inboxes are kept, so that no reply makes the client send more. The other servers learn of that.
+ * - `blocking`, for nats.js only: the replies to its requests are kept, until there is one. Its
+ *   consumers continue.
+ * - `preparing`: its inboxes are kept, so that no reply makes the client send more. The other
+ *   servers learn of that.
  * - `settling`: it processes what it has received.
  * - `reading`: it is half-closed.
  */
@@ -52,7 +68,9 @@ type Phase = "finishing" | "blocking" | "preparing" | "settling" | "reading";
 interface Inbox {
   readonly account: AccountIndex;
   readonly subject: string;
-  /** Set for the direct gets of a leaf node's stream. The standby is then a member of this group. */
+  /**
+   * Set for the direct gets of a leaf node's stream. The standby is then a member of this group.
+   */
   readonly queue: string;
   readonly owner: Owner;
   readonly standby: Disposable;
@@ -69,11 +87,17 @@ export interface Owner {
   /** Until then its inboxes delay a shutdown even without messages. */
   awaitedUntilMillis?: number;
   hasMissedMessage?: boolean;
-  /** The links that may still know its subscriptions, although it is about to reconnect. Their messages are dropped. */
+  /**
+   * The links that may still know its subscriptions, although it is about to reconnect. Their
+   * messages are dropped.
+   */
   outdatedLinks?: ReadonlySet<unknown>;
 }
 
-/** The subscriptions that a message would reach, apart from standbys. The successor is the same inbox on another server. */
+/**
+ * The subscriptions that a message would reach, apart from standbys. The successor is the same
+ * inbox on another server.
+ */
 type Receivers = "none" | "successor" | "others";
 
 export class KeptInboxes implements Disposable {
@@ -95,7 +119,10 @@ export class KeptInboxes implements Disposable {
     this.#farMillis = maxOf(spreads, 0);
   }
 
-  /** Whether a client is still expected to subscribe again on another server, or other clusters may not know yet that it has. */
+  /**
+   * Whether a client is still expected to subscribe again on another server, or other clusters may
+   * not know yet that it has.
+   */
   get isAwaitingClient(): boolean {
     const now = this.#host.clock.monotonicMillis();
     const isAwaited = ({ isReleased, messages, owner }: Inbox): boolean =>
@@ -104,8 +131,9 @@ export class KeptInboxes implements Disposable {
   }
 
   /**
-   * Replaces the connection's inbox subscriptions, or while `blocking` only those with a wildcard, on which nats.js receives replies. `awaitMillis` is
-   * how long its client may need to reconnect from now on.
+   * Replaces the connection's inbox subscriptions, or while `blocking` only those with a wildcard,
+   * on which nats.js receives replies. `awaitMillis` is how long its client may need to reconnect
+   * from now on.
    */
   takeFrom(owner: Owner, awaitMillis: number): void {
     const { fabric } = this.#broker;
@@ -158,7 +186,10 @@ export class KeptInboxes implements Disposable {
     this.#broker.flushList.want();
   }
 
-  /** `pattern` is the inbox's subject in this account, which differs from its own in an account that exports it. */
+  /**
+   * `pattern` is the inbox's subject in this account, which differs from its own in an account that
+   * exports it.
+   */
   #receiversOf(inbox: Inbox, matched: readonly SubscriptionDetail[], pattern: string): Receivers {
     const isSame = (one: SubscriptionDetail): boolean =>
       one.subject === pattern && one.queue === inbox.queue;
@@ -221,7 +252,10 @@ export class KeptInboxes implements Disposable {
     }
   }
 
-  /** Publishes the messages if there is a successor. The standby stays, for the servers that have not learned of that yet. */
+  /**
+   * Publishes the messages if there is a successor. The standby stays, for the servers that have
+   * not learned of that yet.
+   */
   #release(inbox: Inbox): void {
     const { fabric, internals } = this.#broker;
     const receiversOf = (subject: string): Receivers =>
@@ -281,7 +315,10 @@ function isStandbyFor(pattern: string, { subject, queue }: SubscriptionDetail): 
   return subject === pattern && queue.startsWith(standbyGroup);
 }
 
-/** Whether the peer of this connection can have reconnected in this leaf cluster, or with "" outside any. */
+/**
+ * Whether the peer of this connection can have reconnected in this leaf cluster, or with "" outside
+ * any.
+ */
 function mayBeAt({ opened: { connection, session }, phase }: Owner, leafCluster: string): boolean {
   const isSameLeaf =
     session.kind === "leafnode" && ["", leafCluster].includes(session.leafCluster ?? "");

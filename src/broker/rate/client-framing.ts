@@ -1,4 +1,5 @@
-// Finds the boundaries and kinds of the operations of the NATS client protocol. The fabric validates them when their turn comes.
+// Finds the boundaries and kinds of the operations of the NATS client protocol. The fabric
+// validates them when their turn comes.
 
 import { textAt } from "../../base/text.ts";
 import { ackPrefix } from "../../subjects/reserved.ts";
@@ -137,7 +138,8 @@ function kindOfRequest(bytes: Uint8Array, start: number, end: number): FrameKind
   if (pullAt <= start || !hasText(bytes, pullAt, pullInfix)) {
     return "request";
   }
-  // Only `$JS.API` and `$JS.<domain>.API` cannot be the beginning of an application's subject or key.
+  // Only `$JS.API` and `$JS.<domain>.API` cannot be the beginning of an application's subject or
+  // key.
   const apiAt = pullAt - ".API".length;
   const isApi =
     hasText(bytes, start, "$JS.") &&

@@ -1,6 +1,7 @@
-// Decides which acknowledgements, pulls and flow control replies do not count against a rate limit. Each delivery from a consumer
-// earns a few, and a client cannot forge such a delivery. A small reserve covers the rest: the pulls of an idle worker, and the
-// acknowledgements of messages that arrived on an earlier connection.
+// Decides which acknowledgements, pulls and flow control replies do not count against a rate limit.
+// Each delivery from a consumer earns a few, and a client cannot forge such a delivery. A small
+// reserve covers the rest: the pulls of an idle worker, and the acknowledgements of messages that
+// arrived on an earlier connection.
 
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";

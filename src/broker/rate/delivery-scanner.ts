@@ -1,4 +1,5 @@
-// Finds the acknowledgement subjects in the output to a NATS client, which the socket accepts in pieces of any size.
+// Finds the acknowledgement subjects in the output to a NATS client, which the socket accepts in
+// pieces of any size.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { textAt } from "../../base/text.ts";
@@ -45,7 +46,10 @@ export class DeliveryScanner {
     this.#skippedBytes = at - bytes.length;
   }
 
-  /** Returns the length of the payload that follows, with its line end. The reply subject is the fourth token. */
+  /**
+   * Returns the length of the payload that follows, with its line end. The reply subject is the
+   * fourth token.
+   */
   #readLine(bytes: Uint8Array, start: number, end: number): number {
     if (!hasText(bytes, start, "MSG ") && !hasText(bytes, start, "HMSG ")) {
       return 0;

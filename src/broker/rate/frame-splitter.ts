@@ -1,9 +1,12 @@
-// Splits chunks of input into spans: consecutive complete frames of one kind. Only a frame that crosses the end of a chunk is copied.
+// Splits chunks of input into spans: consecutive complete frames of one kind. Only a frame that
+// crosses the end of a chunk is copied.
 
 import type { FrameKind, Framing } from "./framing.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
-/** While the length of an incomplete frame is unknown, at least this much is added to it at a time. */
+/**
+ * While the length of an incomplete frame is unknown, at least this much is added to it at a time.
+ */
 const minStepBytes = 128;
 
 /** `messages` is the number of publishes in the span, and `size` the sum of their sizes. */
@@ -55,7 +58,10 @@ export class FrameSplitter {
     return end;
   }
 
-  /** Adds to the incomplete frame, and returns the position in the chunk up to which it has been used. */
+  /**
+   * Adds to the incomplete frame, and returns the position in the chunk up to which it has been
+   * used.
+   */
   #assemble(chunk: Uint8Array, start: number, onSpan: OnSpan): number {
     const kept = this.#partLength;
     const wanted = this.#wantedLength || 2 * kept + minStepBytes;

@@ -1,27 +1,42 @@
-// Stores the input of a rate-limited client in lanes, so that some kinds of frame can overtake others. Each lane is in order of
-// arrival, and the offsets of the spans give the order between lanes.
+// Stores the input of a rate-limited client in lanes, so that some kinds of frame can overtake
+// others. Each lane is in order of arrival, and the offsets of the spans give the order between
+// lanes.
 
 import { required } from "../../base/assert.ts";
 import { type FrameKind, type Framing, isForConsumer } from "./framing.ts";
 
-/** A throttled connection is read until its backlog has this size, while all backlogs use less than half of their limit. */
+/**
+ * A throttled connection is read until its backlog has this size, while all backlogs use less than
+ * half of their limit.
+ */
 export const maxReadAheadBytes: number = 8 * 1024 * 1024;
-/** The same above that half, and during an object upload, whose chunks should wait in the client, where they cannot time out. */
+/**
+ * The same above that half, and during an object upload, whose chunks should wait in the client,
+ * where they cannot time out.
+ */
 export const maxShortReadAheadBytes: number = 1024 * 1024;
-/** While all backlogs together have this size, a connection is read only up to `minReadAheadBytes`. */
+/**
+ * While all backlogs together have this size, a connection is read only up to `minReadAheadBytes`.
+ */
 export const maxTotalReadAheadBytes: number = 64 * 1024 * 1024;
 export const minReadAheadBytes: number = 16 * 1024;
-/** Beyond that size, this much is kept for tenants whose backlogs are short, so that another tenant's flood does not affect them. */
+/**
+ * Beyond that size, this much is kept for tenants whose backlogs are short, so that another
+ * tenant's flood does not affect them.
+ */
 export const maxReservedReadAheadBytes: number = 32 * 1024 * 1024;
 /**
- * A client of a consumer is read this many times as far. Its pulls wait in the additional part, so it receives no new messages, while
- * the acknowledgements of those that it has are still read.
+ * A client of a consumer is read this many times as far. Its pulls wait in the additional part, so
+ * it receives no new messages, while the acknowledgements of those that it has are still read.
  */
 const consumerFactor = 2;
 /** The memory that a span needs in addition to its bytes. */
 const spanOverheadBytes = 192;
 
-/** The total backlog size of a broker or a tenant. The tenant is the user if that user has a rate limit, and otherwise the account. */
+/**
+ * The total backlog size of a broker or a tenant. The tenant is the user if that user has a rate
+ * limit, and otherwise the account.
+ */
 export interface BacklogTotal {
   bytes: number;
 }
@@ -62,7 +77,10 @@ export class InputBacklog {
   readonly late: Lane = new Lane();
   readonly uploads: Lane = new Lane();
   readonly controls: Lane = new Lane();
-  /** The pulls that arrived while the backlog was long. Other pulls keep their order among the controls. */
+  /**
+   * The pulls that arrived while the backlog was long. Other pulls keep their order among the
+   * controls.
+   */
   readonly pulls: Lane = new Lane();
   readonly commands: Lane = new Lane();
   readonly pings: Lane = new Lane();
@@ -87,7 +105,10 @@ export class InputBacklog {
   /** While the ordered lane has spans before this offset, all input joins that lane. */
   #barrierEnd = 0;
   #usesConsumer = false;
-  /** How much of the earlier input must leave the backlog before the lane of pulls may overtake the rest. */
+  /**
+   * How much of the earlier input must leave the backlog before the lane of pulls may overtake the
+   * rest.
+   */
   #bytesBeforePulls = 0;
 
   constructor(total: BacklogTotal, framing: Framing) {
@@ -175,7 +196,10 @@ export class InputBacklog {
     this.#count(span.bytes.length + spanOverheadBytes, span.messages);
   }
 
-  /** Removes the lane's first span, or as many of its frames as fit these amounts. At least one must fit. */
+  /**
+   * Removes the lane's first span, or as many of its frames as fit these amounts. At least one must
+   * fit.
+   */
   take(
     lane: Lane,
     maxMessages: number = Number.POSITIVE_INFINITY,

@@ -1,5 +1,6 @@
-// Rejects the stream publishes of a backlog before their client gives up, so that it knows that they are not stored. Other requests
-// stay in the backlog, because core NATS has no error that a client would not take for the reply.
+// Rejects the stream publishes of a backlog before their client gives up, so that it knows that
+// they are not stored. Other requests stay in the backlog, because core NATS has no error that a
+// client would not take for the reply.
 
 import type { Destination } from "../../accounts/destinations.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -12,13 +13,19 @@ import { ObjectUploads } from "./object-uploads.ts";
 
 /** The official clients wait five seconds for the acknowledgement of a stream. */
 export const maxPublishWaitMillis = 4000;
-/** After these waits, the server begins to find out whether a request goes to a stream beyond a link. */
+/**
+ * After these waits, the server begins to find out whether a request goes to a stream beyond a
+ * link.
+ */
 const watchAfterMillis = 100;
 const examineAfterMillis = 1500;
 const minTraceMillis = 800;
 const examineBatchSize = 64;
 
-/** The error of a stream that is overloaded. Status 503 would make clients send the message again, out of order. */
+/**
+ * The error of a stream that is overloaded. Status 503 would make clients send the message again,
+ * out of order.
+ */
 const rejection =
   '{"error":{"code":429,"err_code":10167,"description":"too many requests: rate limit exceeded"},"stream":"","seq":0}';
 
@@ -62,7 +69,10 @@ export class LatePublishes {
     );
   }
 
-  /** Examines some waiting requests, or handles one that cannot succeed in time. Returns false if there is nothing to do. */
+  /**
+   * Examines some waiting requests, or handles one that cannot succeed in time. Returns false if
+   * there is nothing to do.
+   */
   step(nowMillis: number): boolean {
     const backlog = this.#backlog;
     if (backlog.requests.sinceMillis + examineAfterMillis <= nowMillis) {
@@ -112,7 +122,10 @@ export class LatePublishes {
     );
   }
 
-  /** A client also fails its uploads when it is disconnected, and purges their chunks on its next connection. */
+  /**
+   * A client also fails its uploads when it is disconnected, and purges their chunks on its next
+   * connection.
+   */
   #rejectsUpload(nowMillis: number): boolean {
     const lane = this.#backlog.uploads;
     if (lane.first === null) {
@@ -137,7 +150,10 @@ export class LatePublishes {
     );
   }
 
-  /** Sends the error to the client only, because its reply subject has not been checked. Returns false if it does not subscribe to that. */
+  /**
+   * Sends the error to the client only, because its reply subject has not been checked. Returns
+   * false if it does not subscribe to that.
+   */
   #reject({ reply }: PublishParts): boolean {
     const { fabric, onRejected } = this.#deps;
     const { connection } = this.#client;

@@ -1,4 +1,5 @@
-// Declares what the parts of a rate limit know about their client, and finds its subscription for a reply.
+// Declares what the parts of a rate limit know about their client, and finds its subscription for a
+// reply.
 
 import type { Account } from "../../accounts/account.ts";
 import { utf8Length } from "../../base/text.ts";

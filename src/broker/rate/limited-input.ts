@@ -1,5 +1,6 @@
-// Sits between a rate-limited connection and its decoder. It reads ahead into a backlog, and passes on whole frames: in order while
-// the limits allow, and otherwise those that may overtake the waiting messages. See docs/decisions/0057-rate-limits-read-ahead.md.
+// Sits between a rate-limited connection and its decoder. It reads ahead into a backlog, and passes
+// on whole frames: in order while the limits allow, and otherwise those that may overtake the
+// waiting messages. See docs/decisions/0057-rate-limits-read-ahead.md.
 
 import type { Account } from "../../accounts/account.ts";
 import { Timer } from "../../base/timer.ts";
@@ -126,7 +127,10 @@ export class LimitedInput implements Decoder, LimitedClient {
     former.#follower = this;
   }
 
-  /** Charges a message that is not a frame of the input. If it has to wait, suspends the connection instead and returns true. */
+  /**
+   * Charges a message that is not a frame of the input. If it has to wait, suspends the connection
+   * instead and returns true.
+   */
   suspendsFor(bytes: number): boolean {
     this.#hasSuspended = !this.throttle.admit(bytes);
     if (this.#hasSuspended) {
@@ -159,7 +163,10 @@ export class LimitedInput implements Decoder, LimitedClient {
     }
   }
 
-  /** Returning `rows` lets the connection route messages, and check its receivers and its time, before the next step. */
+  /**
+   * Returning `rows` lets the connection route messages, and check its receivers and its time,
+   * before the next step.
+   */
   #after(result: Outcome): Outcome {
     const { connection } = this;
     if (result === outcome.beforePublish) {
@@ -228,7 +235,10 @@ export class LimitedInput implements Decoder, LimitedClient {
     return this.#after(result);
   }
 
-  /** A pull needs the subscription to its inbox, and a PONG confirms the subscriptions, so neither overtakes a command. */
+  /**
+   * A pull needs the subscription to its inbox, and a PONG confirms the subscriptions, so neither
+   * overtakes a command.
+   */
   #takeOvertaking(nowMillis: number): Span | null {
     const { urgent, commands, pings } = this.#backlog;
     const control =
@@ -331,7 +341,9 @@ export class LimitedInput implements Decoder, LimitedClient {
 
   // --- closing
 
-  /** A connection that has not published yet is only suspended briefly, for example by its login. */
+  /**
+   * A connection that has not published yet is only suspended briefly, for example by its login.
+   */
   onDisconnected(): void {
     if (!this.isDisconnected && this.hasBacklog) {
       this.isDisconnected = true;

@@ -1,5 +1,6 @@
-// Finds out whether a throttled client's requests go to a stream beyond a link, whose configuration this server does not have. It
-// sends a trace-only message, and reads the response to one admitted request, because imports and link permissions can stop a trace.
+// Finds out whether a throttled client's requests go to a stream beyond a link, whose configuration
+// this server does not have. It sends a trace-only message, and reads the response to one admitted
+// request, because imports and link permissions can stop a trace.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Destination } from "../../accounts/destinations.ts";
@@ -39,7 +40,10 @@ export interface LinkedStreamsDeps {
   sendTrace(account: Account, subject: string, destination: string): void;
 }
 
-/** Stands for the subjects that match the same subscriptions of links. Each field is the time of its last event. */
+/**
+ * Stands for the subjects that match the same subscriptions of links. Each field is the time of its
+ * last event.
+ */
 class Target {
   tracedMillis: number = longAgo;
   watchedMillis: number = longAgo;
@@ -70,7 +74,10 @@ export class LinkedStreams {
     );
   }
 
-  /** Returns whether it sends a trace. It sends none if a recent response has settled the question, or if others would see the events. */
+  /**
+   * Returns whether it sends a trace. It sends none if a recent response has settled the question,
+   * or if others would see the events.
+   */
   trace(subject: string, nowMillis: number): boolean {
     const target = this.#targetOf(subject, nowMillis);
     if (

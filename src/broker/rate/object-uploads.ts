@@ -1,5 +1,6 @@
-// Keeps a failed object upload from replacing the object. Clients send the metadata without waiting for the acknowledgements of the
-// chunks, and purge the chunks if one has failed or timed out. Stored metadata would then refer to nothing.
+// Keeps a failed object upload from replacing the object. Clients send the metadata without waiting
+// for the acknowledgements of the chunks, and purge the chunks if one has failed or timed out.
+// Stored metadata would then refer to nothing.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { parseJsonObject } from "../../formats/json-fields.ts";
@@ -9,7 +10,9 @@ import type { PublishParts } from "./client-framing.ts";
 export const maxSocketBufferBytes: number = 12 * 1024 * 1024;
 /** A socket that has been read for this long without another pause had no input waiting. */
 const caughtUpMillis = 2000;
-/** The same if the backlog has run empty meanwhile, which a stall of the server does not explain. */
+/**
+ * The same if the backlog has run empty meanwhile, which a stall of the server does not explain.
+ */
 const emptiedMillis = 250;
 /** Pauses that are closer together are recorded as one. */
 const pauseStepBytes = 64 * 1024;
@@ -37,7 +40,10 @@ export class ObjectUploads {
     this.#resumedAtMillis = nowMillis;
   }
 
-  /** The earliest time at which the client may have sent the input that is read now, and so started its timeout. */
+  /**
+   * The earliest time at which the client may have sent the input that is read now, and so started
+   * its timeout.
+   */
   sentAtMillis(offset: number, nowMillis: number, hasBacklog: boolean): number {
     this.#forgetPauses(offset, nowMillis, hasBacklog ? caughtUpMillis : emptiedMillis);
     return this.#pauses[0]?.atMillis ?? nowMillis;
@@ -52,7 +58,10 @@ export class ObjectUploads {
     }
   }
 
-  /** A client purges chunks after their upload has ended. If it gave up early, the rest of that upload is still waiting. */
+  /**
+   * A client purges chunks after their upload has ended. If it gave up early, the rest of that
+   * upload is still waiting.
+   */
   onPurge({ body }: PublishParts, hasWaitingUploads: boolean): void {
     if (hasWaitingUploads) {
       this.fail(textField(body, "filter"));

@@ -1,5 +1,6 @@
-// Keeps consumers from redelivering a client's messages while its acknowledgements may be in input that the server does not read.
-// It finds the deliveries in the client's output, and reports progress on them, which also works for a consumer on another server.
+// Keeps consumers from redelivering a client's messages while its acknowledgements may be in input
+// that the server does not read. It finds the deliveries in the client's output, and reports
+// progress on them, which also works for a consumer on another server.
 
 import type { Account } from "../../accounts/account.ts";
 import { textAt } from "../../base/text.ts";
@@ -17,7 +18,10 @@ import type { LimitedClient } from "./limited-client.ts";
 export const maxOpenDeliveries = 16_384;
 /** A delivery is extended for at most this long, because its worker may have abandoned it. */
 export const maxExtensionMillis: number = 30 * 60 * 1000;
-/** The ack wait is not known here. These cover the default max_ack_pending with an ack wait of half a second. */
+/**
+ * The ack wait is not known here. These cover the default max_ack_pending with an ack wait of half
+ * a second.
+ */
 const progressMillis = 400;
 const progressBatchSize = 1000;
 const progress = "+WPI";

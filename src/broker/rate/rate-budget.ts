@@ -1,5 +1,6 @@
-// Implements one rate limit: a token bucket for messages, one for bytes, and the queue of the connections that wait for them. The
-// queue is fair: the connection that has used the least since the budget became scarce goes first (start-time fair queueing).
+// Implements one rate limit: a token bucket for messages, one for bytes, and the queue of the
+// connections that wait for them. The queue is fair: the connection that has used the least since
+// the budget became scarce goes first (start-time fair queueing).
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
@@ -9,13 +10,25 @@ import type { RateLimit, RateScope } from "../../config/options/rate-limit-optio
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** The shortest wait. At a high rate, a throttled connection publishes this much time's worth of messages at once. */
+/**
+ * The shortest wait. At a high rate, a throttled connection publishes this much time's worth of
+ * messages at once.
+ */
 export const minThrottleMillis = 2;
-/** How long a bucket may overfill while connections wait for it, so that a late timer or a small burst does not lower the rate. */
+/**
+ * How long a bucket may overfill while connections wait for it, so that a late timer or a small
+ * burst does not lower the rate.
+ */
 export const maxLateMillis = 100;
-/** The time's worth of the budget that all waiting connections together get before the first one has another turn. */
+/**
+ * The time's worth of the budget that all waiting connections together get before the first one has
+ * another turn.
+ */
 const roundMillis = 50;
-/** The free acknowledgements and pulls that no delivery accounts for. It is the default of `max_ack_pending`. */
+/**
+ * The free acknowledgements and pulls that no delivery accounts for. It is the default of
+ * `max_ack_pending`.
+ */
 export const maxReserveMessages = 1000;
 const reservePerSecond = 50;
 
@@ -29,11 +42,17 @@ export interface RateBudgetDeps {
 /** One connection's use of one budget. */
 export interface Share {
   readonly budget: RateBudget;
-  /** The virtual time up to which the connection has been served, in milliseconds' worth of the budget. */
+  /**
+   * The virtual time up to which the connection has been served, in milliseconds' worth of the
+   * budget.
+   */
   servedUntil: number;
   /** The size of the message that the connection is waiting to publish. */
   wantedBytes: number;
-  /** Whether it was placed before waiting connections because it had been idle, and has not been charged since. */
+  /**
+   * Whether it was placed before waiting connections because it had been idle, and has not been
+   * charged since.
+   */
   isOvertaking: boolean;
   /** Called when it is the connection's turn. It has then left the queue. */
   onTurn(): void;
@@ -91,7 +110,10 @@ export class RateBudget {
   readonly #queue: Share[] = [];
   /** The same connections, oldest first. */
   readonly #arrivals: Set<Share> = new Set();
-  /** What overtaking connections have used since the last promotion, in milliseconds' worth of the budget. */
+  /**
+   * What overtaking connections have used since the last promotion, in milliseconds' worth of the
+   * budget.
+   */
   #overtakenMillis = 0;
   /** The first in the queue, if it cannot be overtaken. */
   #promoted: Share | null = null;
@@ -100,7 +122,10 @@ export class RateBudget {
   #limit: RateLimit | null = null;
   #refilledMillis: number;
   #lastWaitMillis: number = Number.NEGATIVE_INFINITY;
-  /** The virtual time at which the latest turn began. A connection saves up no credit from before it. */
+  /**
+   * The virtual time at which the latest turn began. A connection saves up no credit from before
+   * it.
+   */
   #virtualMillis = 0;
   readonly #timer = new Timer();
   #isServing = false;
@@ -179,8 +204,9 @@ export class RateBudget {
   }
 
   /**
-   * Every new connection is idle, so a client that reconnects for each message would always be first. Therefore the oldest waiting
-   * connection is promoted when overtaking ones have used as much as its message needs.
+   * Every new connection is idle, so a client that reconnects for each message would always be
+   * first. Therefore the oldest waiting connection is promoted when overtaking ones have used as
+   * much as its message needs.
    */
   #onOvertaken(millis: number): void {
     const [oldest] = this.#arrivals;
@@ -201,7 +227,10 @@ export class RateBudget {
     return Math.max(this.#messages.millisOf(messages), this.#bytes.millisOf(bytes));
   }
 
-  /** Queues a connection that was not admitted. One that has been idle goes before the others of its virtual time. */
+  /**
+   * Queues a connection that was not admitted. One that has been idle goes before the others of its
+   * virtual time.
+   */
   enqueue(share: Share): void {
     const queue = this.#queue;
     const sortedAt = this.#isIdle(share)

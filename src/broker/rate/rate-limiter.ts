@@ -1,5 +1,6 @@
-// Decides which rate limits apply to each client, and keeps the budgets that the connections of a user or an account share. A
-// shared budget outlives its last connection until it has refilled, so reconnecting gains nothing.
+// Decides which rate limits apply to each client, and keeps the budgets that the connections of a
+// user or an account share. A shared budget outlives its last connection until it has refilled, so
+// reconnecting gains nothing.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Destination } from "../../accounts/destinations.ts";
@@ -25,7 +26,10 @@ import type { OpenDeliveriesDeps } from "./open-deliveries.ts";
 import { RateBudget, type RateBudgetDeps } from "./rate-budget.ts";
 import type { Throttle } from "./throttle.ts";
 
-/** A user cannot log in while this many of its disconnected clients have a backlog, or while these backlogs have this size. */
+/**
+ * A user cannot log in while this many of its disconnected clients have a backlog, or while these
+ * backlogs have this size.
+ */
 export const maxDisconnectedBacklogs = 1024;
 export const maxDisconnectedBacklogBytes: number = 20 * 1024 * 1024;
 /** The same limits apply to an account, multiplied by this. */
@@ -116,7 +120,10 @@ export class RateLimiter implements Disposable {
     };
   }
 
-  /** Applies the current limits to a client. `identity` is null if it may publish without having sent CONNECT. */
+  /**
+   * Applies the current limits to a client. `identity` is null if it may publish without having
+   * sent CONNECT.
+   */
   apply(connection: Connection, account: Account, identity: Identity | null): void {
     const former = connection.limited?.throttle.budgets ?? [];
     const budgets: RateBudget[] = [];
@@ -150,14 +157,20 @@ export class RateLimiter implements Disposable {
     return input;
   }
 
-  /** Removes the limits of a client that the server is about to disconnect, so that its backlog is published. */
+  /**
+   * Removes the limits of a client that the server is about to disconnect, so that its backlog is
+   * published.
+   */
   lift({ limited }: Connection): void {
     const budgets = limited?.throttle.budgets ?? [];
     limited?.setBudgets([]);
     this.#release(budgets);
   }
 
-  /** Disconnected clients do not count against connection limits, so their backlogs are limited for each user and account. */
+  /**
+   * Disconnected clients do not count against connection limits, so their backlogs are limited for
+   * each user and account.
+   */
   hasTooManyBacklogs(account: Account, identity: Identity): boolean {
     const backlogs = this.#disconnected.get(account);
     if (backlogs === undefined) {
@@ -178,7 +191,10 @@ export class RateLimiter implements Disposable {
     return isFull;
   }
 
-  /** Makes a connection's messages wait for the backlog that the same user has left under this client id, which keeps their order. */
+  /**
+   * Makes a connection's messages wait for the backlog that the same user has left under this
+   * client id, which keeps their order.
+   */
   continueAfterFormer({ limited }: Connection, clientId: string): void {
     if (limited === null) {
       return;
@@ -231,7 +247,10 @@ export class RateLimiter implements Disposable {
     }
   }
 
-  /** The most specific block that mentions the scope decides. The server's defaults must not slow down its operators. */
+  /**
+   * The most specific block that mentions the scope decides. The server's defaults must not slow
+   * down its operators.
+   */
   #limitOf(scope: RateScope, account: Account, identity: Identity | null): RateLimit | undefined {
     const own = identity?.limits?.rates?.[scope] ?? account.options.rateLimits?.[scope];
     const server = this.#deps.serverLimits();
@@ -296,7 +315,9 @@ function keyOf(scope: RateScope, account: Account, identity: Identity | null): s
   return JSON.stringify(scope === "account" ? [account.name] : [account.name, userKeyOf(identity)]);
 }
 
-/** Clients whose credentials were not checked count as one user, because they can claim any name. */
+/**
+ * Clients whose credentials were not checked count as one user, because they can claim any name.
+ */
 function userKeyOf(identity: Identity | null): string {
   if (identity === null || identity.proof === "none") {
     return "";

@@ -1,4 +1,5 @@
-// Admits the messages of one connection against its budgets, or queues the connection at the budget that is exhausted.
+// Admits the messages of one connection against its budgets, or queues the connection at the budget
+// that is exhausted.
 
 import type { RateScope } from "../../config/options/rate-limit-options.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -20,7 +21,10 @@ export interface ThrottleStatus {
 export class Throttle {
   /** The name of the connection's account. */
   account = "";
-  /** After `admit` has returned true: how much may be published now. It covers at least the admitted message. */
+  /**
+   * After `admit` has returned true: how much may be published now. It covers at least the admitted
+   * message.
+   */
   grantedMessages = 0;
   grantedBytes = 0;
   readonly #deps: ThrottleDeps;
@@ -60,7 +64,10 @@ export class Throttle {
     return this.#queued !== null || this.#lastWaitMillis >= millis;
   }
 
-  /** Replaces the budgets. Returns true if the connection was waiting for one that no longer applies; the caller resumes it. */
+  /**
+   * Replaces the budgets. Returns true if the connection was waiting for one that no longer
+   * applies; the caller resumes it.
+   */
   setBudgets(budgets: readonly RateBudget[]): boolean {
     const former = this.#shares;
     this.#shares = budgets.map(
@@ -75,7 +82,10 @@ export class Throttle {
     return true;
   }
 
-  /** Whether a message of this size may be published now. If not, `onTurn` is called when the caller should ask again. */
+  /**
+   * Whether a message of this size may be published now. If not, `onTurn` is called when the caller
+   * should ask again.
+   */
   admit(bytes: number): boolean {
     if (this.#queued !== null) {
       return false;
@@ -104,7 +114,10 @@ export class Throttle {
     }
   }
 
-  /** Charges one message to the reserve of every budget. Returns false, and charges nothing, if one of them is used up. */
+  /**
+   * Charges one message to the reserve of every budget. Returns false, and charges nothing, if one
+   * of them is used up.
+   */
   useReserve(): boolean {
     const isAvailable = this.#shares.every(({ budget }) => budget.hasReserve);
     for (const { budget } of isAvailable ? this.#shares : []) {

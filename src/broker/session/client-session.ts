@@ -1,5 +1,6 @@
-// Implements the client protocol for one connection: INFO, CONNECT, the SUBs that need a decision, and protocol errors. The
-// fabric handles publishing and delivery, and the session's Admission handles authentication and limits.
+// Implements the client protocol for one connection: INFO, CONNECT, the SUBs that need a decision,
+// and protocol errors. The fabric handles publishing and delivery, and the session's Admission
+// handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
@@ -64,7 +65,10 @@ export class ClientSession implements Client, AdmittedSession {
   /** The user that a rejected client claimed to be. */
   #refusedUser = "";
   #isOpenToAll: boolean;
-  /** The client accepts asynchronous INFO: its protocol version allows that, and it has been sent the first PONG. */
+  /**
+   * The client accepts asynchronous INFO: its protocol version allows that, and it has been sent
+   * the first PONG.
+   */
   #takesInfo = false;
   /** Whether the connection listeners were notified of this client. */
   #isAnnounced = false;
@@ -320,7 +324,9 @@ export class ClientSession implements Client, AdmittedSession {
     }
   }
 
-  /** Moves the client to the account of the identity. False means that the connection was closed. */
+  /**
+   * Moves the client to the account of the identity. False means that the connection was closed.
+   */
   #join(identity: Identity): boolean {
     const account = this.admission.admit(identity);
     if (account === null) {
@@ -428,7 +434,10 @@ export class ClientSession implements Client, AdmittedSession {
 
   // --- violations
 
-  /** Handles +OK, INFO and -ERR from a client. +OK is ignored, INFO must be valid JSON, and -ERR closes the connection. */
+  /**
+   * Handles +OK, INFO and -ERR from a client. +OK is ignored, INFO must be valid JSON, and -ERR
+   * closes the connection.
+   */
   #passOver(op: PendingOp): OpResult {
     const text = textOf(op, op.bodyStart, op.bodyLength).trim();
     if (text === "" || parseJsonObject(text).ok) {
@@ -513,7 +522,10 @@ function recheckSubscriptions(
   }
 }
 
-/** Whether an existing subscription must be re-created because its deny filter, which is fixed at creation, has changed. */
+/**
+ * Whether an existing subscription must be re-created because its deny filter, which is fixed at
+ * creation, has changed.
+ */
 function hasOtherDenials(
   permissions: Permissions,
   former: Permissions | undefined,
@@ -542,7 +554,10 @@ function revoke(
   );
 }
 
-/** Re-creates a subscription with a new deny filter. It keeps its count of delivered messages and its auto-unsubscribe limit. */
+/**
+ * Re-creates a subscription with a new deny filter. It keeps its count of delivered messages and
+ * its auto-unsubscribe limit.
+ */
 function replaceDenyFilter(
   deps: SessionDeps,
   subscription: SubscriptionDetail,

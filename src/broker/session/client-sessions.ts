@@ -1,5 +1,5 @@
-// Creates client sessions: it enforces max_connections, maintains their INFO lines, supplies their dependencies, and notifies
-// listeners of connects and disconnects.
+// Creates client sessions: it enforces max_connections, maintains their INFO lines, supplies their
+// dependencies, and notifies listeners of connects and disconnects.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { type Authenticator, type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
@@ -34,7 +34,10 @@ import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 /** The record of a closed connection omits its subscriptions if there were more than this. */
 const maxClosedSubscriptions = 10_000;
 
-/** The parts of the broker that sessions use. They are read on each use, because a reload replaces some of them. */
+/**
+ * The parts of the broker that sessions use. They are read on each use, because a reload replaces
+ * some of them.
+ */
 interface SessionBroker
   extends Pick<
     SessionDeps,
@@ -47,7 +50,10 @@ interface SessionBroker
 export interface ClientSessionsDeps extends Pick<Host, "clock" | "random" | "crypto"> {
   readonly log: Log;
   readonly accounts: AccountRegistry;
-  /** The INFO fields common to all clients. The broker derives auth_required, headers and max_payload. */
+  /**
+   * The INFO fields common to all clients. The broker derives auth_required, headers and
+   * max_payload.
+   */
   readonly serverInfo: ServerInfo;
   /** The TLS settings of the TCP client listener. */
   readonly security: TransportSecurity;

@@ -1,5 +1,5 @@
-// Defines what the broker requires of a client session in any protocol. A client counts towards its account and is subject to
-// client limits, reloads and lame duck mode.
+// Defines what the broker requires of a client session in any protocol. A client counts towards its
+// account and is subject to client limits, reloads and lame duck mode.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";

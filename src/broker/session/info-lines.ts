@@ -1,4 +1,5 @@
-// Builds the INFO lines for clients. The common part is encoded once, and only the per-connection fields are inserted.
+// Builds the INFO lines for clients. The common part is encoded once, and only the per-connection
+// fields are inserted.
 
 import { utf8Bytes } from "../../base/text.ts";
 import { infoJson, type ServerInfo } from "../../protocol/server-info.ts";
@@ -10,7 +11,8 @@ export interface PersonalInfo {
   readonly clientIp: string;
   readonly nonce: string;
   /**
-   * The advertised TLS state: "configured" as for all clients, "required" after a handshake, "none" if the transport has no TLS.
+   * The advertised TLS state: "configured" as for all clients, "required" after a handshake, "none"
+   * if the transport has no TLS.
    */
   readonly tls: "configured" | "required" | "none";
 }
@@ -55,7 +57,10 @@ export class InfoLines {
   #isAuthAnnounced: boolean;
   readonly #templates: Map<string, InfoTemplate> = new Map();
 
-  /** A server that takes clients without CONNECT does not announce auth_required in the greeting, only later. */
+  /**
+   * A server that takes clients without CONNECT does not announce auth_required in the greeting,
+   * only later.
+   */
   constructor(info: ServerInfo, isAuthAnnounced: boolean) {
     this.#info = info;
     this.#isAuthAnnounced = isAuthAnnounced;
@@ -95,7 +100,10 @@ export class InfoLines {
     return this.#line(`update ${maxPayload}`, personal, () => this.#later(maxPayload));
   }
 
-  /** Asks the client to reconnect elsewhere. The addresses of other servers come from the ServerInfo supplied by the caller. */
+  /**
+   * Asks the client to reconnect elsewhere. The addresses of other servers come from the ServerInfo
+   * supplied by the caller.
+   */
   lameDuck(personal: PersonalInfo, maxPayload: number): Uint8Array {
     return this.#line(`lameDuck ${maxPayload}`, personal, () => ({
       ...this.#later(maxPayload),

@@ -1,4 +1,5 @@
-// Gives the message ids of a confined user a prefix, so that a stream never takes another user's message for a duplicate of them.
+// Gives the message ids of a confined user a prefix, so that a stream never takes another user's
+// message for a duplicate of them.
 
 import { type Identity, isUnnamed, userKeyOf } from "../../auth/identity.ts";
 import { digestToken } from "../../base/ids.ts";
@@ -49,8 +50,9 @@ export class MessageIdScopes {
 }
 
 /**
- * An auth callout need not give its users distinct names, but users with separate data have different permissions. The subscriptions
- * of a named user are left out, because its inbox may change with each login.
+ * An auth callout need not give its users distinct names, but users with separate data have
+ * different permissions. The subscriptions of a named user are left out, because its inbox may
+ * change with each login.
  */
 function scopeOf(identity: Identity): readonly unknown[] {
   const { account, permissions, token } = identity;

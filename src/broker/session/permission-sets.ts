@@ -1,5 +1,5 @@
-// Shares compiled permissions, and their counterpart in the fabric, among all users with identical permissions. Sets are
-// reference-counted and closed when no longer used.
+// Shares compiled permissions, and their counterpart in the fabric, among all users with identical
+// permissions. Sets are reference-counted and closed when no longer used.
 
 import { Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
@@ -69,7 +69,10 @@ export class PermissionSets {
     }
   }
 
-  /** The JSON is a usable key because one decoder creates all options, so their fields are in the same order. */
+  /**
+   * The JSON is a usable key because one decoder creates all options, so their fields are in the
+   * same order.
+   */
   #contentOf(options: PermissionOptions): string {
     const content = this.#contents.get(options) ?? JSON.stringify(options);
     this.#contents.set(options, content);

@@ -1,5 +1,6 @@
-// Logs a protocol trace of one connection, one line per operation. It parses the bytes separately, so the fast path is
-// unaffected. Secrets in CONNECT are redacted, and input that it cannot parse is skipped.
+// Logs a protocol trace of one connection, one line per operation. It parses the bytes separately,
+// so the fast path is unaffected. Secrets in CONNECT are redacted, and input that it cannot parse
+// is skipped.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { goQuoteBytes } from "../../formats/go-quote.ts";
@@ -178,7 +179,10 @@ function opOf(line: string): { readonly verb: string; readonly argument: string 
   return { verb: verb.toUpperCase(), argument };
 }
 
-/** Reads the lengths from the last one or two fields. An invalid number closes the connection anyway. */
+/**
+ * Reads the lengths from the last one or two fields. An invalid number closes the connection
+ * anyway.
+ */
 function announced(argument: string, hasHeaders: boolean): Announced | null {
   const fields = argument.split(/[ \t]+/).filter((field) => field !== "");
   const length = Number(fields.at(-1));

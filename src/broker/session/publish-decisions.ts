@@ -1,5 +1,5 @@
-// Completes the publishes that the fabric passes to a client's session: denied, mapped, inspected, traced and oversized ones.
-// Clients of every protocol share this code.
+// Completes the publishes that the fabric passes to a client's session: denied, mapped, inspected,
+// traced and oversized ones. Clients of every protocol share this code.
 
 import { unreachable } from "../../base/assert.ts";
 import { loggable } from "../../base/loggable.ts";
@@ -29,7 +29,10 @@ export function textOf(op: PendingOp, start: number, length: number): string {
   return textAt(op.bytes, start, length);
 }
 
-/** Returns the subject after mappings, which is "" if the message was dropped, or null if it was denied. */
+/**
+ * Returns the subject after mappings, which is "" if the message was dropped, or null if it was
+ * denied.
+ */
 export function decidePublish(deps: SessionDeps, session: Publisher, op: PendingOp): string | null {
   switch (op.kind) {
     case opKind.publishDenied:
@@ -144,7 +147,10 @@ function publishAllowed(
   return deps.traces.publish(session, op, { subject, headers }, refusalsOf(deps, session));
 }
 
-/** Returns undefined if the headers stay as they are. MQTT scopes ids earlier, because it also stores and repeats messages. */
+/**
+ * Returns undefined if the headers stay as they are. MQTT scopes ids earlier, because it also
+ * stores and repeats messages.
+ */
 function scopedHeaders(
   deps: SessionDeps,
   session: Publisher,
@@ -178,7 +184,10 @@ function inspect(
   });
 }
 
-/** Sends the message trace, if one was requested, for an oversized publish with headers before the connection is closed. */
+/**
+ * Sends the message trace, if one was requested, for an oversized publish with headers before the
+ * connection is closed.
+ */
 export function traceTooLarge(deps: SessionDeps, session: Publisher, op: PendingOp): void {
   if (op.headerLength > 0) {
     const size = Number(announcedSize(op));

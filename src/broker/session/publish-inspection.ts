@@ -1,5 +1,5 @@
-// Decides whether a restricted user's publish would make the server write where the user may not. The reply subject is checked
-// here. JetStream provides the inspector for its headers and requests.
+// Decides whether a restricted user's publish would make the server write where the user may not.
+// The reply subject is checked here. JetStream provides the inspector for its headers and requests.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
@@ -28,7 +28,10 @@ export type Inspection =
       readonly restriction?: Restriction;
     };
 
-/** Marks a restricted user's message for the servers beyond a leaf node link, which check it again if they redirect it. */
+/**
+ * Marks a restricted user's message for the servers beyond a leaf node link, which check it again
+ * if they redirect it.
+ */
 export const restrictionHeader = "Midge-Restricted";
 export type Restriction = "confined" | "permissions";
 

@@ -1,5 +1,5 @@
-// Describes the client or leaf node that owns a slot, for account imports. Each connection has one immutable record, which is
-// re-created only when it changes.
+// Describes the client or leaf node that owns a slot, for account imports. Each connection has one
+// immutable record, which is re-created only when it changes.
 
 import type { Identity } from "../../auth/identity.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";

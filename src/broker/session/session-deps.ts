@@ -1,4 +1,5 @@
-// Declares the dependencies that client sessions share. Sessions read them at every use, because a reload replaces most of them.
+// Declares the dependencies that client sessions share. Sessions read them at every use, because a
+// reload replaces most of them.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
@@ -53,7 +54,10 @@ export interface BrokerLimits extends LimitOptions {
   readonly maxTracedMessageLength: number;
 }
 
-/** The default limit for CONNECT where it may carry a JWT, an ML-DSA key or a token for an auth callout. */
+/**
+ * The default limit for CONNECT where it may carry a JWT, an ML-DSA key or a token for an auth
+ * callout.
+ */
 const maxConnectLineWithJwt = 64 * 1024;
 
 function hasPostQuantumKeys({ authorization, accounts, trustedProxies }: Options): boolean {
@@ -103,7 +107,10 @@ export interface SessionDeps {
   readonly crypto: Pick<Crypto, "sha256">;
   readonly messageIds: MessageIdScopes;
   inspect(account: Account, permissions: Permissions, publish: InspectedPublish): Inspection;
-  /** A NATS client's opKind.traced publish was delivered under this subject. It may have a header that asks for more. */
+  /**
+   * A NATS client's opKind.traced publish was delivered under this subject. It may have a header
+   * that asks for more.
+   */
   onHeaderPublish(account: Account, subject: string, op: PendingOp): void;
   onConnected(session: Client): void;
   onAuthenticationFailed(session: Client, reason: string, refusal?: AuthRefusal): void;

@@ -1,4 +1,5 @@
-// Decides which subjects a client of any protocol may subscribe to, and which messages its subscriptions must filter out.
+// Decides which subjects a client of any protocol may subscribe to, and which messages its
+// subscriptions must filter out.
 
 import type { Account } from "../../accounts/account.ts";
 import { type Permissions, withDenied } from "../../accounts/permissions.ts";
@@ -22,7 +23,10 @@ type SubscribingClient = Client & {
   readonly admission: Admission;
 };
 
-/** Raft frames travel in the system account and contain the messages of every account, so its clients may not receive them. */
+/**
+ * Raft frames travel in the system account and contain the messages of every account, so its
+ * clients may not receive them.
+ */
 export function acquirePermissions(
   deps: SessionDeps,
   account: Account,

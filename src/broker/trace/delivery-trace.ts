@@ -1,5 +1,5 @@
-// Records the deliveries of one traced message by comparing the matching subscriptions before and after it is sent. For a
-// trace-only message it records the subscriptions that would receive it.
+// Records the deliveries of one traced message by comparing the matching subscriptions before and
+// after it is sent. For a trace-only message it records the subscriptions that would receive it.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Random } from "../../ports/random.ts";
@@ -47,7 +47,10 @@ export interface TraceDeps {
   readonly random: Random;
   receiverAt(slot: SlotIndex): TracedReceiver | null;
   linkAt(slot: SlotIndex): Link | null;
-  /** Returns the import that a shadow subscription in this account belongs to, or null if it no longer exists. */
+  /**
+   * Returns the import that a shadow subscription in this account belongs to, or null if it no
+   * longer exists.
+   */
   shadowOf(detail: SubscriptionDetail, exporter: Account): ShadowSpec | null;
   /** Returns the subscriber that stores messages for this subscription, or null. */
   internalReceiverAt(subscription: SubscriptionRef): Subscriber | null;
@@ -141,7 +144,10 @@ export class DeliveryTrace implements ImportTrace {
     };
   }
 
-  /** Other servers publish their traces in the account that the message entered, so those are routed back like responses. */
+  /**
+   * Other servers publish their traces in the account that the message entered, so those are routed
+   * back like responses.
+   */
   #destinationAfter({ account, to, answersTo }: TracedStep): string {
     const { here, linked } = this.#listening({ account, subject: to, groups: null });
     const isForwarded =
@@ -241,8 +247,9 @@ export class DeliveryTrace implements ImportTrace {
   // --- trace-only messages
 
   /**
-   * Records the subscribers that would receive the message, and returns whether there are any. Other servers report their own.
-   * `send`, if given, replaces the default way of publishing the message to them.
+   * Records the subscribers that would receive the message, and returns whether there are any.
+   * Other servers report their own. `send`, if given, replaces the default way of publishing the
+   * message to them.
    */
   survey(published: Published, send?: () => number): boolean {
     return this.#survey({ ...published, isImported: false, passed: [] }, send);
@@ -338,8 +345,9 @@ export class DeliveryTrace implements ImportTrace {
   }
 
   /**
-   * Returns the subject under which this subscription would see the message. Null if the trace ends before it, because the
-   * subscription no longer exists or belongs to an account that traces may not enter.
+   * Returns the subject under which this subscription would see the message. Null if the trace ends
+   * before it, because the subscription no longer exists or belongs to an account that traces may
+   * not enter.
    */
   #export(leg: Leg, detail: SubscriptionDetail): string | null {
     if (!detail.isShadow) {
@@ -355,7 +363,10 @@ export class DeliveryTrace implements ImportTrace {
     return shadowSpec.allowsTrace ? deliveredSubject : null;
   }
 
-  /** Returns the reason why the subscription does not receive the message under the subject `deliveredSubject`, or null. */
+  /**
+   * Returns the reason why the subscription does not receive the message under the subject
+   * `deliveredSubject`, or null.
+   */
   #refusal({ slot, queue }: SubscriptionDetail, deliveredSubject: string): Undelivered | null {
     const receiver = this.#deps.receiverAt(slot);
     if (receiver === null) {

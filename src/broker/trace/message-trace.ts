@@ -1,5 +1,6 @@
-// Implements message path tracing (ADR-41): it decides which publishes are traced and sends each trace to its destination. The
-// message is delivered as usual unless it is trace-only. DeliveryTrace records the deliveries.
+// Implements message path tracing (ADR-41): it decides which publishes are traced and sends each
+// trace to its destination. The message is delivered as usual unless it is trace-only.
+// DeliveryTrace records the deliveries.
 
 import type { Account } from "../../accounts/account.ts";
 import { textAt, utf8Bytes } from "../../base/text.ts";
@@ -71,7 +72,10 @@ export interface Arrival {
 
 interface Sender {
   readonly account: Account;
-  /** Whether this is the first server, which makes the sampling decision for traceparent headers. False for links. */
+  /**
+   * Whether this is the first server, which makes the sampling decision for traceparent headers.
+   * False for links.
+   */
   readonly isFirst: boolean;
   mayPublish(subject: string): boolean;
 }
@@ -113,8 +117,9 @@ export class MessageTraces {
   }
 
   /**
-   * Performs a client's opKind.traced publish, whether or not it ends up being traced. Returns the subject under which it was
-   * delivered, "" if it was not to be delivered, or null if it was denied.
+   * Performs a client's opKind.traced publish, whether or not it ends up being traced. Returns the
+   * subject under which it was delivered, "" if it was not to be delivered, or null if it was
+   * denied.
    */
   publish(
     session: PublishingClient,
@@ -208,7 +213,10 @@ export class MessageTraces {
     this.#send(account, validated, record, limits);
   }
 
-  /** Sends a trace-only message for the server itself. Only the other servers on its path send their traces to `destination`. */
+  /**
+   * Sends a trace-only message for the server itself. Only the other servers on its path send their
+   * traces to `destination`.
+   */
   survey(account: Account, subject: string, destination: string): void {
     const headers = headerBlock([
       [traceDestination, destination],

@@ -1,11 +1,14 @@
-// Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides whether to grant the request.
+// Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides
+// whether to grant the request.
 
 import { textOfBytes } from "../../base/text.ts";
 import { trim } from "../../base/trim.ts";
 import { sortedMap } from "../../formats/go-json.ts";
 
 export const traceDestination = "Nats-Trace-Dest";
-/** The destination value that disables tracing here and on later hops. It is not a valid subject. */
+/**
+ * The destination value that disables tracing here and on later hops. It is not a valid subject.
+ */
 export const tracingDisabled = "trace disabled";
 
 const versionLine = "NATS/1.0\r\n";
@@ -22,7 +25,10 @@ const flagBits = /^\+?([0-9a-f]{1,2})$/i;
 const largestFlags = 0x7f;
 
 export interface TraceRequest {
-  /** Null if a traceparent header triggered the trace, in which case the account's destination applies. */
+  /**
+   * Null if a traceparent header triggered the trace, in which case the account's destination
+   * applies.
+   */
   readonly destination: string | null;
   /** The message itself is not to be delivered. */
   readonly isOnly: boolean;
@@ -55,7 +61,10 @@ export function readTraceRequest(block: Uint8Array): TraceRequest | null {
   };
 }
 
-/** A line without a colon becomes part of the next key. A line with an empty key or value is skipped. */
+/**
+ * A line without a colon becomes part of the next key. A line with an empty key or value is
+ * skipped.
+ */
 function linesOf(block: string): Lines {
   const lines: (readonly [string, string])[] = [];
   let at = block.startsWith(versionLine) ? versionLine.length : block.length;
@@ -94,7 +103,8 @@ function firstOf(lines: Lines, wanted: string): string {
 }
 
 /**
- * The format is version-trace-parent-flags, and the lowest flag bit means sampled. nats-server parses the flags as a signed byte.
+ * The format is version-trace-parent-flags, and the lowest flag bit means sampled. nats-server
+ * parses the flags as a signed byte.
  */
 function isSampledElsewhere([key, value]: Lines[number]): boolean {
   if (!traceParent.test(key)) {

@@ -6,7 +6,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { KeptTrace } from "../subscriber.ts";
 import type { TraceRequest } from "./trace-headers.ts";
 
-/** The reasons why a subscriber did not receive the message, with the same wording as nats-server. */
+/**
+ * The reasons why a subscriber did not receive the message, with the same wording as nats-server.
+ */
 export const undelivered = {
   noEcho: "Not delivered because of no echo",
   denied: "Not delivered because subscription denies this subject",
@@ -97,7 +99,10 @@ export class TraceRecord {
     return hop === "" || this.#origin.kind === connectionKind.client ? "" : `${hop}.`;
   }
 
-  /** Records that the message was sent over the next link. `error` is "" or describes the problem there. */
+  /**
+   * Records that the message was sent over the next link. `error` is "" or describes the problem
+   * there.
+   */
   linked({ kind, cid, name, account }: TracedConnection, error: string): void {
     this.#hops += 1;
     this.#add("eg", {

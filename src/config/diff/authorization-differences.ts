@@ -1,5 +1,5 @@
-// Determines whether the accounts and users of two configurations differ, ignoring their order. It works incrementally because
-// there may be very many.
+// Determines whether the accounts and users of two configurations differ, ignoring their order. It
+// works incrementally because there may be very many.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
 import type { AccountOptions, Options } from "../options/options.ts";
@@ -37,7 +37,9 @@ export function* authorizationDifferences(
   };
 }
 
-/** Collects the users of `options`, skipping accounts whose user list is the same object in `other`. */
+/**
+ * Collects the users of `options`, skipping accounts whose user list is the same object in `other`.
+ */
 function* usersNotIn(options: Options, other: Options): Gradual<Record<Kind, BoundUser[]>> {
   const known = yield* mapBy(other.accounts, ({ name }) => name);
   const found: Record<Kind, BoundUser[]> = { byKey: [], byName: [] };

@@ -1,5 +1,6 @@
-// Compares the running options with reloaded ones. It lists the changes that a reload can apply, and those that need a restart
-// and therefore make the whole reload fail. The caller applies the changes.
+// Compares the running options with reloaded ones. It lists the changes that a reload can apply,
+// and those that need a restart and therefore make the whole reload fail. The caller applies the
+// changes.
 
 import { atOnce } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
@@ -20,7 +21,10 @@ import { type JetStreamChange, jetStreamChanges, jetStreamRefusals } from "./jet
 import { type LinkChange, linkChanges } from "./link-changes.ts";
 import { sameValue } from "./same-value.ts";
 
-/** The new values are in the new options. A change includes the old value only if that is needed to apply it. */
+/**
+ * The new values are in the new options. A change includes the old value only if that is needed to
+ * apply it.
+ */
 export type ConfigChange = JetStreamChange | LinkChange | OwnChange;
 
 type OwnChange = {
@@ -67,13 +71,17 @@ type SimpleKind =
 
 export interface ConfigChanges {
   readonly changes: readonly ConfigChange[];
-  /** One message for each change that needs a restart. If there are any, no change may be applied. */
+  /**
+   * One message for each change that needs a restart. If there are any, no change may be applied.
+   */
   readonly unsupported: readonly string[];
 }
 
 const defaultSystemAccount = "$SYS";
 
-/** Pass `differences` if it has already been computed, because computing it can take a long time. */
+/**
+ * Pass `differences` if it has already been computed, because computing it can take a long time.
+ */
 export function changesBetween(
   old: Options,
   next: Options,
@@ -248,7 +256,8 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   if (!sameValue(old.httpAuth, next.httpAuth)) {
     changes.push({ kind: "http-auth", text: "Reloaded: http_auth" });
   }
-  // If there is a cluster block, a new name also affects routes, so link-changes.ts reports it instead.
+  // If there is a cluster block, a new name also affects routes, so link-changes.ts reports it
+  // instead.
   if (old.clusterName !== next.clusterName && next.cluster === null) {
     changes.push({ kind: "cluster-name", text: "Reloaded: cluster" });
   }
@@ -275,13 +284,18 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   return changes;
 }
 
-/** Returns the operator mode options without the operators and without the TLS block's location in the file. */
+/**
+ * Returns the operator mode options without the operators and without the TLS block's location in
+ * the file.
+ */
 function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | null {
   const tls = mode?.resolverTls ?? null;
   return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, location: null } };
 }
 
-/** Lists the options that cannot be reloaded, with the names and in the order that nats-server uses. */
+/**
+ * Lists the options that cannot be reloaded, with the names and in the order that nats-server uses.
+ */
 function fixedOptions(options: Options): readonly (readonly [string, unknown])[] {
   return [
     ["ServerName", options.serverName ?? ""],
@@ -330,7 +344,10 @@ function isFreePort(name: string, next: Options): boolean {
   return name === "Port" && next.client.port === 0;
 }
 
-/** Reports changes to blocks that cannot be reloaded. Their values are omitted because they may contain secrets. */
+/**
+ * Reports changes to blocks that cannot be reloaded. Their values are omitted because they may
+ * contain secrets.
+ */
 function blocksThatStay(old: Options, next: Options): readonly string[] {
   const fixed = operatorModeOptions(old.operatorMode).flatMap(([name, before], at) => {
     const after = operatorModeOptions(next.operatorMode)[at]?.[1];
@@ -353,7 +370,8 @@ function operatorModeOptions(
   mode: OperatorModeOptions | null,
 ): readonly (readonly [string, unknown])[] {
   return [
-    // Compare only the count. The code that decodes operator JWTs checks that new ones just renew the same operators.
+    // Compare only the count. The code that decodes operator JWTs checks that new ones just renew
+    // the same operators.
     ["TrustedOperators", mode?.operators.length ?? 0],
     ["TrustedKeys", mode?.trustedKeys ?? []],
     // The URL of an account server may change.
@@ -366,7 +384,10 @@ function withoutTls(websocket: WebsocketOptions | null): ListenOptions | null {
   return websocket && { ...websocket, ...{ tls: websocket.tls !== null } };
 }
 
-/** The MQTT settings that a reload may change. Except for those about queues, they apply to new connections. */
+/**
+ * The MQTT settings that a reload may change. Except for those about queues, they apply to new
+ * connections.
+ */
 const mqttSettings = [
   ["ackWaitMillis", "ack_wait", formatDuration],
   ["maxAckPending", "max_ack_pending", String],
@@ -458,8 +479,8 @@ function formatSetting(value: unknown): string {
 }
 
 /**
- * Returns the log lines for client TLS. Certificates are re-read on every reload, so a change is always reported when TLS is
- * configured.
+ * Returns the log lines for client TLS. Certificates are re-read on every reload, so a change is
+ * always reported when TLS is configured.
  */
 function tlsChangeTexts(old: Options, next: Options): readonly string[] {
   const before = old.tls ?? defaultTlsOptions;

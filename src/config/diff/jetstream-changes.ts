@@ -1,5 +1,5 @@
-// Compares the running JetStream options with reloaded ones, and lists the changes that a reload can apply and those that it must
-// reject. The messages contain no secrets.
+// Compares the running JetStream options with reloaded ones, and lists the changes that a reload
+// can apply and those that it must reject. The messages contain no secrets.
 
 import type { JetStreamOptions } from "../options/options.ts";
 import { bucketUrlOf } from "../options/tiered-storage-options.ts";

@@ -1,5 +1,6 @@
-// Compares the cluster, gateway and leaf node options for a reload, and lists the changes that can be applied and those that need
-// a restart. Certificate files are re-read on every reload, whether or not the configuration has changed.
+// Compares the cluster, gateway and leaf node options for a reload, and lists the changes that can
+// be applied and those that need a restart. Certificate files are re-read on every reload, whether
+// or not the configuration has changed.
 
 import { pushAll } from "../../base/lists.ts";
 import type { ClusterOptions } from "../options/cluster-options.ts";
@@ -120,7 +121,10 @@ function leafnodeChanges(
   };
 }
 
-/** Returns the leaf node options that cannot be reloaded. Users are keyed by name, so their order is ignored. */
+/**
+ * Returns the leaf node options that cannot be reloaded. Users are keyed by name, so their order is
+ * ignored.
+ */
 function fixedLeafnodeOptions(leafnodes: LeafnodeOptions): Readonly<Record<string, unknown>> {
   const { authorization, tls, compression: _, ...rest } = leafnodes;
   const users = authorization?.users ?? [];
@@ -211,7 +215,10 @@ function gatewayChanges({ gateway: before }: Options, { gateway: after }: Option
   };
 }
 
-/** Describes a change of the listen address, or returns null. If any free port is requested, the current one satisfies it. */
+/**
+ * Describes a change of the listen address, or returns null. If any free port is requested, the
+ * current one satisfies it.
+ */
 function addressChange(before: ListenOptions | null, after: ListenOptions | null): string | null {
   const [old, next] = [before, after].map((listen) => listen?.port ?? "none");
   if (before !== null && after !== null && before.host !== after.host) {

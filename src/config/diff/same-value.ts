@@ -1,4 +1,5 @@
-// Compares plain data (primitives, arrays and records) for deep equality, ignoring the order of keys.
+// Compares plain data (primitives, arrays and records) for deep equality, ignoring the order of
+// keys.
 
 type Fields = Readonly<Record<string, unknown>>;
 

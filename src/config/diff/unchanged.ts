@@ -1,5 +1,6 @@
-// Replaces the unchanged accounts and users of new options with the objects from the old options. Later comparisons can then use
-// object identity, which is fast even with very many accounts and users.
+// Replaces the unchanged accounts and users of new options with the objects from the old options.
+// Later comparisons can then use object identity, which is fast even with very many accounts and
+// users.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
 import type { AccountOptions, Options } from "../options/options.ts";

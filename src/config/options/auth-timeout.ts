@@ -13,7 +13,10 @@ export function authTimeoutMillis({
   return loginTimeoutMillis(authorization.timeoutMillis, tls);
 }
 
-/** Returns the configured timeout. If that is 0 (not set), returns a default that includes the TLS handshake timeout. */
+/**
+ * Returns the configured timeout. If that is 0 (not set), returns a default that includes the TLS
+ * handshake timeout.
+ */
 export function loginTimeoutMillis(givenMillis: number, tls: TlsOptions | null): number {
   return (
     givenMillis || (tls === null ? defaultMillis : tlsTimeoutMillis(tls) + afterHandshakeMillis)

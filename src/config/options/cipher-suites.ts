@@ -1,4 +1,5 @@
-// Maps the cipher suite and curve names used in configurations to OpenSSL names. Null marks those that this runtime lacks.
+// Maps the cipher suite and curve names used in configurations to OpenSSL names. Null marks those
+// that this runtime lacks.
 
 interface CipherSuite {
   readonly openssl: string | null;

@@ -1,4 +1,5 @@
-// Lists the `feature_flags` that nats-server knows, and describes those of a configuration for the log and for monitoring.
+// Lists the `feature_flags` that nats-server knows, and describes those of a configuration for the
+// log and for monitoring.
 
 /** The known flags and their default values. */
 export const knownFeatureFlags: Readonly<Record<string, boolean>> = {
@@ -32,8 +33,9 @@ function choiceOf(name: string, isOn: boolean): string {
 }
 
 /**
- * Lists the feature flags reported by monitoring endpoints and events: those of nats-server, with its defaults. `js_ack_fc_v2`
- * takes effect in src/server/jetstream-settings.ts; the others only concern nats-server's internals. Unknown flags are omitted.
+ * Lists the feature flags reported by monitoring endpoints and events: those of nats-server, with
+ * its defaults. `js_ack_fc_v2` takes effect in src/server/jetstream-settings.ts; the others only
+ * concern nats-server's internals. Unknown flags are omitted.
  */
 export function reportedFeatureFlags(
   configured: Readonly<Record<string, boolean>>,

@@ -1,4 +1,5 @@
-// Defines the options of the gateway block, which connects this cluster to the others in a supercluster.
+// Defines the options of the gateway block, which connects this cluster to the others in a
+// supercluster.
 
 import {
   type DialTlsOptions,

@@ -1,4 +1,5 @@
-// Defines the options of the leafnodes block: which leaf nodes may connect, and the remotes (hubs) that this server dials.
+// Defines the options of the leafnodes block: which leaf nodes may connect, and the remotes (hubs)
+// that this server dials.
 
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote, goQuoteAll } from "../../formats/go-quote.ts";
@@ -61,7 +62,9 @@ export interface LeafnodeRemote {
   readonly migrateDelayMillis: number;
   /** Do not advertise the subscription interest of other leaf nodes to this remote. */
   readonly isLocalIsolated: boolean;
-  /** Ask the remote not to advertise the subscription interest of other leaf nodes to this server. */
+  /**
+   * Ask the remote not to advertise the subscription interest of other leaf nodes to this server.
+   */
   readonly requestsIsolation: boolean;
   readonly isDisabled: boolean;
   /** Dial only `urls`, and not the addresses that the hub advertises. */
@@ -99,7 +102,10 @@ export interface LeafnodeOptions extends LinkOptions {
     readonly user: LeafnodeUser | null;
     readonly users: readonly LeafnodeUser[];
   } | null;
-  /** An `account` without a user: leaf nodes join it if the server requires no credentials. Null is the global account. */
+  /**
+   * An `account` without a user: leaf nodes join it if the server requires no credentials. Null is
+   * the global account.
+   */
   readonly openAccount: string | null;
   readonly tls: TlsOptions | null;
   readonly noAdvertise: boolean;

@@ -1,4 +1,5 @@
-// Defines the options shared by routes, gateways and leaf nodes: URLs, credentials, TLS and compression.
+// Defines the options shared by routes, gateways and leaf nodes: URLs, credentials, TLS and
+// compression.
 
 import type { ListenOptions } from "./listen-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
@@ -11,7 +12,10 @@ export interface LinkUrl {
   readonly port: number;
   readonly user: string;
   readonly password: string;
-  /** The path of a WebSocket URL without surrounding slashes, for use with a reverse proxy. It is prepended to /leafnode. */
+  /**
+   * The path of a WebSocket URL without surrounding slashes, for use with a reverse proxy. It is
+   * prepended to /leafnode.
+   */
   readonly path?: string;
 }
 
@@ -40,8 +44,8 @@ export type CompressionMode =
 export interface CompressionOptions {
   readonly mode: CompressionMode;
   /**
-   * For s2_auto, the highest round-trip times for no, fast and better compression; beyond the last, best is used. A threshold of
-   * 0 skips that level.
+   * For s2_auto, the highest round-trip times for no, fast and better compression; beyond the last,
+   * best is used. A threshold of 0 skips that level.
    */
   readonly thresholdsMillis: readonly number[];
 }
@@ -56,7 +60,10 @@ export interface LinkOptions {
   readonly authTimeoutMillis: number;
   /** The "host:port" advertised to other servers. If null, the listen address is used. */
   readonly advertise: string | null;
-  /** For this field and the next two, 0 selects the value used for clients. Routes and gateways also cap the ping interval. */
+  /**
+   * For this field and the next two, 0 selects the value used for clients. Routes and gateways also
+   * cap the ping interval.
+   */
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   readonly writeDeadlineMillis: number;

@@ -1,5 +1,5 @@
-// Parses and formats the URLs of other servers, as given in the configuration or on the command line. A URL may contain a
-// password, so error messages must not include it.
+// Parses and formats the URLs of other servers, as given in the configuration or on the command
+// line. A URL may contain a password, so error messages must not include it.
 
 import { trim } from "../../base/trim.ts";
 import type { LinkUrl } from "./link-options.ts";
@@ -9,7 +9,10 @@ const urlForm =
   /^(?:([a-z][a-z0-9+.-]*):\/\/)?(?:([^/?#]*)@)?(?:\[([^[\]/?#@]+)\]|([^[\]:/?#@\s]*))(?::([0-9]+))?(?:\/([^?#]*))?(?:[?#].*)?$/i;
 const highestPort = 65_535;
 
-/** Returns null if the URL is invalid. An empty host means all interfaces for a listener, and cannot be dialled. */
+/**
+ * Returns null if the URL is invalid. An empty host means all interfaces for a listener, and cannot
+ * be dialled.
+ */
 export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null {
   const parts = urlForm.exec(text.trim());
   if (parts === null) {
@@ -34,8 +37,9 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
 }
 
 /**
- * Removes the user and password from every URL in a text that will be shown. A password may contain any character if the URL is
- * malformed, so everything between the scheme and the last "@" of each URL is removed.
+ * Removes the user and password from every URL in a text that will be shown. A password may contain
+ * any character if the URL is malformed, so everything between the scheme and the last "@" of each
+ * URL is removed.
  */
 export function withoutLogin(text: string): string {
   const [first = "", ...urls] = text.split("://");

@@ -21,7 +21,10 @@ export function isPort(port: number): boolean {
 /** What the websocket and mqtt blocks have in common. */
 export interface ClientListenerOptions extends ListenOptions {
   readonly tls: TlsOptions | null;
-  /** If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for this listener's clients. */
+  /**
+   * If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for
+   * this listener's clients.
+   */
   readonly user: string | null;
   readonly password: string | null;
   readonly token: string | null;

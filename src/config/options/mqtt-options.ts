@@ -1,4 +1,5 @@
-// Defines the options of the mqtt block: the listener, its authentication, and how sessions are stored.
+// Defines the options of the mqtt block: the listener, its authentication, and how sessions are
+// stored.
 
 import { type ClientListenerOptions, defaultClientListener } from "./listen-options.ts";
 
@@ -19,7 +20,10 @@ export interface MqttOptions extends ClientListenerOptions {
   readonly sessionExpiryMillis: number;
   readonly maxSessionQueueBytes: number;
   readonly maxAccountQueueBytes: number;
-  /** Whether a version 3 publisher is disconnected instead of acknowledged when a full queue drops its message. */
+  /**
+   * Whether a version 3 publisher is disconnected instead of acknowledged when a full queue drops
+   * its message.
+   */
   readonly disconnectsOnFullQueue: boolean;
   readonly rejectsQos2Publish: boolean;
   readonly downgradesQos2Subscribe: boolean;

@@ -1,4 +1,5 @@
-// Defines the options of OpenID Connect logins: the trusted issuers, and the rules that map a token's claims to an account.
+// Defines the options of OpenID Connect logins: the trusted issuers, and the rules that map a
+// token's claims to an account.
 
 import { isLoopbackHost } from "./listen-options.ts";
 import type { RateLimits } from "./rate-limit-options.ts";
@@ -38,9 +39,15 @@ export interface OidcRule {
   readonly account: string;
   /** The subjects may contain placeholders. Null selects the account's default permissions. */
   readonly permissions: PermissionOptions | null;
-  /** From `buckets` and `streams`. The subjects may contain placeholders. With grants, default permissions do not apply. */
+  /**
+   * From `buckets` and `streams`. The subjects may contain placeholders. With grants, default
+   * permissions do not apply.
+   */
   readonly grants?: readonly StreamGrant[];
-  /** The patterns of the allowed MQTT client ids, which may contain placeholders. Absent allows every id. */
+  /**
+   * The patterns of the allowed MQTT client ids, which may contain placeholders. Absent allows
+   * every id.
+   */
   readonly mqttClientIds?: readonly string[];
   /** -1 is no limit. */
   readonly limits: { readonly maxPayload: number; readonly maxSubscriptions: number };
@@ -49,7 +56,10 @@ export interface OidcRule {
   readonly allowedConnectionTypes: readonly ConnectionType[];
 }
 
-/** Matches `{{claim}}` in a subject and captures the claim's name, or `{{key(claim)}}`, whose name is the second capture. */
+/**
+ * Matches `{{claim}}` in a subject and captures the claim's name, or `{{key(claim)}}`, whose name
+ * is the second capture.
+ */
 export const claimPlaceholder: RegExp = /\{\{(?:([^{}()\s]+)|key\(([^{}()\s]+)\))\}\}/g;
 
 /** Returns why keys must not be fetched from this URL, or null. */

@@ -1,4 +1,5 @@
-// Defines the options for operator mode: the trusted operators, and the resolver that supplies account JWTs.
+// Defines the options for operator mode: the trusted operators, and the resolver that supplies
+// account JWTs.
 
 import type { DialTlsOptions } from "./link-options.ts";
 

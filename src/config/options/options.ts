@@ -1,5 +1,6 @@
-// Defines `Options`, the typed form of a configuration, and its defaults. Field names include their units. The decoders in
-// sections/ fill it in. Null means "not set" where that differs from every value.
+// Defines `Options`, the typed form of a configuration, and its defaults. Field names include their
+// units. The decoders in sections/ fill it in. Null means "not set" where that differs from every
+// value.
 
 import type { GuaranteeRule } from "../../base/stream-guarantee.ts";
 import type { LogSettings } from "../../ports/log.ts";
@@ -38,11 +39,17 @@ export interface LatencyOptions {
   readonly subject: string;
 }
 
-/** The rules for an export that requires an activation JWT. Only an account JWT can set them, not the configuration file. */
+/**
+ * The rules for an export that requires an activation JWT. Only an account JWT can set them, not
+ * the configuration file.
+ */
 export interface ActivationRules {
   /** The exporting account's public key and its signing keys. */
   readonly signers: readonly string[];
-  /** Keyed by importer public key or `*`. Activations issued up to this Unix time, in seconds, are revoked. */
+  /**
+   * Keyed by importer public key or `*`. Activations issued up to this Unix time, in seconds, are
+   * revoked.
+   */
   readonly revocations: Readonly<Record<string, number>>;
 }
 
@@ -117,7 +124,10 @@ export interface AccountJetStreamOptions extends JetStreamLimitOptions {
   readonly maxRemoteBytes?: number;
   /** The account used for replication traffic. */
   readonly clusterTraffic: "system" | "owner";
-  /** Limits by replication tier: "R1" for streams with one replica, and so on. With tiers, the account-wide limits are 0. */
+  /**
+   * Limits by replication tier: "R1" for streams with one replica, and so on. With tiers, the
+   * account-wide limits are 0.
+   */
   readonly tiers?: Readonly<Record<string, JetStreamLimitOptions>>;
 }
 
@@ -132,20 +142,35 @@ export interface BatchLimitOptions {
 /** Unless stated otherwise, 0 or null means "not set". */
 export interface JetStreamOptions {
   readonly isEnabled: boolean;
-  /** The storage directory. It can also be set at the top level or by a flag, whether or not JetStream is enabled. */
+  /**
+   * The storage directory. It can also be set at the top level or by a flag, whether or not
+   * JetStream is enabled.
+   */
   readonly storeDir: string | null;
   /** Store nothing on disk, even for file streams. Only the embedding API can set this. */
   readonly isInMemory: boolean;
   /** Reject API requests with unknown fields. */
   readonly isStrict: boolean;
-  /** If 0, data is synced before it is acknowledged. Otherwise files are synced at this interval, after the acknowledgement. */
+  /**
+   * If 0, data is synced before it is acknowledged. Otherwise files are synced at this interval,
+   * after the acknowledgement.
+   */
   readonly syncIntervalMillis: number;
-  /** The byte limit for the memory streams of all accounts. Null means three quarters of the machine's memory. */
+  /**
+   * The byte limit for the memory streams of all accounts. Null means three quarters of the
+   * machine's memory.
+   */
   readonly maxMemory: number | null;
-  /** The byte limit for the file streams of all accounts. Null means three quarters of the free disk space. */
+  /**
+   * The byte limit for the file streams of all accounts. Null means three quarters of the free disk
+   * space.
+   */
   readonly maxStore: number | null;
   readonly domain: string | null;
-  /** Whether this cluster extends the JetStream domain of the hub that it is a leaf node of. "" lets the servers decide. */
+  /**
+   * Whether this cluster extends the JetStream domain of the hub that it is a leaf node of. "" lets
+   * the servers decide.
+   */
   readonly extensionHint: "" | "will_extend" | "no_extend";
   /** The key for encryption at rest. */
   readonly key: string | null;
@@ -153,14 +178,24 @@ export interface JetStreamOptions {
   readonly previousKey: string | null;
   readonly cipher: "chachapoly" | "aes";
   readonly uniqueTag: string;
-  /** Whether the server transfers and accepts stream leaderships to even out the load in its cluster. */
+  /**
+   * Whether the server transfers and accepts stream leaderships to even out the load in its
+   * cluster.
+   */
   readonly balancesLeaders: boolean;
-  /** The default of replicated streams for acknowledging a message once a quorum has received it. */
+  /**
+   * The default of replicated streams for acknowledging a message once a quorum has received it.
+   */
   readonly cachesWrites: boolean;
-  /** Whether info replies repeat the status of Midge's extensions in the configuration's metadata. */
+  /**
+   * Whether info replies repeat the status of Midge's extensions in the configuration's metadata.
+   */
   readonly hasStatusInMetadata: boolean;
   readonly requiredGuarantees: readonly GuaranteeRule[];
-  /** Limits on the publishes that a stream has received but not yet stored. Further publishes are rejected. */
+  /**
+   * Limits on the publishes that a stream has received but not yet stored. Further publishes are
+   * rejected.
+   */
   readonly maxBufferedBytes: number;
   readonly maxBufferedMessages: number;
   /** The limit on queued API requests. */
@@ -174,7 +209,10 @@ export interface JetStreamOptions {
     readonly maxAckPending: number;
     readonly maxHaAssets: number;
     readonly maxRequestBatch: number;
-    /** The consumer limit of a stream if neither the stream nor its account sets one. 0 or less means no limit. */
+    /**
+     * The consumer limit of a stream if neither the stream nor its account sets one. 0 or less
+     * means no limit.
+     */
     readonly defaultMaxConsumers: number;
     readonly duplicateWindowMillis: number;
     readonly batch: BatchLimitOptions;
@@ -253,9 +291,15 @@ export interface Options {
   readonly allowsNonTls: boolean;
   readonly ocspCache: OcspCacheOptions;
   readonly http: ListenOptions | null;
-  /** Serves the monitoring endpoints over TLS with the certificate from `tls`. Mutually exclusive with `http`. */
+  /**
+   * Serves the monitoring endpoints over TLS with the certificate from `tls`. Mutually exclusive
+   * with `http`.
+   */
   readonly https: ListenOptions | null;
-  /** True if no monitoring host was configured, so it follows the client host, including a command-line override. */
+  /**
+   * True if no monitoring host was configured, so it follows the client host, including a
+   * command-line override.
+   */
   readonly httpFollowsClientHost: boolean;
   readonly httpBasePath: string;
   /** If null, the monitoring port requires no authentication. */
@@ -288,11 +332,17 @@ export interface Options {
   readonly noFastProducerStall: boolean;
   readonly disableSublistCache: boolean;
   readonly maxClosedClients: number;
-  /** The memory that the server tries to stay within. Null means the limit of its cgroup, or the memory of the machine. */
+  /**
+   * The memory that the server tries to stay within. Null means the limit of its cgroup, or the
+   * memory of the machine.
+   */
   readonly memoryBudget: number | null;
   readonly proxyProtocol: boolean;
   /** The public keys of trusted proxies. */
-  /** The signature algorithms that keys and JWTs may use, by their JWT names. If it is empty, all are allowed. */
+  /**
+   * The signature algorithms that keys and JWTs may use, by their JWT names. If it is empty, all
+   * are allowed.
+   */
   readonly allowedAlgorithms: readonly string[];
   readonly trustedProxies: readonly string[];
   readonly connectErrorReports: number;
@@ -306,11 +356,16 @@ export interface Options {
   /** The OpenID Connect issuers whose tokens are accepted. */
   readonly oidc: readonly OidcIssuerOptions[];
   readonly noAuthUser: string | null;
-  /** An additional user of the system account, which changes nothing for other clients. Only a local cluster has one. */
+  /**
+   * An additional user of the system account, which changes nothing for other clients. Only a local
+   * cluster has one.
+   */
   readonly systemLogin?: { readonly user: string; readonly password: string };
   readonly systemAccount: string | null;
   readonly noSystemAccount: boolean;
-  /** Advertised to clients and used by cluster-scoped mappings. It may be set without any routes. */
+  /**
+   * Advertised to clients and used by cluster-scoped mappings. It may be set without any routes.
+   */
   readonly clusterName: string | null;
   /** If null, routes are neither dialled nor accepted. */
   readonly cluster: ClusterOptions | null;

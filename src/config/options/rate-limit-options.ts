@@ -13,7 +13,10 @@ export const rateScopes = ["connection", "user", "account"] as const;
 
 export type RateScope = (typeof rateScopes)[number];
 
-/** One `rate_limit` block. For a scope that it omits, the block of the account or of the server applies. */
+/**
+ * One `rate_limit` block. For a scope that it omits, the block of the account or of the server
+ * applies.
+ */
 export type RateLimits = { readonly [Scope in RateScope]?: RateLimit };
 
 /** The top-level `rate_limit` block. */

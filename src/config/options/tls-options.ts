@@ -8,9 +8,15 @@ export interface CertificateFiles {
 }
 
 export interface TlsOptions {
-  /** file:line:column of the block, for errors found when its files are read. Null if the options came from flags. */
+  /**
+   * file:line:column of the block, for errors found when its files are read. Null if the options
+   * came from flags.
+   */
   readonly location: string | null;
-  /** The first certificate is used if the client sends no server name (SNI) or one that no certificate matches. */
+  /**
+   * The first certificate is used if the client sends no server name (SNI) or one that no
+   * certificate matches.
+   */
   readonly certificates: readonly CertificateFiles[];
   /** The CA file for verifying peers. Null selects the system's trust store. */
   readonly authorityFile: string | null;
@@ -35,7 +41,10 @@ export interface TlsOptions {
   readonly connectionRateLimit: number;
   /** Clients start with the TLS handshake and receive INFO after it. */
   readonly handshakeFirst: boolean;
-  /** With `handshakeFirst`, a client that has not started the handshake in this time gets a plaintext INFO. 0 disables this. */
+  /**
+   * With `handshakeFirst`, a client that has not started the handshake in this time gets a
+   * plaintext INFO. 0 disables this.
+   */
   readonly fallbackMillis: number;
 }
 

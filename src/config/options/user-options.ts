@@ -1,22 +1,35 @@
-// Defines the options of configured users: their credentials and permissions, and the auth callout that can replace them.
+// Defines the options of configured users: their credentials and permissions, and the auth callout
+// that can replace them.
 
 import type { RateLimits } from "./rate-limit-options.ts";
 
-/** The permissions of a user. A subscribe entry may name a queue: "foo q1". A null allow list allows everything. */
+/**
+ * The permissions of a user. A subscribe entry may name a queue: "foo q1". A null allow list allows
+ * everything.
+ */
 export interface PermissionOptions {
   readonly publish: SubjectLists;
   readonly subscribe: SubjectLists;
   /** allow_responses. For both `max` and `millis`, -1 means no limit. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
-  /** The publish permissions also apply to what the server writes for the user. Absent if the configuration does not say. */
+  /**
+   * The publish permissions also apply to what the server writes for the user. Absent if the
+   * configuration does not say.
+   */
   readonly isConfined?: boolean;
-  /** Requires `isConfined`. The lists above already contain the user's inbox and the subjects that the grants make writable. */
+  /**
+   * Requires `isConfined`. The lists above already contain the user's inbox and the subjects that
+   * the grants make writable.
+   */
   readonly grants?: StreamGrants;
 }
 
 /** The parts of streams that a user may use through the JetStream API. */
 export interface StreamGrants {
-  /** Begins the names of the user's consumers. It is ASCII, and not the beginning of another user's prefix. */
+  /**
+   * Begins the names of the user's consumers. It is ASCII, and not the beginning of another user's
+   * prefix.
+   */
   readonly consumerPrefix: string;
   readonly streams: readonly StreamGrant[];
 }
@@ -75,10 +88,16 @@ export interface AuthCalloutOptions {
   readonly issuer: string;
   /** The account in which the service subscribes. */
   readonly account: string;
-  /** The names or public keys of the users that bypass the callout, including the service's own user. */
+  /**
+   * The names or public keys of the users that bypass the callout, including the service's own
+   * user.
+   */
   readonly users: readonly string[];
   /** The public xkey (X...) for encrypting requests. Null sends them in plaintext. */
   readonly xkey: string | null;
-  /** The accounts whose users go through the callout, in addition to users without an account. Empty means all accounts. */
+  /**
+   * The accounts whose users go through the callout, in addition to users without an account. Empty
+   * means all accounts.
+   */
   readonly accounts: readonly string[];
 }

@@ -1,4 +1,5 @@
-// Checks a whole configuration and reports all its errors at once, with warnings for valid settings that are probably mistakes.
+// Checks a whole configuration and reports all its errors at once, with warnings for valid settings
+// that are probably mistakes.
 
 import { atOnce } from "../../base/gradual.ts";
 import { pushAll } from "../../base/lists.ts";
@@ -20,7 +21,10 @@ export interface CheckedConfig {
   readonly remarks: readonly ConfigDiagnostic[];
   /** Null if there are errors. */
   readonly options: Options | null;
-  /** The location for errors that are only detected when the accounts are built. Null if there is no accounts block. */
+  /**
+   * The location for errors that are only detected when the accounts are built. Null if there is no
+   * accounts block.
+   */
   readonly accountsLocation: string | null;
   /** The file's entries, for locating further diagnostics. */
   readonly entries: ConfigEntries;
@@ -62,7 +66,8 @@ function examine(
     ),
   );
   pushAll(diagnostics, collected.errors.map(diagnosticOf));
-  // Skip the rules that depend on a value that could not be decoded, because they would report false errors.
+  // Skip the rules that depend on a value that could not be decoded, because they would report
+  // false errors.
   const accountsLocation = draft.accountsNode && locationOf(draft.accountsNode);
   const unread = unreadKeys(entries, collected);
   if (collected.hasErrors && !unread.has("accounts")) {
@@ -89,7 +94,10 @@ function importExportErrors(draft: Draft): readonly ConfigDiagnostic[] {
   return collected.errors.map(diagnosticOf);
 }
 
-/** Returns the top-level keys that contain a value that could not be decoded. Rules would report false errors for them. */
+/**
+ * Returns the top-level keys that contain a value that could not be decoded. Rules would report
+ * false errors for them.
+ */
 function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet<string> {
   const lost = new Set(
     collected.errors.filter(({ isUnknownKey }) => !isUnknownKey).map(({ node }) => node),
@@ -102,7 +110,10 @@ function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet
   return new Set(entries.filter(hasLost).map(({ key }) => key.toLowerCase()));
 }
 
-/** Parses the file, and warns about each key that overrides an earlier definition. Throws ConfigError. */
+/**
+ * Parses the file, and warns about each key that overrides an earlier definition. Throws
+ * ConfigError.
+ */
 function parsed(path: string, ports: ConfigPorts, diagnostics: ConfigDiagnostic[]): ConfigEntries {
   const sources = new ConfigSources(ports.disk, ports.environment);
   sources.onValue = (node, former): void => {

@@ -28,7 +28,10 @@ export function diagnosticAt(
     : { ...diagnosticIn(severity, `${locationOf(node)}: ${reason}`, ""), meant };
 }
 
-/** Builds a diagnostic from a message that starts with its location or mentions a line. `file` is the default file. */
+/**
+ * Builds a diagnostic from a message that starts with its location or mentions a line. `file` is
+ * the default file.
+ */
 export function diagnosticIn(
   severity: ConfigDiagnostic["severity"],
   text: string,

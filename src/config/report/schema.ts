@@ -1,5 +1,6 @@
-// Generates a JSON schema of the configuration for editors. The schema is derived by probing the loader with sample values for
-// each key, to find the types, words and nested keys that it accepts and the errors that it reports.
+// Generates a JSON schema of the configuration for editors. The schema is derived by probing the
+// loader with sample values for each key, to find the types, words and nested keys that it accepts
+// and the errors that it reports.
 
 import { atOnce } from "../../base/gradual.ts";
 import { Diagnostics } from "../sections/diagnostics.ts";
@@ -22,7 +23,10 @@ export interface Schema {
 
 type KeyTable = Readonly<Record<string, unknown>>;
 
-/** The position of a value in the configuration. `around` wraps a value in an otherwise empty configuration at that position. */
+/**
+ * The position of a value in the configuration. `around` wraps a value in an otherwise empty
+ * configuration at that position.
+ */
 interface KeyContext {
   readonly topKey: string;
   readonly key: string;
@@ -35,7 +39,10 @@ interface ProbeResult {
   readonly takes: string | null;
   /** The first error for the value, or "" if there is none. */
   readonly reason: string;
-  /** The key table that decoded the value. Null if the value is not a block or the block has arbitrary keys. */
+  /**
+   * The key table that decoded the value. Null if the value is not a block or the block has
+   * arbitrary keys.
+   */
   readonly table: KeyTable | null;
 }
 
@@ -81,7 +88,10 @@ export function configSchema(): Schema {
 }
 
 class SchemaBuilder {
-  /** The definition name of each key table, so that blocks decoded by the same table share one definition. */
+  /**
+   * The definition name of each key table, so that blocks decoded by the same table share one
+   * definition.
+   */
   readonly #names: Map<KeyTable, string> = new Map();
   readonly #definitions: Record<string, Schema> = {};
 
@@ -177,7 +187,10 @@ function isIgnored(context: KeyContext): boolean {
   return results.every(({ takes, table }) => takes === null && table === null);
 }
 
-/** Returns the schemas of the scalars accepted at a position. A key that accepts any string also accepts numbers. */
+/**
+ * Returns the schemas of the scalars accepted at a position. A key that accepts any string also
+ * accepts numbers.
+ */
 function scalarsAt(context: KeyContext, description: string): readonly Schema[] {
   const isTaken = (content: ConfigContent): boolean => probe(content, context).takes === null;
   const types = scalars.filter(([, sample]) => isTaken(sample)).map(([type]) => type);

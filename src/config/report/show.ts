@@ -1,4 +1,5 @@
-// Lists the effective configuration value by value, with the origin of each value and with secrets hidden.
+// Lists the effective configuration value by value, with the origin of each value and with secrets
+// hidden.
 
 import { atOnce } from "../../base/gradual.ts";
 import { applyFlags, type Flags, flagDefinitions } from "../flags.ts";
@@ -25,7 +26,9 @@ export interface EffectiveValue {
   readonly from: string;
 }
 
-/** A top-level setting that is listed with its effective value, even if the file does not set it. */
+/**
+ * A top-level setting that is listed with its effective value, even if the file does not set it.
+ */
 interface Row {
   /** The keys that set it in a file. The first is the one displayed. */
   readonly names: readonly string[];
@@ -118,7 +121,8 @@ function formatRow(
   if (value === null && !isFlag && node === undefined) {
     return [];
   }
-  // A block or list in the file may contain more than this row shows, so list its values individually.
+  // A block or list in the file may contain more than this row shows, so list its values
+  // individually.
   const isWhole = node?.content.kind === "map" || node?.content.kind === "array";
   if (node !== undefined && isWhole && !isFlag) {
     return [...leaves(node, node.key, variables)];

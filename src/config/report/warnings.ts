@@ -1,5 +1,5 @@
-// Warns about valid settings that are probably mistakes: an open monitoring port, permissions that have no effect, and values that
-// do not behave as they appear to.
+// Warns about valid settings that are probably mistakes: an open monitoring port, permissions that
+// have no effect, and values that do not behave as they appear to.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { isSubset } from "../../subjects/overlap.ts";
@@ -44,7 +44,10 @@ const looks: readonly (readonly [
   ["jetstream", ofDomain],
 ];
 
-/** Yields the warnings of all checks, except those that depend on a key in `unread` (keys that could not be decoded). */
+/**
+ * Yields the warnings of all checks, except those that depend on a key in `unread` (keys that could
+ * not be decoded).
+ */
 export function* warningsIn(
   options: Options,
   entries: ConfigEntries,
@@ -58,7 +61,10 @@ export function* warningsIn(
   }
 }
 
-/** The other listeners are checked in server/open-listeners.ts, which needs the server's authenticator. */
+/**
+ * The other listeners are checked in server/open-listeners.ts, which needs the server's
+ * authenticator.
+ */
 function* ofMonitoring(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   if (isExposed(options.http ?? options.https) && options.httpAuth === null) {
     const node = nodeOf(entries, "http https http_port https_port monitor_port");
@@ -175,7 +181,10 @@ function* ofUnconfined(
   }
 }
 
-/** `confined: false` states that the indirect writes are wanted. A user who may publish nothing cannot cause any. */
+/**
+ * `confined: false` states that the indirect writes are wanted. A user who may publish nothing
+ * cannot cause any.
+ */
 function isUnconfined(permissions: PermissionOptions | null): boolean {
   return (
     permissions !== null &&
@@ -246,7 +255,10 @@ function* ruleMistakes(rule: OidcRule, options: Options): Iterable<string> {
   }
 }
 
-/** A browser sends its cookies whichever site opens the WebSocket, unless their SameSite attribute forbids it. */
+/**
+ * A browser sends its cookies whichever site opens the WebSocket, unless their SameSite attribute
+ * forbids it.
+ */
 function* ofCookies({ websocket }: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   if (websocket === null || websocket.allowedOrigins.length > 0 || websocket.sameOrigin) {
     return;
@@ -258,7 +270,9 @@ function* ofCookies({ websocket }: Options, entries: ConfigEntries): Iterable<Co
   }
 }
 
-/** Limits in a user's entry need no warning, because admission rejects that user's leaf node logins. */
+/**
+ * Limits in a user's entry need no warning, because admission rejects that user's leaf node logins.
+ */
 function* ofRateLimits(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { rateLimits, accounts, leafnodes, operatorMode } = options;
   const blocks = [
@@ -290,7 +304,10 @@ function plainReason(count: number, name: string): string {
   return `plaintext ${what} of ${goQuote(name)}: use a bcrypt hash instead`;
 }
 
-/** Warns about allow entries that a deny entry overrides, and entries that look like wildcards but are literal. */
+/**
+ * Warns about allow entries that a deny entry overrides, and entries that look like wildcards but
+ * are literal.
+ */
 function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Iterable<string> {
   const { allow, deny } = lists ?? { allow: null, deny: [] };
   for (const entry of [...(allow ?? []), ...deny]) {
@@ -336,8 +353,9 @@ function* ofDomain(
 }
 
 /**
- * Finds a node in the configuration tree by its key path, so that a diagnostic can report its location. Each step is a key, or
- * space-separated alternatives of which the last in the file wins. Returns null if a step is missing.
+ * Finds a node in the configuration tree by its key path, so that a diagnostic can report its
+ * location. Each step is a key, or space-separated alternatives of which the last in the file wins.
+ * Returns null if a step is missing.
  */
 export function nodeOf(
   from: ConfigEntries | ConfigNode | null,

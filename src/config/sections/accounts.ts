@@ -195,7 +195,10 @@ function decodeLimits(node: ConfigNode, diagnostics: Diagnostics): AccountLimits
   return readEntries(entries, limitKeys, { ...noLimits }, diagnostics, unknown);
 }
 
-/** User names and nkeys must be unique across all accounts and the authorization block, and rule out a single user or token. */
+/**
+ * User names and nkeys must be unique across all accounts and the authorization block, and rule out
+ * a single user or token.
+ */
 function checkUsers(
   users: readonly UserOptions[],
   node: ConfigNode,
@@ -237,8 +240,8 @@ function numberFor(name: NumberField): BlockKey<AccountJetStreamOptions> {
 }
 
 /**
- * Decodes an account's jetstream setting, which is enabled, disabled, or a block of limits. Returns null if JetStream is disabled
- * for the account.
+ * Decodes an account's jetstream setting, which is enabled, disabled, or a block of limits. Returns
+ * null if JetStream is disabled for the account.
  */
 function decodeAccountJetStream(
   node: ConfigNode,
@@ -251,8 +254,9 @@ function decodeAccountJetStream(
 }
 
 /**
- * Decodes an account's destination and sampling rate for the traces that a `traceparent` header requests. Accepts a subject,
- * which samples every message, or a block with dest and sampling. Null means no tracing.
+ * Decodes an account's destination and sampling rate for the traces that a `traceparent` header
+ * requests. Accepts a subject, which samples every message, or a block with dest and sampling. Null
+ * means no tracing.
  */
 function decodeMessageTrace(
   node: ConfigNode,

@@ -1,5 +1,5 @@
-// Decodes the authorization block: a single user, a token or the users of the global account, the authentication timeout, and
-// auth callout.
+// Decodes the authorization block: a single user, a token or the users of the global account, the
+// authentication timeout, and auth callout.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { type AuthorizationOptions, defaultOptions } from "../options/options.ts";
@@ -86,7 +86,10 @@ function errorOf(read: Reading, known: ReadonlySet<string>): string | null {
   return read.token === null ? null : "Can not have a token and a users array";
 }
 
-/** Decodes an authorization block without cross-checks. Also used for the cluster and gateway blocks. */
+/**
+ * Decodes an authorization block without cross-checks. Also used for the cluster and gateway
+ * blocks.
+ */
 export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics): Gradual<Reading> {
   const reading: Reading = { ...defaultOptions.authorization, users: null };
   const entries = entriesOf(node, "a block with user and password, token, or users");
@@ -94,7 +97,10 @@ export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics)
   return reading;
 }
 
-/** Reads a password or token. An empty value, as from an empty variable, is accepted with a warning that states `effect`. */
+/**
+ * Reads a password or token. An empty value, as from an empty variable, is accepted with a warning
+ * that states `effect`.
+ */
 export function secretOf(
   node: ConfigNode,
   effect: string,
@@ -131,7 +137,10 @@ const keys: AuthorizationKeys = {
   ...aliases("auth_callout auth_hook", section("callout", decodeAuthCallout)),
 };
 
-/** Reads whole or fractional seconds, or a duration, and returns milliseconds. 0 selects the default. */
+/**
+ * Reads whole or fractional seconds, or a duration, and returns milliseconds. 0 selects the
+ * default.
+ */
 export function decodeTimeout(node: ConfigNode, key: string, diagnostics: Diagnostics): number {
   const seconds = secondsOf(node);
   if (seconds > highTimeoutSeconds) {

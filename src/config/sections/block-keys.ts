@@ -1,5 +1,5 @@
-// Decodes a block into a record by means of a table of its keys. All known keys are defined in such tables, which are also the
-// source of spelling suggestions and the JSON schema.
+// Decodes a block into a record by means of a table of its keys. All known keys are defined in such
+// tables, which are also the source of spelling suggestions and the JSON schema.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
@@ -26,7 +26,10 @@ export type LongBlockKeys<T> = Readonly<
 /** Returns the error message for a key that is not in the table. */
 type UnknownReason = (key: string) => string;
 
-/** Decodes every key that it can into `reading`, which it returns, and records the errors in `diagnostics`. */
+/**
+ * Decodes every key that it can into `reading`, which it returns, and records the errors in
+ * `diagnostics`.
+ */
 export function readBlock<T>(
   node: ConfigNode,
   keys: BlockKeys<T>,
@@ -44,7 +47,10 @@ export function readBlock<T>(
   return reading;
 }
 
-/** Like `readBlock`, but throws at the first value of a wrong type. For callers that cannot use a partial result. */
+/**
+ * Like `readBlock`, but throws at the first value of a wrong type. For callers that cannot use a
+ * partial result.
+ */
 export function readEntries<T>(
   entries: ConfigEntries,
   keys: BlockKeys<T>,

@@ -40,7 +40,10 @@ function checkTemplates(
   }
 }
 
-/** Two placeholders in one token would be ambiguous: `{{a}}-{{b}}` is "x-y-z" for two different pairs of claims. */
+/**
+ * Two placeholders in one token would be ambiguous: `{{a}}-{{b}}` is "x-y-z" for two different
+ * pairs of claims.
+ */
 function templateError(subject: string): string | null {
   const marked = subject.replaceAll("\0", "").replace(claimPlaceholder, "\0");
   if (marked.includes("{{") || marked.includes("}}")) {

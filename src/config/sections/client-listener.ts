@@ -1,4 +1,5 @@
-// Decodes the keys that the websocket and mqtt blocks share: the address, TLS and the authentication of their clients.
+// Decodes the keys that the websocket and mqtt blocks share: the address, TLS and the
+// authentication of their clients.
 
 import type { ClientListenerOptions } from "../options/listen-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

@@ -18,7 +18,10 @@ import { decodePermissions, subjectError } from "./permissions.ts";
 
 type Reading = ClusterOptions & {
   readonly name: string | null;
-  /** The permissions from the authorization block. They apply only if the cluster block defines none. */
+  /**
+   * The permissions from the authorization block. They apply only if the cluster block defines
+   * none.
+   */
   readonly loginPermissions: ClusterOptions["permissions"];
 };
 

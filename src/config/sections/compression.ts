@@ -1,4 +1,5 @@
-// Decodes the compression setting of a link: a mode name, a boolean, or a block with round-trip time thresholds.
+// Decodes the compression setting of a link: a mode name, a boolean, or a block with round-trip
+// time thresholds.
 
 import {
   type CompressionMode,

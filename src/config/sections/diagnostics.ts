@@ -12,7 +12,10 @@ export interface Spelling {
   readonly known: readonly string[];
 }
 
-/** A value has the wrong type for its key. Thrown while decoding, and caught by the nearest `Diagnostics.guard`. */
+/**
+ * A value has the wrong type for its key. Thrown while decoding, and caught by the nearest
+ * `Diagnostics.guard`.
+ */
 export class WrongType extends ConfigError {
   readonly node: ConfigNode;
   readonly spelling: Spelling | null;
@@ -29,7 +32,9 @@ export interface FoundError {
   readonly reason: string;
   /** Null unless the error may be a misspelling. */
   readonly spelling: Spelling | null;
-  /** True for an unknown key. Unlike an invalid value, it loses nothing that other checks depend on. */
+  /**
+   * True for an unknown key. Unlike an invalid value, it loses nothing that other checks depend on.
+   */
   readonly isUnknownKey: boolean;
 }
 
@@ -48,7 +53,10 @@ export class Diagnostics {
     return this.#warnings;
   }
 
-  /** Keys that are accepted only for compatibility with nats-server. Unlike warnings, they do not make `-t` fail. */
+  /**
+   * Keys that are accepted only for compatibility with nats-server. Unlike warnings, they do not
+   * make `-t` fail.
+   */
   get notes(): readonly string[] {
     return this.#notes;
   }
@@ -81,7 +89,10 @@ export class Diagnostics {
     this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} has no effect: ${reason}`);
   }
 
-  /** Notes a value that is accepted, but may not do what the operator expects. Unlike a warning, it does not make -t fail. */
+  /**
+   * Notes a value that is accepted, but may not do what the operator expects. Unlike a warning, it
+   * does not make -t fail.
+   */
   note(node: ConfigNode, remark: string): void {
     this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} ${remark}`);
   }
@@ -90,7 +101,9 @@ export class Diagnostics {
     this.warning(`${locationOf(node)}: invalid use of field ${goQuote(field)}: ${reason}`);
   }
 
-  /** Reports an unknown key, unless it is used as a variable. `reason` replaces the default message. */
+  /**
+   * Reports an unknown key, unless it is used as a variable. `reason` replaces the default message.
+   */
   unknownField(
     node: ConfigNode,
     field: string,

@@ -7,7 +7,10 @@ import type { Writable } from "./block-keys.ts";
 
 export type Draft = Writable<Options> & {
   readonly accounts: AccountOptions[];
-  /** The names and nkeys of all users decoded so far, from accounts and from the authorization block. */
+  /**
+   * The names and nkeys of all users decoded so far, from accounts and from the authorization
+   * block.
+   */
   readonly userNames: Set<string>;
   /** If empty, the client host is used. */
   httpHost: string;

@@ -1,4 +1,5 @@
-// Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
+// Converts a value in the configuration tree to the type that its key requires, or throws
+// WrongType.
 
 import { isSigningNkey, isXkey } from "../../formats/ml-dsa-nkey.ts";
 import { isPort, portForm } from "../options/listen-options.ts";
@@ -208,7 +209,10 @@ export function secondsOf(node: ConfigNode): number {
   return Number(content.value);
 }
 
-/** Returns milliseconds. An unquoted `2m` means two minutes here, but two million where a size is expected. */
+/**
+ * Returns milliseconds. An unquoted `2m` means two minutes here, but two million where a size is
+ * expected.
+ */
 function durationIn(node: ConfigNode): number | null {
   const text = textOf(node);
   if (text === null || (node.content.kind !== "string" && !/[a-z]/i.test(text))) {

@@ -26,7 +26,10 @@ const responseTypes = {
   chunked: "chunked",
 } as const;
 
-/** A partly decoded export. Service-only settings keep their nodes, so that an error can report their location. */
+/**
+ * A partly decoded export. Service-only settings keep their nodes, so that an error can report
+ * their location.
+ */
 interface Reading {
   stream: string | null;
   service: string | null;
@@ -48,7 +51,10 @@ export function* decodeExports(
   return exports.filter((one) => one !== null);
 }
 
-/** Returns null if the entry names neither a stream nor a service. nats-server also ignores such entries. */
+/**
+ * Returns null if the entry names neither a stream nor a service. nats-server also ignores such
+ * entries.
+ */
 function decodeExport(entries: ConfigEntries, diagnostics: Diagnostics): ExportOptions | null {
   const reading: Reading = {
     stream: null,

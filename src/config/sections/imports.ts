@@ -52,7 +52,10 @@ function localSubject(imported: ImportOptions): string {
   return imported.to ?? imported.subject;
 }
 
-/** Returns null if the entry names neither a stream nor a service. nats-server also ignores such entries. */
+/**
+ * Returns null if the entry names neither a stream nor a service. nats-server also ignores such
+ * entries.
+ */
 function decodeImport(entries: ConfigEntries, diagnostics: Diagnostics): ImportOptions | null {
   const reading: Reading = {
     stream: null,

@@ -1,4 +1,5 @@
-// Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and connection settings.
+// Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and
+// connection settings.
 
 import { parseOrigin } from "../../formats/http-origin.ts";
 import { decodeMlDsaSeed } from "../../formats/ml-dsa-nkey.ts";
@@ -129,7 +130,10 @@ export function decodeRemotes(
   );
 }
 
-/** Decodes one remote and records its errors. `known` contains the identities of earlier remotes, to detect duplicates. */
+/**
+ * Decodes one remote and records its errors. `known` contains the identities of earlier remotes, to
+ * detect duplicates.
+ */
 function remoteOf(
   node: ConfigNode,
   known: Set<string>,
@@ -185,7 +189,8 @@ function proxyError({ proxy, urls: all, tls }: LeafnodeRemote): string | null {
     return `proxy URL scheme must be http or https, got: ${scheme}`;
   }
   if (scheme === "https") {
-    // The connection to the proxy would not use TLS, so the proxy credentials would be sent in plaintext.
+    // The connection to the proxy would not use TLS, so the proxy credentials would be sent in
+    // plaintext.
     return "HTTPS proxies are not supported yet";
   }
   if (proxy.timeoutMillis < 0) {

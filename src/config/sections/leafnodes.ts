@@ -1,4 +1,5 @@
-// Decodes the leafnodes block: the listener, the authorization of incoming leaf nodes, and the remotes.
+// Decodes the leafnodes block: the listener, the authorization of incoming leaf nodes, and the
+// remotes.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import {

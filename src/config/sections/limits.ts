@@ -1,4 +1,5 @@
-// Decodes the top-level keys for client limits and timeouts. For most of them, 0 selects the default.
+// Decodes the top-level keys for client limits and timeouts. For most of them, 0 selects the
+// default.
 
 import { defaultOptions, type Options } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
@@ -53,7 +54,10 @@ function timeout(option: NumberKey, name: string): BlockKey<Draft> {
   };
 }
 
-/** Replaces a negative value, with which nats-server would not serve clients, by 0, which selects the default. */
+/**
+ * Replaces a negative value, with which nats-server would not serve clients, by 0, which selects
+ * the default.
+ */
 function notNegative(value: number, node: ConfigNode, diagnostics: Diagnostics): number {
   if (value < 0) {
     diagnostics.note(node, "is negative, so the default applies");

@@ -1,4 +1,5 @@
-// Decodes the settings common to the cluster, gateway and leafnodes blocks, such as the listen address and server URLs.
+// Decodes the settings common to the cluster, gateway and leafnodes blocks, such as the listen
+// address and server URLs.
 
 import type { LinkOptions, LinkUrl } from "../options/link-options.ts";
 import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
@@ -10,7 +11,10 @@ import type { Diagnostics } from "./diagnostics.ts";
 import { choiceOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 
-/** While a block is decoded, its address is kept as written: port 0 means none and -1 any. `listenOf` converts it. */
+/**
+ * While a block is decoded, its address is kept as written: port 0 means none and -1 any.
+ * `listenOf` converts it.
+ */
 const nowhere: ListenOptions = { host: "", port: 0 };
 
 const host: BlockKey<LinkOptions> = (reading, node) => {

@@ -5,7 +5,10 @@ import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { portOf } from "./expect.ts";
 
-/** The host is empty if only a port is given. Records an error and returns null if the address is invalid. */
+/**
+ * The host is empty if only a port is given. Records an error and returns null if the address is
+ * invalid.
+ */
 export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): ListenOptions | null {
   if (node.content.kind === "integer") {
     return { host: "", port: portOf(node) };
@@ -18,7 +21,10 @@ export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): Listen
   return { host: parts.host, port: Number(parts.port) };
 }
 
-/** An IPv6 address must be in brackets. Returns null unless exactly one colon separates the host and the port. */
+/**
+ * An IPv6 address must be in brackets. Returns null unless exactly one colon separates the host and
+ * the port.
+ */
 export function splitHostPort(text: string): { host: string; port: string } | null {
   const parts = /^(?:\[([^[\]]*)\]|([^[\]:]*)):([^[\]:]*)$/.exec(text);
   return parts === null ? null : { host: parts[1] ?? parts[2] ?? "", port: parts[3] ?? "" };

@@ -1,4 +1,5 @@
-// Decodes subject mappings at the top level or in an account. Destinations may be weighted or limited to a cluster.
+// Decodes subject mappings at the top level or in an account. Destinations may be weighted or
+// limited to a cluster.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";

@@ -1,4 +1,5 @@
-// Decodes the settings that only the cluster and gateway blocks share: a single login, TLS, pings and connection retries.
+// Decodes the settings that only the cluster and gateway blocks share: a single login, TLS, pings
+// and connection retries.
 
 import { atOnce } from "../../base/gradual.ts";
 import type { MeshOptions } from "../options/link-options.ts";
@@ -23,7 +24,10 @@ export const meshKeys: BlockKeys<MeshOptions> = {
   ping_max: field("pingMax", integerOf),
 };
 
-/** Returns a decoder that caps the ping interval at `longestSeconds`, so that a failed server is detected promptly. */
+/**
+ * Returns a decoder that caps the ping interval at `longestSeconds`, so that a failed server is
+ * detected promptly.
+ */
 export function pingInterval(
   what: "Cluster" | "Gateway",
   links: "routes" | "gateways",
@@ -54,7 +58,10 @@ export function nameOf(
   return name;
 }
 
-/** Decodes the single user and password that all servers share. Returns the permissions given in the block, if any. */
+/**
+ * Decodes the single user and password that all servers share. Returns the permissions given in the
+ * block, if any.
+ */
 export function readLogin(
   reading: Writable<MeshOptions>,
   node: ConfigNode,

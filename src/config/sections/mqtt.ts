@@ -1,4 +1,5 @@
-// Decodes the mqtt block. Every key of nats-server is accepted; those that configure its consumers have no effect.
+// Decodes the mqtt block. Every key of nats-server is accepted; those that configure its consumers
+// have no effect.
 
 import { defaultMqttOptions, type MqttOptions } from "../options/mqtt-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

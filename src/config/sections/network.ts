@@ -1,5 +1,5 @@
-// Decodes the top-level keys for the client listener, its TLS and trusted proxies, the monitoring port, and the PID and ports
-// files.
+// Decodes the top-level keys for the client listener, its TLS and trusted proxies, the monitoring
+// port, and the PID and ports files.
 
 import { decodeMlDsaNkey } from "../../formats/ml-dsa-nkey.ts";
 import { decodePublicNkey } from "../../formats/nkey.ts";
@@ -103,8 +103,8 @@ export const networkKeys: BlockKeys<Draft> = {
 };
 
 /**
- * Decodes the http_auth block, which sets the credentials for the monitoring port. Both the user and the password must be
- * non-empty, so that an empty variable cannot leave the port unprotected.
+ * Decodes the http_auth block, which sets the credentials for the monitoring port. Both the user
+ * and the password must be non-empty, so that an empty variable cannot leave the port unprotected.
  */
 function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin | null {
   const login = readBlock(node, keys, { user: "", password: "" }, diagnostics);
@@ -114,7 +114,10 @@ function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin |
   return login;
 }
 
-/** Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy. */
+/**
+ * Decodes the proxies block, which lists the public keys whose signature proves that a client came
+ * through a trusted proxy.
+ */
 export function readProxies(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   draft.trustedProxies = readBlock(node, proxiesKeys, { trusted: [] }, diagnostics).trusted;
 }

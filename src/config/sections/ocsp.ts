@@ -63,7 +63,10 @@ export function decodeOcspCache(node: ConfigNode, diagnostics: Diagnostics): Ocs
   return readBlock(node, cacheKeys, { ...defaultOcspCacheOptions }, diagnostics);
 }
 
-/** Stapling is rejected rather than ignored, because it is also how routes and gateways check each other for revocation. */
+/**
+ * Stapling is rejected rather than ignored, because it is also how routes and gateways check each
+ * other for revocation.
+ */
 export function refuseStapling(node: ConfigNode, diagnostics: Diagnostics): void {
   if (!isOff(node)) {
     diagnostics.error(

@@ -1,4 +1,5 @@
-// Decodes the oidc block: the OpenID Connect issuers whose tokens are accepted, each with the source of its keys and its rules.
+// Decodes the oidc block: the OpenID Connect issuers whose tokens are accepted, each with the
+// source of its keys and its rules.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import {
@@ -165,7 +166,10 @@ function decodeMatch(
   });
 }
 
-/** A value is a number or a boolean only if it is written as in JSON. `yes`, `007` and `10k` are strings. */
+/**
+ * A value is a number or a boolean only if it is written as in JSON. `yes`, `007` and `10k` are
+ * strings.
+ */
 function claimValueOf(node: ConfigNode): ClaimValue {
   const { content } = node;
   if (content.kind === "boolean" && content.written?.toLowerCase() === String(content.value)) {

@@ -1,4 +1,5 @@
-// Decodes the operator mode keys: the trusted operators and the account resolver. The JWTs themselves are decoded elsewhere.
+// Decodes the operator mode keys: the trusted operators and the account resolver. The JWTs
+// themselves are decoded elsewhere.
 
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -31,7 +32,10 @@ const urlForm = /^url\(\s*"?([^\s"]+)"?\s*\)$/i;
 const defaultIntervalMillis = 60_000;
 const defaultTimeoutMillis = 2000;
 
-/** Returns a decoder that merges one key's result into the operator mode options, which several keys contribute to. */
+/**
+ * Returns a decoder that merges one key's result into the operator mode options, which several keys
+ * contribute to.
+ */
 function part(
   read: (node: ConfigNode, diagnostics: Diagnostics) => Partial<OperatorModeOptions>,
 ): BlockKey<Draft> {

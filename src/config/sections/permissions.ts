@@ -1,4 +1,5 @@
-// Decodes the publish, subscribe and response permissions of a user, an account or the authorization block.
+// Decodes the publish, subscribe and response permissions of a user, an account or the
+// authorization block.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { isValidSubject } from "../../subjects/subject.ts";
@@ -113,7 +114,10 @@ function subjectsOf(node: ConfigNode, diagnostics: Diagnostics): readonly string
   return diagnostics.guard(() => stringsOf(node)) ?? [];
 }
 
-/** Returns an error message, or null if the entry is valid. A queue name may follow the subject if `takesQueues` is set. */
+/**
+ * Returns an error message, or null if the entry is valid. A queue name may follow the subject if
+ * `takesQueues` is set.
+ */
 export function subjectError(subject: string, takesQueues: boolean): string | null {
   if (isValidSubject(subject)) {
     return null;
@@ -128,7 +132,10 @@ export function subjectError(subject: string, takesQueues: boolean): string | nu
   return isValidSubject(queue) ? null : `queue ${goQuote(queue)} is not a valid queue`;
 }
 
-/** Accepts true, false, or a block with max and expires, in which 0 selects the default and a negative value means no limit. */
+/**
+ * Accepts true, false, or a block with max and expires, in which 0 selects the default and a
+ * negative value means no limit.
+ */
 function decodeResponses(node: ConfigNode, diagnostics: Diagnostics): Responses | null {
   if (node.content.kind === "boolean") {
     return node.content.value ? defaultResponses : null;

@@ -1,5 +1,6 @@
-// Decodes `rate_limit` blocks. The rates directly in a block apply to the block's owner: each connection at the top level, and
-// all connections together in a user or an account. The `per_` blocks inside it set the rates of the other scopes.
+// Decodes `rate_limit` blocks. The rates directly in a block apply to the block's owner: each
+// connection at the top level, and all connections together in a user or an account. The `per_`
+// blocks inside it set the rates of the other scopes.
 
 import {
   type RateLimit,
@@ -141,7 +142,10 @@ function completed(rates: RateLimit, node: ConfigNode, diagnostics: Diagnostics)
   };
 }
 
-/** A quarter of a second's worth, which adds 2.5 % to what a flood publishes in its first ten seconds. */
+/**
+ * A quarter of a second's worth, which adds 2.5 % to what a flood publishes in its first ten
+ * seconds.
+ */
 function defaultBurst(perSecond: number): number {
   return Math.ceil(perSecond / 4);
 }

@@ -1,4 +1,5 @@
-// Decodes `required_guarantees`, the rules that name the guarantees which certain streams must have.
+// Decodes `required_guarantees`, the rules that name the guarantees which certain streams must
+// have.
 
 import { type GuaranteeRule, streamGuarantees } from "../../base/stream-guarantee.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

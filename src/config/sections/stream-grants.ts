@@ -1,4 +1,5 @@
-// Decodes the `buckets` and `streams` blocks of an OIDC rule, which grant a user some keys of a bucket or subjects of a stream.
+// Decodes the `buckets` and `streams` blocks of an OIDC rule, which grant a user some keys of a
+// bucket or subjects of a stream.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { claimPlaceholder } from "../options/oidc-options.ts";
@@ -32,7 +33,10 @@ export function decodeStreamGrants(
   });
 }
 
-/** Returns the grants on the streams of the buckets. A claim in a key always has the encoding that clients accept there. */
+/**
+ * Returns the grants on the streams of the buckets. A claim in a key always has the encoding that
+ * clients accept there.
+ */
 export function decodeBucketGrants(
   node: ConfigNode,
   diagnostics: Diagnostics,

@@ -1,4 +1,5 @@
-// Decodes the tiered_storage block. Its error messages never quote a URL or a credential, since either may contain a secret.
+// Decodes the tiered_storage block. Its error messages never quote a URL or a credential, since
+// either may contain a secret.
 
 import { trim } from "../../base/trim.ts";
 import {
@@ -37,7 +38,8 @@ const keys: BlockKeys<Reading> = {
   url: (reading, node) => {
     const [, bucket, path = ""] = bucketUrl.exec(stringOf(node)) ?? [];
     const prefix = trim(path, "/");
-    // HTTP clients remove the segments "." and ".." from a path, and some object stores reject empty ones.
+    // HTTP clients remove the segments "." and ".." from a path, and some object stores reject
+    // empty ones.
     const isClean = prefix === "" || prefix.split("/").every((part) => !/^\.{0,2}$/.test(part));
     if (bucket === undefined || !isClean) {
       throw new WrongType(node, `${node.key} must have the form "s3://bucket/prefix"`);

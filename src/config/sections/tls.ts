@@ -32,7 +32,10 @@ import {
 import { decodeOcspPeer } from "./ocsp.ts";
 import { isOff } from "./unsupported.ts";
 
-/** The peers that a block applies to: incoming clients, HTTP callers, servers in both directions, or only outgoing connections. */
+/**
+ * The peers that a block applies to: incoming clients, HTTP callers, servers in both directions, or
+ * only outgoing connections.
+ */
 type TlsPeers = "clients" | "http" | "servers" | "dialled";
 
 type Reading = Writable<TlsOptions> & {
@@ -48,7 +51,10 @@ type Reading = Writable<TlsOptions> & {
 
 type TlsKey = BlockKey<Reading>;
 
-/** The wait for a client's ClientHello before falling back to a plaintext INFO, with `handshake_first: auto`. */
+/**
+ * The wait for a client's ClientHello before falling back to a plaintext INFO, with
+ * `handshake_first: auto`.
+ */
 const autoFallbackMillis = 50;
 const pinnedKey = /^[0-9a-f]{64}$/;
 export const ocspPeerScope = "only clients and leaf nodes are checked for revocation";
@@ -158,7 +164,10 @@ const readers: BlockKeys<Reading> = {
 const pinnedForm =
   "does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo" as const;
 
-/** Decodes the block of a listener for incoming clients. Records an error and returns null if it is unusable. */
+/**
+ * Decodes the block of a listener for incoming clients. Records an error and returns null if it is
+ * unusable.
+ */
 export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
   const reading = readTls(node, "clients", diagnostics);
   return reading && finished(reading);
@@ -174,7 +183,10 @@ export interface LinkTls {
   readonly checksKnownUrls: boolean;
 }
 
-/** Decodes the block of a link between servers. Both sides present a certificate, so verification is always enabled. */
+/**
+ * Decodes the block of a link between servers. Both sides present a certificate, so verification is
+ * always enabled.
+ */
 export function decodeLinkTls(
   node: ConfigNode,
   peers: "servers" | "dialled",
@@ -309,7 +321,8 @@ function pairOf(node: ConfigNode, diagnostics: Diagnostics): CertificateFiles {
 }
 
 /**
- * Reads handshake_first: null if INFO is sent first, 0 if there is no fallback, else the fallback delay. Undefined if invalid.
+ * Reads handshake_first: null if INFO is sent first, 0 if there is no fallback, else the fallback
+ * delay. Undefined if invalid.
  */
 function fallbackOf({ content }: ConfigNode): number | null | undefined {
   if (content.kind === "boolean") {

@@ -1,5 +1,5 @@
-// Decodes the top level of the configuration: it reads the keys for the server's identity and its log, dispatches the other keys
-// to their decoders, and rejects unknown and unsupported keys.
+// Decodes the top level of the configuration: it reads the keys for the server's identity and its
+// log, dispatches the other keys to their decoders, and rejects unknown and unsupported keys.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -156,7 +156,10 @@ function readFeatureFlags(draft: Draft, node: ConfigNode, diagnostics: Diagnosti
   draft.featureFlags = { ...draft.featureFlags, ...Object.fromEntries(flags) };
 }
 
-/** `ed25519`, the name in JWTs of version 1, implies `ed25519-nkey`. Only those two names ignore case. */
+/**
+ * `ed25519`, the name in JWTs of version 1, implies `ed25519-nkey`. Only those two names ignore
+ * case.
+ */
 function readAlgorithms(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const names = stringsOf(node).map((name) => (/^ed25519/i.test(name) ? name.toLowerCase() : name));
   const known = ["ed25519", "ed25519-nkey", ...mlDsaAlgorithms];

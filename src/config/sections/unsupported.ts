@@ -1,4 +1,5 @@
-// Recognizes values that disable a feature. The key of an unimplemented feature is accepted only with such a value.
+// Recognizes values that disable a feature. The key of an unimplemented feature is accepted only
+// with such a value.
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 

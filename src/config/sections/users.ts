@@ -1,4 +1,5 @@
-// Decodes the users of an account or of the authorization block. A user has either a name and password or an nkey.
+// Decodes the users of an account or of the authorization block. A user has either a name and
+// password or an nkey.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { RateLimits } from "../options/rate-limit-options.ts";

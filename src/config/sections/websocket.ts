@@ -1,4 +1,5 @@
-// Decodes the websocket block: the listener, the allowed origins and the authentication of WebSocket clients.
+// Decodes the websocket block: the listener, the allowed origins and the authentication of
+// WebSocket clients.
 
 import { defaultWebsocketOptions, type WebsocketOptions } from "../options/websocket-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

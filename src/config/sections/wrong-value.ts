@@ -1,4 +1,5 @@
-// Builds the error message for an invalid value, which names the key, the expected value and the actual one.
+// Builds the error message for an invalid value, which names the key, the expected value and the
+// actual one.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import { parseInteger } from "../../formats/sized-integer.ts";
@@ -18,12 +19,18 @@ const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
 const maxPrintedLength = 60;
 const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
 
-/** `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for keys that may contain a secret. */
+/**
+ * `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for
+ * keys that may contain a secret.
+ */
 export function wrongValue(node: ConfigNode, takes: string): string {
   return sentence(node, takes, valueIn(node.content));
 }
 
-/** Like `wrongValue`, but shows only the type. Use it where a list, block or nkey is expected, as the value may be a secret. */
+/**
+ * Like `wrongValue`, but shows only the type. Use it where a list, block or nkey is expected, as
+ * the value may be a secret.
+ */
 export function wrongKind(node: ConfigNode, takes: string): string {
   return sentence(node, takes, kinds[node.content.kind]);
 }
@@ -53,7 +60,10 @@ function valueIn(content: ConfigContent): string {
   }
 }
 
-/** A string that looks like a number or a boolean must have been quoted, so the message suggests removing the quotes. */
+/**
+ * A string that looks like a number or a boolean must have been quoted, so the message suggests
+ * removing the quotes.
+ */
 function textOf(text: string): string {
   if (text.length > maxPrintedLength) {
     return `${goQuote(text.slice(0, maxPrintedLength).toWellFormed())}...`;

@@ -1,9 +1,12 @@
-// Provides the character-level cursor over configuration text that the lexer uses. All line endings are normalized to LF.
+// Provides the character-level cursor over configuration text that the lexer uses. All line endings
+// are normalized to LF.
 
 import { ConfigError } from "../config-error.ts";
 import { SourceLines, type Token, type TokenKind } from "./token.ts";
 
-/** The end of the text reads as NUL, and a NUL within the text terminates a token in the same way. */
+/**
+ * The end of the text reads as NUL, and a NUL within the text terminates a token in the same way.
+ */
 export const nothing = "\0";
 
 const wideSpace = /^\p{White_Space}$/u;
@@ -68,7 +71,10 @@ export class Cursor {
     return this.#text.slice(start, this.#at);
   }
 
-  /** Skips the match of a sticky pattern. A regular expression is fast from its first use; a loop is slow until JIT-compiled. */
+  /**
+   * Skips the match of a sticky pattern. A regular expression is fast from its first use; a loop is
+   * slow until JIT-compiled.
+   */
   skip(pattern: RegExp): void {
     pattern.lastIndex = this.#at;
     if (pattern.test(this.#text)) {

@@ -1,5 +1,5 @@
-// Computes the configuration digest. It covers only the values, encoded as nats-server encodes them, so that a file has the same
-// digest in both servers.
+// Computes the configuration digest. It covers only the values, encoded as nats-server encodes
+// them, so that a file has the same digest in both servers.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -10,7 +10,10 @@ import { type ConfigEntries, type ConfigNode, takeText } from "./tree.ts";
 const firstSize = 4096;
 const quoteSign = 0x22;
 const longestEscape = 6;
-/** Classifies ASCII characters in a string: 1 is copied, 2 is escaped for HTML safety, 0 needs the general escaping path. */
+/**
+ * Classifies ASCII characters in a string: 1 is copied, 2 is escaped for HTML safety, 0 needs the
+ * general escaping path.
+ */
 const forms: Uint8Array = Uint8Array.from({ length: 128 }, (_, code) => {
   const char = String.fromCharCode(code);
   if ("<>&".includes(char)) {
@@ -114,7 +117,10 @@ function compareBytes(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Surrogates encode the highest code points, so in UTF-8 order they sort after all other code units. */
+/**
+ * Surrogates encode the highest code points, so in UTF-8 order they sort after all other code
+ * units.
+ */
 function byteOrder(unit: number): number {
   return unit >= 0xd800 && unit < 0xe000 ? unit + 0x2800 : unit;
 }

@@ -6,7 +6,10 @@ import type { Disk } from "../../ports/disk.ts";
 import { ConfigError } from "../config-error.ts";
 import type { ConfigContent, ConfigNode } from "./tree.ts";
 
-/** A configuration is rejected if included files or environment variables refer to each other more deeply. */
+/**
+ * A configuration is rejected if included files or environment variables refer to each other more
+ * deeply.
+ */
 const maxReferenceDepth = 100;
 
 export type ConfigDisk = Pick<Disk, "readText" | "exists" | "resolveFrom" | "absolute">;
@@ -32,7 +35,9 @@ export class ConfigSources {
     this.#environment = environment;
   }
 
-  /** Passes the file's text to `use`. While `use` runs, including the same file again is an error. */
+  /**
+   * Passes the file's text to `use`. While `use` runs, including the same file again is an error.
+   */
   *withFile<T>(path: string, use: (file: SourceFile) => Gradual<T>): Gradual<T> {
     const absolute = this.#disk.absolute(path);
     if (this.#openFiles.includes(absolute)) {
@@ -66,7 +71,10 @@ export class ConfigSources {
     }
   }
 
-  /** nats-server resolves even an absolute path relative to the including file, so that location is tried first. */
+  /**
+   * nats-server resolves even an absolute path relative to the including file, so that location is
+   * tried first.
+   */
   pathOf(included: string, from: string): string {
     const relative = this.#disk.resolveFrom(from, included.replace(/^\/+/, ""));
     return included.startsWith("/") && !this.#disk.exists(relative) ? included : relative;
@@ -92,7 +100,10 @@ export class ConfigSources {
   }
 }
 
-/** Returns the disk error's message. A directory is reported as a read error, because opening it succeeds. */
+/**
+ * Returns the disk error's message. A directory is reported as a read error, because opening it
+ * succeeds.
+ */
 function reasonOf(path: string, error: DiskError): string {
   return error.code === "EISDIR" ? `read ${path}: is a directory` : error.message;
 }

@@ -370,7 +370,9 @@ function startOf(kind: TokenKind): Token {
   return { kind, text: "", start: 0, end: 0, isCommented: false };
 }
 
-/** Decodes the JSON escapes in a key. A key with any other backslash sequence is kept as written. */
+/**
+ * Decodes the JSON escapes in a key. A key with any other backslash sequence is kept as written.
+ */
 function keyOfJson(written: string): string {
   try {
     const key: unknown = JSON.parse(`"${written}"`);

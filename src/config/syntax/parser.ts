@@ -1,5 +1,5 @@
-// Parses tokens into the configuration tree, resolving variables and included files. The decoders in sections/ validate the keys
-// and the types of their values.
+// Parses tokens into the configuration tree, resolving variables and included files. The decoders
+// in sections/ validate the keys and the types of their values.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { parseInteger } from "../../formats/sized-integer.ts";
@@ -37,7 +37,10 @@ const sizeLimit = 1_000_000;
 const tokenBatchSize = 128;
 /** The placeholder key under which an environment variable's text is parsed. */
 const variableKey = "pk";
-/** A variable whose text starts a list, block, quoted string or variable is parsed as configuration. Any other is one scalar. */
+/**
+ * A variable whose text starts a list, block, quoted string or variable is parsed as configuration.
+ * Any other is one scalar.
+ */
 const structured = /^[[{("'$]/;
 const zuluDate = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z$/;
 /** Blocks with user-defined keys, in which "include" is an ordinary key. */
@@ -102,13 +105,19 @@ class Parser {
     return this.#source.lines.positionOf(token).line;
   }
 
-  /** Rejects invalid UTF-8 in a token; comments may contain it. The message omits the text, which may be a secret. */
+  /**
+   * Rejects invalid UTF-8 in a token; comments may contain it. The message omits the text, which
+   * may be a secret.
+   */
   #refuseEncoding(token: Token): never {
     const location = locationOf({ source: this.#source, token });
     throw new ConfigError(`${location}: invalid UTF-8: save the file with UTF-8 encoding`);
   }
 
-  /** Rejects a final key without a value. A stray closing brace at the end of the file is lexed as a key, and is tolerated. */
+  /**
+   * Rejects a final key without a value. A stray closing brace at the end of the file is lexed as a
+   * key, and is tolerated.
+   */
   #refuseLeftOverKey(): void {
     const key = this.#keys.at(-1);
     if (key !== undefined && key.text !== "}") {
@@ -168,7 +177,9 @@ class Parser {
     return included;
   }
 
-  /** Recognizes the JSON form `"include": "file"`. Returns null where "include" is an ordinary key. */
+  /**
+   * Recognizes the JSON form `"include": "file"`. Returns null where "include" is an ordinary key.
+   */
   #included(key: Token, content: ConfigContent): Token | null {
     const parent = this.#keys.at(-1)?.text.toLowerCase() ?? "";
     return content.kind !== "string" || freeBlocks.has(parent)
@@ -176,7 +187,10 @@ class Parser {
       : { ...key, text: content.text };
   }
 
-  /** Limits a node's expanded size. Otherwise a few variables that each use the previous one twice could exhaust memory. */
+  /**
+   * Limits a node's expanded size. Otherwise a few variables that each use the previous one twice
+   * could exhaust memory.
+   */
   #node(token: Token, content: ConfigContent, key: string, isItem: boolean): ConfigNode {
     const node = nodeOf(content, this.#source, token, key, isItem);
     if (node.size > sizeLimit) {
@@ -308,8 +322,8 @@ function daysOf(year: number, month: number): number {
 }
 
 /**
- * Collects the entries of a block in source order during parsing. Most blocks have few keys, so a hash table is created only for
- * large ones.
+ * Collects the entries of a block in source order during parsing. Most blocks have few keys, so a
+ * hash table is created only for large ones.
  */
 class BlockBuilder {
   readonly #few: ConfigNode[] = [];

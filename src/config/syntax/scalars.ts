@@ -1,4 +1,5 @@
-// Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
+// Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a
+// variable reference.
 
 import { pushAll } from "../../base/lists.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -15,7 +16,9 @@ const word = /[^\n \t\0;,\]}'\\]*/y;
 const wordWithEscapes = /^(?:[^\n \t\0;,\]}'\\]|\\(?:[tnr"\\]|x[0-9a-f]{2}))*$/i;
 const doubleQuotedRun = /[^"\\\0]*/y;
 const singleQuotedRun = /[^'\0]*/y;
-/** Matches the values after which nats-server recognizes a comment that is not preceded by a space. */
+/**
+ * Matches the values after which nats-server recognizes a comment that is not preceded by a space.
+ */
 const commented =
   /^(-[0-9]+(?:[kmgtpe][bi]*)?|-?[0-9]+\.[0-9]+(?:\.[0-9.:-]*)?|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}Z)(?:#|\/\/)/i;
 
@@ -50,7 +53,8 @@ export function readScalar(cursor: Cursor): Token {
 }
 
 /**
- * Reads a whole text as one bare value. Escapes are decoded only if the text contains no character that would end a bare value.
+ * Reads a whole text as one bare value. Escapes are decoded only if the text contains no character
+ * that would end a bare value.
  */
 export function readWhole(text: string): Token {
   const cursor = new Cursor(text);
@@ -80,7 +84,10 @@ function doubleQuoted(cursor: Cursor): Token {
   return token;
 }
 
-/** Reads the rest of a double-quoted string that contains escapes. `first` is the text before the first escape. */
+/**
+ * Reads the rest of a double-quoted string that contains escapes. `first` is the text before the
+ * first escape.
+ */
 function escaped(cursor: Cursor, first: string): string {
   const parts = new StringParts();
   parts.add(first);
@@ -102,7 +109,8 @@ function blockString(cursor: Cursor): Token {
     }
   }
   if (cursor.unitAt(1) === nothing) {
-    // nats-server includes the parenthesis if the file ends there. Do the same, so that the digests match.
+    // nats-server includes the parenthesis if the file ends there. Do the same, so that the digests
+    // match.
     cursor.take();
     return cursor.token("string", cursor.since(start), start);
   }
@@ -161,7 +169,10 @@ function bareWithEscapes(cursor: Cursor, first: string, start: number): Token {
   return token;
 }
 
-/** Classifies a bare value by its appearance. A key that expects a string still accepts it as a string. */
+/**
+ * Classifies a bare value by its appearance. A key that expects a string still accepts it as a
+ * string.
+ */
 function kindOf(text: string): TokenKind {
   if (!mayBeNumber(text)) {
     return kindOfWord(text);
@@ -246,7 +257,10 @@ function failAtEnd(cursor: Cursor): void {
   }
 }
 
-/** Assembles a string from text and escaped bytes. Consecutive escaped bytes may form one UTF-8 character. */
+/**
+ * Assembles a string from text and escaped bytes. Consecutive escaped bytes may form one UTF-8
+ * character.
+ */
 class StringParts {
   readonly #pieces: (string | number)[] = [];
   #hasWideBytes = false;

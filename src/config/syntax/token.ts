@@ -1,4 +1,5 @@
-// Defines the lexer's tokens. Their lines and columns are computed on demand, because most are never needed.
+// Defines the lexer's tokens. Their lines and columns are computed on demand, because most are
+// never needed.
 
 export type TokenKind =
   | "key"
@@ -21,7 +22,10 @@ export interface Token {
   readonly text: string;
   readonly start: number;
   readonly end: number;
-  /** A comment follows without a space. If the key expects a string, it is then ambiguous where the value ends. */
+  /**
+   * A comment follows without a space. If the key expects a string, it is then ambiguous where the
+   * value ends.
+   */
   readonly isCommented: boolean;
 }
 
@@ -47,7 +51,10 @@ export class SourceLines {
     return this.#breaksBefore(at) + 1;
   }
 
-  /** As in nats-server, a value's column is found by subtracting its length from the end of its token. */
+  /**
+   * As in nats-server, a value's column is found by subtracting its length from the end of its
+   * token.
+   */
   positionOf({ kind, text, start, end }: Token): Position {
     const lineStart = this.#lineStartOf(start);
     const column =

@@ -1,11 +1,15 @@
-// Defines the parsed configuration tree. Every value records its file, line and column for error messages.
+// Defines the parsed configuration tree. Every value records its file, line and column for error
+// messages.
 
 import type { SourceLines, Token } from "./token.ts";
 
 /** The entries of a block in source order. Keys are unique. */
 export type ConfigEntries = readonly ConfigNode[];
 
-/** A value's source text, for keys that expect a string. Null if an adjacent comment may have truncated it. */
+/**
+ * A value's source text, for keys that expect a string. Null if an adjacent comment may have
+ * truncated it.
+ */
 type Written = string | null;
 
 export type ConfigContent =
@@ -26,7 +30,10 @@ export interface Source {
   readonly lines: SourceLines;
 }
 
-/** One value. In a map, its location is that of its key. Nodes are plain records built in one step, because there are many. */
+/**
+ * One value. In a map, its location is that of its key. Nodes are plain records built in one step,
+ * because there are many.
+ */
 export interface ConfigNode {
   readonly content: ConfigContent;
   readonly source: Source;
@@ -34,11 +41,19 @@ export interface ConfigNode {
   /** The value's key as written. For a list item, this is the key of the list. */
   readonly key: string;
   readonly isItem: boolean;
-  /** The number of values in this subtree, including this one. A variable's value is counted each time it is used. */
+  /**
+   * The number of values in this subtree, including this one. A variable's value is counted each
+   * time it is used.
+   */
   readonly size: number;
-  /** True if a $NAME reference used this value, in which case its key is not reported as unknown. */
+  /**
+   * True if a $NAME reference used this value, in which case its key is not reported as unknown.
+   */
   isUsedVariable: boolean;
-  /** True if the key expects a string, so that a value that looks like a number, date or boolean is treated as text. */
+  /**
+   * True if the key expects a string, so that a value that looks like a number, date or boolean is
+   * treated as text.
+   */
   isText: boolean;
 }
 
@@ -53,7 +68,10 @@ export function nodeOf(
   return { content, source, token, key, isItem, size, isUsedVariable: false, isText: false };
 }
 
-/** Returns the value as a string and marks it as text. Null for lists, blocks, null, and values that a comment may truncate. */
+/**
+ * Returns the value as a string and marks it as text. Null for lists, blocks, null, and values that
+ * a comment may truncate.
+ */
 export function takeText(node: ConfigNode): string | null {
   const { content } = node;
   switch (content.kind) {
@@ -83,7 +101,10 @@ export function valueUnder(key: string, entries: ConfigEntries): ConfigNode | un
   return entries.find((node) => node.key === key);
 }
 
-/** Returns file:line:column. As in nats-server, columns count bytes, from 0 on the first line and from 1 on all others. */
+/**
+ * Returns file:line:column. As in nats-server, columns count bytes, from 0 on the first line and
+ * from 1 on all others.
+ */
 export function locationOf({ source, token }: Pick<ConfigNode, "source" | "token">): string {
   const { line, column } = source.lines.positionOf(token);
   return `${source.path}:${line}:${column}`;

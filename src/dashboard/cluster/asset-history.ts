@@ -1,5 +1,5 @@
-// Records the last hour of the rate and lag of this server's streams and consumers. Followers record too, so the history survives a
-// leader change.
+// Records the last hour of the rate and lag of this server's streams and consumers. Followers
+// record too, so the history survives a leader change.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { Ring } from "../../base/ring.ts";
@@ -11,9 +11,15 @@ import type { HistoryBody } from "../history.ts";
 
 const sampleMillis = 20_000;
 const maxSamples = 180;
-/** Beyond this number, an asset is recorded only after it has been viewed, and replaces the one viewed least recently. */
+/**
+ * Beyond this number, an asset is recorded only after it has been viewed, and replaces the one
+ * viewed least recently.
+ */
 const maxRecordedAssets = 300;
-/** The lag of a stream with more consumers than this is not computed, because that would take too long. */
+/**
+ * The lag of a stream with more consumers than this is not computed, because that would take too
+ * long.
+ */
 const maxSummedConsumers = 50;
 
 /** The last two measures are levels, and the others are counters. */
@@ -34,7 +40,10 @@ interface Recording {
 }
 
 export interface ConsumerTotals {
-  /** The largest number of pending messages of any consumer. Undefined while one of them is counting. */
+  /**
+   * The largest number of pending messages of any consumer. Undefined while one of them is
+   * counting.
+   */
   readonly pending: number | undefined;
   readonly unacknowledged: number;
   readonly redelivered: number;

@@ -1,4 +1,5 @@
-// Provides the dashboard's views of the whole cluster: its status, its connections, its streams and the details of one stream.
+// Provides the dashboard's views of the whole cluster: its status, its connections, its streams and
+// the details of one stream.
 
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
@@ -137,7 +138,9 @@ export class ClusterPages implements Disposable {
     this.#timer?.[Symbol.dispose]();
   }
 
-  /** Every JetStream server knows the names of all streams, but only the replicas know their sizes. */
+  /**
+   * Every JetStream server knows the names of all streams, but only the replicas know their sizes.
+   */
   async #indexes(query: IndexQuery): Promise<readonly Fields[]> {
     const replies =
       isSortedByName(query) && this.#view.jetStream() !== null

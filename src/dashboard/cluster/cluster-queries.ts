@@ -1,5 +1,5 @@
-// Runs a dashboard query on every reachable server of the cluster, and responds to the queries of the other servers. Queries travel
-// in the system account.
+// Runs a dashboard query on every reachable server of the cluster, and responds to the queries of
+// the other servers. Queries travel in the system account.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
@@ -47,7 +47,10 @@ export interface ClusterQueriesDeps {
 export type QueryKind = "report" | "index" | "rows" | "stream" | "connections" | "connection-rows";
 export type Reply = Result<JsonObject, string>;
 
-/** One failed server can cause a finding for every stream. Further findings of a check are only counted. */
+/**
+ * One failed server can cause a finding for every stream. Further findings of a check are only
+ * counted.
+ */
 const maxFindingsPerCheck = 100;
 
 export class ClusterQueries implements Disposable {
@@ -79,7 +82,10 @@ export class ClusterQueries implements Disposable {
     return replyIn(await this.#run(new Fields({ ...query, kind })));
   }
 
-  /** Like `queryAll`, this reaches only the servers of the roster, whatever name the viewer has given. */
+  /**
+   * Like `queryAll`, this reaches only the servers of the roster, whatever name the viewer has
+   * given.
+   */
   async queryServer(server: string, kind: QueryKind, query: object): Promise<Reply> {
     if (server === this.#deps.view.identity().name) {
       return await this.queryLocal(kind, query);
@@ -88,7 +94,10 @@ export class ClusterQueries implements Disposable {
     return isUp ? await this.#request(server, this.#bodyOf(kind, query)) : refused(noReport.down);
   }
 
-  /** Returns the replies by server name, beginning with this server's. Servers that are not up are skipped. */
+  /**
+   * Returns the replies by server name, beginning with this server's. Servers that are not up are
+   * skipped.
+   */
   async queryAll(kind: QueryKind, query: object): Promise<ReadonlyMap<string, Reply>> {
     const { view } = this.#deps;
     const body = this.#bodyOf(kind, query);
@@ -259,7 +268,9 @@ function replyIn(text: string): Reply {
   return typeof error === "string" ? refused(error) : accepted(parsed.value);
 }
 
-/** Builds this server's report for the dashboard's cluster status: its key metrics and its findings. */
+/**
+ * Builds this server's report for the dashboard's cluster status: its key metrics and its findings.
+ */
 function* serverReport(view: ServerView, diagnosis: LocalDiagnosis): Gradual<object> {
   const findings: Finding[] = [];
   const counts: Record<string, number> = {};

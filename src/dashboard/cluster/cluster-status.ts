@@ -1,4 +1,5 @@
-// Merges the reports of all servers into the cluster status that the dashboard and the doctor command show.
+// Merges the reports of all servers into the cluster status that the dashboard and the doctor
+// command show.
 
 import { plural } from "../../base/plural.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
@@ -40,7 +41,9 @@ export interface ClusterStatusBody {
   readonly findings: readonly Finding[];
 }
 
-/** `roster` includes this server. `replies` are keyed by server name, and begin with this server's. */
+/**
+ * `roster` includes this server. `replies` are keyed by server name, and begin with this server's.
+ */
 export function clusterStatus(
   roster: readonly RosterEntry[],
   replies: ReadonlyMap<string, Reply>,
@@ -77,7 +80,10 @@ export function clusterStatus(
   };
 }
 
-/** Compares the rosters of all servers, to tell a server that is down from one that only some servers cannot reach. */
+/**
+ * Compares the rosters of all servers, to tell a server that is down from one that only some
+ * servers cannot reach.
+ */
 class Contacts {
   /** By subject. */
   readonly partitions: Map<string, Finding> = new Map();
@@ -122,14 +128,20 @@ class Contacts {
     return isRunning ? { ...entry, state: "unreachable" } : entry;
   }
 
-  /** A server that is partly cut off cannot tell whether a stream has a leader, so the others decide. */
+  /**
+   * A server that is partly cut off cannot tell whether a stream has a leader, so the others
+   * decide.
+   */
   credible(viewer: string, findings: readonly Finding[]): readonly Finding[] {
     const isCredible = this.#fullyConnected.has(viewer) || this.#fullyConnected.size === 0;
     return findings.filter(({ check }) => isCredible || check !== "stream_no_quorum");
   }
 }
 
-/** A server that has restarted does not know how long another one has been down, but the remaining servers do. */
+/**
+ * A server that has restarted does not know how long another one has been down, but the remaining
+ * servers do.
+ */
 function withEarliestContact(entry: RosterEntry, reports: readonly Fields[]): RosterEntry {
   const times = reports
     .flatMap((report) => [...objectsIn(report, "others")])
@@ -185,8 +197,8 @@ function unchecked(server: string, reason: string): Finding {
 }
 
 /**
- * Several servers may report the same problem, such as a stream without a leader. The first report counts. For the servers in
- * `listed`, this server's roster decides whether they are down.
+ * Several servers may report the same problem, such as a stream without a leader. The first report
+ * counts. For the servers in `listed`, this server's roster decides whether they are down.
  */
 function* mergedFindings(
   reports: readonly (readonly Finding[])[],
@@ -203,7 +215,10 @@ function* mergedFindings(
   }
 }
 
-/** Servers of earlier releases quote ordering keys, which are user data, before the totals of these findings. */
+/**
+ * Servers of earlier releases quote ordering keys, which are user data, before the totals of these
+ * findings.
+ */
 function withoutQuotedKeys(finding: Finding): Finding {
   const { check, problem } = finding;
   const start = check === "keys_blocked" || check === "key_stuck" ? problem.indexOf(': "') : -1;
@@ -212,13 +227,19 @@ function withoutQuotedKeys(finding: Finding): Finding {
     : { ...finding, problem: problem.slice(0, start) + problem.slice(problem.lastIndexOf(";")) };
 }
 
-/** Whether a user of the account is shown the finding: it is about that account, or about no account in particular. */
+/**
+ * Whether a user of the account is shown the finding: it is about that account, or about no account
+ * in particular.
+ */
 export function concerns(account: string, { asset, subject }: Finding): boolean {
   const owner = asset?.[0] ?? accountInSubject.exec(subject)?.[1];
   return owner === undefined || owner === account;
 }
 
-/** The counts are lower bounds, because the findings that different servers have omitted may be the same ones. */
+/**
+ * The counts are lower bounds, because the findings that different servers have omitted may be the
+ * same ones.
+ */
 function* omissions(reports: readonly Fields[]): Iterable<Finding> {
   const all = reports.map((report) => ({
     counts: inside(report, "counts"),

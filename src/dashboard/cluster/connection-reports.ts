@@ -1,5 +1,5 @@
-// Reports this server's part of the dashboard's list of connections, and merges the parts of all servers. The filters, the sort
-// orders and the rows are those of /connz.
+// Reports this server's part of the dashboard's list of connections, and merges the parts of all
+// servers. The filters, the sort orders and the rows are those of /connz.
 
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -76,7 +76,10 @@ export function* connectionIndex(view: ServerView, query: Fields): Gradual<objec
   return { total, entries: first.items() };
 }
 
-/** Merges the indexes, which are keyed by server name, into the first `count` entries of the cluster. */
+/**
+ * Merges the indexes, which are keyed by server name, into the first `count` entries of the
+ * cluster.
+ */
 export function* mergedConnections(
   indexes: ReadonlyMap<string, JsonObject>,
   sort: string,

@@ -1,5 +1,5 @@
-// Reports this server's part of the dashboard's stream list, and the details of one stream with its consumers. Like /jsz, the
-// reports contain statistics and configurations but no message contents.
+// Reports this server's part of the dashboard's stream list, and the details of one stream with its
+// consumers. Like /jsz, the reports contain statistics and configurations but no message contents.
 
 import { FirstInOrder } from "../../base/first-in-order.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -46,7 +46,10 @@ export interface StreamQuery {
   readonly limit: number;
 }
 
-/** How much a server knows about a stream. Of the reports of all servers, the one with the highest rank is shown. */
+/**
+ * How much a server knows about a stream. Of the reports of all servers, the one with the highest
+ * rank is shown.
+ */
 export const rank = { assignmentOnly: 1, follower: 2, leader: 3 } as const;
 
 /** Sort values, largest first. Any other key sorts by name. */
@@ -71,7 +74,10 @@ function compareEntries(one: IndexEntry, other: IndexEntry): number {
   return one[0] < other[0] ? -1 : 1;
 }
 
-/** Returns the first streams of the whole cluster in the requested order. Streams without a replica here have the value 0. */
+/**
+ * Returns the first streams of the whole cluster in the requested order. Streams without a replica
+ * here have the value 0.
+ */
 export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradual<object> {
   const sortValue = sortValues.get(query.sort);
   const first = new FirstInOrder(compareEntries, query.count);
@@ -90,7 +96,10 @@ export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradu
   return { total, entries: first.items() };
 }
 
-/** Merges the sorted indexes of several servers into the first `count` entries. A stream is listed once, with its largest value. */
+/**
+ * Merges the sorted indexes of several servers into the first `count` entries. A stream is listed
+ * once, with its largest value.
+ */
 export function* mergedIndex(
   indexes: readonly (readonly IndexEntry[])[],
   count: number,
@@ -256,7 +265,10 @@ function selectedConsumers(stream: ApiStream, query: StreamQuery): readonly ApiC
   return all.slice(query.offset, query.offset + Math.min(query.limit, maxRows));
 }
 
-/** Returns undefined unless the consumer runs on this server. Each key takes a step, because it is read from its message. */
+/**
+ * Returns undefined unless the consumer runs on this server. Each key takes a step, because it is
+ * read from its message.
+ */
 function* blockedKeys(
   stream: ApiStream,
   consumer: ApiConsumer,

@@ -1,5 +1,6 @@
-// Keeps a dashboard session's subscriptions, and buffers their messages until the page polls. A full buffer unsubscribes until the
-// next poll, so neither a fast publisher nor a forgotten tab costs the server more than one buffer.
+// Keeps a dashboard session's subscriptions, and buffers their messages until the page polls. A
+// full buffer unsubscribes until the next poll, so neither a fast publisher nor a forgotten tab
+// costs the server more than one buffer.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { Timer } from "../../base/timer.ts";
@@ -17,8 +18,8 @@ const maxSubscriptions = 4;
 const maxBufferedMessages = 200;
 const maxBufferedBytes: number = 1024 * 1024;
 /**
- * Bounds the messages that are delivered before an unsubscribe takes effect. It is larger than the buffer, so a subscription that
- * the server has ended is always noticed as a full buffer.
+ * Bounds the messages that are delivered before an unsubscribe takes effect. It is larger than the
+ * buffer, so a subscription that the server has ended is always noticed as a full buffer.
  */
 const maxMessagesInTransit = 1000;
 const maxPreviewBytes: number = 16 * 1024;
@@ -106,7 +107,10 @@ export class LiveSubscriptions implements Disposable {
     this.#timers = timers;
   }
 
-  /** Subscribes if necessary, and returns the buffered messages. An empty subject ends the subscription. */
+  /**
+   * Subscribes if necessary, and returns the buffered messages. An empty subject ends the
+   * subscription.
+   */
   poll(id: number, subject: string): Result<LiveBatch, string> {
     const known = this.#subscriptions.get(id);
     const error = known?.subject === subject ? known.error : null;

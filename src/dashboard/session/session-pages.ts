@@ -1,5 +1,5 @@
-// Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf, stored and live
-// messages, and dead letters. All of them require POST.
+// Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf,
+// stored and live messages, and dead letters. All of them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
 import {
@@ -83,7 +83,10 @@ export class SessionPages implements Disposable {
     return answer === undefined ? null : this.#validated(answer, request);
   }
 
-  /** Calls `answer` with the logged-in user, or with null if the request names no session. Rejects a session that has ended. */
+  /**
+   * Calls `answer` with the logged-in user, or with null if the request names no session. Rejects a
+   * session that has ended.
+   */
   asViewer(request: HttpRequest, answer: (user: Joined | null) => HttpReply): HttpReply {
     const session = request.header("midge-session");
     const user = session === "" ? null : this.#sessions.userOf(session);
@@ -116,7 +119,10 @@ export class SessionPages implements Disposable {
     };
   }
 
-  /** A login takes two requests: the first returns the nonce to sign, and the second carries the credentials. */
+  /**
+   * A login takes two requests: the first returns the nonce to sign, and the second carries the
+   * credentials.
+   */
   async #login(fields: Fields, request: HttpRequest): Promise<HttpResponse> {
     const login = fields.string("login", "");
     if (login === "") {
@@ -130,7 +136,8 @@ export class SessionPages implements Disposable {
     if (error !== null || !protocolWord.test(inboxPrefix)) {
       return refusal(forbidden, error ?? "invalid inbox prefix");
     }
-    // Only the authenticator knows whether these credentials include a secret, so `requiresSecret` leaves that check to it.
+    // Only the authenticator knows whether these credentials include a secret, so `requiresSecret`
+    // leaves that check to it.
     const anonymousError = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
     const requiresSecret = anonymousError !== null;
     const found = await this.#sessions.finish({
@@ -190,7 +197,10 @@ export class SessionPages implements Disposable {
       : refusal(badGateway, outcome.refusal);
   }
 
-  /** Returns the messages received since the previous call with this id. An empty subject ends the subscription. */
+  /**
+   * Returns the messages received since the previous call with this id. An empty subject ends the
+   * subscription.
+   */
   #watch(fields: Fields, client: ClientConnection): HttpResponse {
     const live =
       this.#live.get(client) ??
@@ -291,8 +301,8 @@ function refusal(status: number, error: string): HttpResponse {
 }
 
 /**
- * Returns why a request is rejected as cross-site, or null if it is allowed. Browsers cannot send JSON cross-origin without a
- * preflight, and they report the page's origin in headers.
+ * Returns why a request is rejected as cross-site, or null if it is allowed. Browsers cannot send
+ * JSON cross-origin without a preflight, and they report the page's origin in headers.
  */
 export function crossSiteRefusal(request: CheckedRequest): string | null {
   if (!request.header("content-type").startsWith("application/json")) {

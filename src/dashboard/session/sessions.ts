@@ -1,5 +1,5 @@
-// Tracks dashboard sessions, each identified by a secret that only its browser page knows. Limits the number of sessions, their
-// idle time and the rate of login attempts.
+// Tracks dashboard sessions, each identified by a secret that only its browser page knows. Limits
+// the number of sessions, their idle time and the rate of login attempts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -10,7 +10,9 @@ import type { Crypto } from "../../ports/crypto.ts";
 import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
 
 const maxSessions = 64;
-/** Limits on logins that were started but have not sent credentials yet: in total, and per address. */
+/**
+ * Limits on logins that were started but have not sent credentials yet: in total, and per address.
+ */
 const maxPendingLogins = 32;
 const maxPendingLoginsPerAddress = 8;
 const begunMillis = 10_000;
@@ -61,7 +63,10 @@ export class Sessions implements Disposable {
   readonly #sessions: Map<string, SessionEntry> = new Map();
   readonly #begun: Map<string, SessionEntry> = new Map();
   readonly #failures: Map<string, number> = new Map();
-  /** The addresses of the logins whose credentials are being checked. Each counts as a failure until it succeeds. */
+  /**
+   * The addresses of the logins whose credentials are being checked. Each counts as a failure until
+   * it succeeds.
+   */
   readonly #checking: Map<ClientConnection, string> = new Map();
   /** The clients that may log in without a secret. */
   readonly #anonymous: WeakSet<ClientConnection> = new WeakSet();
@@ -120,7 +125,9 @@ export class Sessions implements Disposable {
     return accepted({ session, ...joined.value });
   }
 
-  /** Returns null if the session does not exist or has ended. Otherwise restarts its idle timeout. */
+  /**
+   * Returns null if the session does not exist or has ended. Otherwise restarts its idle timeout.
+   */
   find(session: string): ClientConnection | null {
     const entry = this.#take(this.#sessions, session);
     if (entry === null || entry.client.isClosed) {
@@ -130,7 +137,10 @@ export class Sessions implements Disposable {
     return entry.client;
   }
 
-  /** Returns null if the session does not exist or has ended. Pages poll with this, so it does not restart the idle timeout. */
+  /**
+   * Returns null if the session does not exist or has ended. Pages poll with this, so it does not
+   * restart the idle timeout.
+   */
   userOf(session: string): Joined | null {
     const client = this.#sessions.get(this.#digest(session))?.client;
     return client === undefined || client.isClosed ? null : (this.#users.get(client) ?? null);
@@ -158,7 +168,8 @@ export class Sessions implements Disposable {
           accept: (serverEnd) => accept(serverEnd, requiresSecret),
           dial: () => ({ ...handlers, drain: () => undefined }),
           address,
-          // The client limits its pending requests and the messages of each subscription, so the pipe needs no separate limit.
+          // The client limits its pending requests and the messages of each subscription, so the
+          // pipe needs no separate limit.
           capacity: Number.POSITIVE_INFINITY,
         });
         return { send: (bytes) => socket.write(bytes, 0, bytes.length), end: () => socket.end() };

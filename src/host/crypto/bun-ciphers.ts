@@ -1,5 +1,5 @@
-// Implements authenticated encryption: AES-GCM with Bun's crypto, ChaCha20-Poly1305 with a WASM module, and NaCl boxes with a
-// library.
+// Implements authenticated encryption: AES-GCM with Bun's crypto, ChaCha20-Poly1305 with a WASM
+// module, and NaCl boxes with a library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import type { Boxes, CipherName, Ciphers, XWing } from "../../ports/crypto.ts";
@@ -86,7 +86,10 @@ function openAes(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array): Uint8A
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Implements NaCl boxes with a library, because Bun has the X25519 key exchange but not the XSalsa20 cipher. */
+/**
+ * Implements NaCl boxes with a library, because Bun has the X25519 key exchange but not the
+ * XSalsa20 cipher.
+ */
 export class BunBoxes implements Boxes {
   readonly xWing: XWing = bunXWing;
 

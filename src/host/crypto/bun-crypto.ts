@@ -40,7 +40,10 @@ export class BunCrypto implements Crypto {
   #checks = 0;
   readonly #waiting: (() => void)[] = [];
 
-  /** Callers that need deterministic scheduling can pass a `verifyPassword` that does not use a thread. */
+  /**
+   * Callers that need deterministic scheduling can pass a `verifyPassword` that does not use a
+   * thread.
+   */
   constructor(verifyPassword: VerifyPassword = onThread) {
     this.#verifyPassword = verifyPassword;
   }
@@ -56,8 +59,8 @@ export class BunCrypto implements Crypto {
       if (signal?.aborted) {
         return false;
       }
-      // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer password. All version prefixes are
-      // treated as $2b$.
+      // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer
+      // password. All version prefixes are treated as $2b$.
       const truncated = password.slice(0, bcryptLongest);
       return await this.#verifyPassword(truncated, `$2b$${rest}`);
     } catch {

@@ -1,9 +1,13 @@
-// Implements ML-DSA with Bun's built-in cryptography. Only Web Crypto, which is asynchronous, supports context strings.
+// Implements ML-DSA with Bun's built-in cryptography. Only Web Crypto, which is asynchronous,
+// supports context strings.
 
 import { createHash, createPrivateKey, createPublicKey, sign, subtle, verify } from "node:crypto";
 import type { MlDsa, MlDsaAlgorithm } from "../../ports/crypto.ts";
 
-/** The last byte of each algorithm's object identifier, in hexadecimal (RFC 9881), and the hash of the same strength. */
+/**
+ * The last byte of each algorithm's object identifier, in hexadecimal (RFC 9881), and the hash of
+ * the same strength.
+ */
 const parameters = {
   "ML-DSA-44": { oid: "11", hash: "sha256" },
   "ML-DSA-65": { oid: "12", hash: "sha384" },

@@ -1,4 +1,5 @@
-// Implements the random port with the system's secure generator. Values are fetched in blocks to avoid a system call per integer.
+// Implements the random port with the system's secure generator. Values are fetched in blocks to
+// avoid a system call per integer.
 
 import type { Random } from "../../ports/random.ts";
 
@@ -17,7 +18,8 @@ export class BunRandom implements Random {
   }
 
   below(bound: number): number {
-    // Rejection sampling: discard values from the incomplete top of the range, which would bias the result toward small numbers.
+    // Rejection sampling: discard values from the incomplete top of the range, which would bias the
+    // result toward small numbers.
     const even = 2 ** 32 - (2 ** 32 % bound);
     let drawn = this.#draw();
     while (drawn >= even) {

@@ -1,5 +1,6 @@
-// Provides HPKE in base mode (RFC 9180) with the X-Wing KEM, HKDF-SHA256 and AES-256-GCM, through the `hpke` library. The library
-// cannot create X-Wing private keys on Bun, whose Web Crypto lacks SHAKE256, so the recipient's half of the KEM is implemented here.
+// Provides HPKE in base mode (RFC 9180) with the X-Wing KEM, HKDF-SHA256 and AES-256-GCM, through
+// the `hpke` library. The library cannot create X-Wing private keys on Bun, whose Web Crypto lacks
+// SHAKE256, so the recipient's half of the KEM is implemented here.
 
 import {
   createHash,

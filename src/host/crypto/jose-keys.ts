@@ -32,7 +32,10 @@ export function openJwkSet(keys: readonly object[], algorithms: readonly string[
   return { verify };
 }
 
-/** RFC 7517 allows further `key_ops` beside "verify", but Web Crypto refuses to import a public key with them. */
+/**
+ * RFC 7517 allows further `key_ops` beside "verify", but Web Crypto refuses to import a public key
+ * with them.
+ */
 function forVerifying(key: object): object {
   const mayVerify =
     "key_ops" in key && Array.isArray(key.key_ops) && key.key_ops.includes("verify");

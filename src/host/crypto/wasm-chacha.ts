@@ -1,4 +1,5 @@
-// Implements ChaCha20 and ChaCha20-Poly1305, which Bun lacks, with the cipher module. A nonce of 24 bytes selects XChaCha20.
+// Implements ChaCha20 and ChaCha20-Poly1305, which Bun lacks, with the cipher module. A nonce of 24
+// bytes selects XChaCha20.
 
 import { timingSafeEqual } from "node:crypto";
 import { assert } from "../../base/assert.ts";
@@ -96,7 +97,10 @@ export class WasmChaCha {
     this.#state[counterAt] = 1;
   }
 
-  /** The last block contains the lengths of the associated data, which is empty, and of the ciphertext. */
+  /**
+   * The last block contains the lengths of the associated data, which is empty, and of the
+   * ciphertext.
+   */
   #finishTag(length: number): Uint8Array {
     this.#view.setBigUint64(0, 0n, true);
     this.#view.setBigUint64(8, BigInt(length), true);
@@ -105,7 +109,9 @@ export class WasmChaCha {
     return this.#window.subarray(0, tagBytes);
   }
 
-  /** Copies `from` to `to` through the window, and calls `change` for each part while it is there. */
+  /**
+   * Copies `from` to `to` through the window, and calls `change` for each part while it is there.
+   */
   #transform(from: Uint8Array, to: Uint8Array, change: (length: number) => void): void {
     const window = this.#window;
     for (let at = 0; at < from.length; at += window.length) {

@@ -1,5 +1,6 @@
-// Implements positional file I/O with the synchronous calls of node:fs. A sync runs in the background, because its duration
-// depends on the disk: in the kernel's queue if possible, and otherwise in the thread pool. Only a lone client's runs on the main thread.
+// Implements positional file I/O with the synchronous calls of node:fs. A sync runs in the
+// background, because its duration depends on the disk: in the kernel's queue if possible, and
+// otherwise in the thread pool. Only a lone client's runs on the main thread.
 
 import {
   closeSync,
@@ -32,13 +33,16 @@ export const openFlags: Readonly<Record<FileAccess, number>> = {
   update: constants.O_RDWR,
   create: constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC,
 };
-/** O_NOATIME. Recording the time of a read changes the file system's journal, which blocks on a stalled disk. */
+/**
+ * O_NOATIME. Recording the time of a read changes the file system's journal, which blocks on a
+ * stalled disk.
+ */
 export const noAccessTime: number = system.isLinux ? 0o1000000 : 0;
 /** Message data is readable only by the file's owner. */
 export const fileMode = 0o600;
 /**
- * A sync of more bytes uses the thread pool. The kernel's queue runs on the event loop's CPU, and writing many pages takes more
- * CPU time than the hand-off to another one.
+ * A sync of more bytes uses the thread pool. The kernel's queue runs on the event loop's CPU, and
+ * writing many pages takes more CPU time than the hand-off to another one.
  */
 const maxKernelSyncBytes = 128 * 1024;
 
@@ -66,13 +70,17 @@ export class BunDiskFile implements DiskFile {
   /** False once the system has refused a read that does not wait. */
   #canReadCached = true;
   /**
-   * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
+   * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a
+   * failure once per descriptor.
    */
   readonly #idle: Syncer[];
   readonly #waiting: OnSynced[] = [];
   /** The bytes written since the last sync began. */
   unsyncedBytes = 0;
-  /** The descriptor for direct writes. It is undefined until the first use, and null if it could not be opened. */
+  /**
+   * The descriptor for direct writes. It is undefined until the first use, and null if it could not
+   * be opened.
+   */
   #direct: number | null | undefined;
   #canOverwrite = false;
   #open = true;
@@ -248,12 +256,18 @@ export class BunDiskFile implements DiskFile {
     }
   }
 
-  /** Records the start of a sync. After a pause, even a lone client's does not block, because the disk may have stalled meanwhile. */
+  /**
+   * Records the start of a sync. After a pause, even a lone client's does not block, because the
+   * disk may have stalled meanwhile.
+   */
   #mayBlock(nowMillis: number): boolean {
     return this.#lone.onSyncStarted(nowMillis) && this.queue?.hasJustSynced !== false;
   }
 
-  /** Closing may free blocks. Its errors are ignored by the queue, because durable data has been synced before. */
+  /**
+   * Closing may free blocks. Its errors are ignored by the queue, because durable data has been
+   * synced before.
+   */
   #close(descriptor: number): void {
     if (this.queue?.isResponsive === false) {
       this.queue.call(["close", descriptor], () => this.#limit.closed());
@@ -319,7 +333,10 @@ export class BunDiskFile implements DiskFile {
     return descriptor === null ? null : this.#syncerOf(descriptor);
   }
 
-  /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
+  /**
+   * Opens another descriptor for the file. Returns null if that fails or the path now refers to a
+   * different file.
+   */
   #reopen(flags: number): number | null {
     try {
       const descriptor = openWithoutAccessTime(this.path, flags);
@@ -336,7 +353,10 @@ export class BunDiskFile implements DiskFile {
     }
   }
 
-  /** Completes a short write that wrote `taken` bytes. If the disk is full, writing the rest reports the error. */
+  /**
+   * Completes a short write that wrote `taken` bytes. If the disk is full, writing the rest reports
+   * the error.
+   */
   #writeRest(parts: readonly Uint8Array[], position: number, taken: number): void {
     let before = 0;
     for (const part of parts) {

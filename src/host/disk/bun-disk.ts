@@ -57,7 +57,10 @@ interface Sync {
 class BunAppendFile implements AppendFile {
   readonly #path: string;
   readonly #descriptor: number;
-  /** Set if the path is a pipe or a terminal, as /dev/stdout may be. Its size stays zero, so it is never rotated. */
+  /**
+   * Set if the path is a pipe or a terminal, as /dev/stdout may be. Its size stays zero, so it is
+   * never rotated.
+   */
   readonly #pipe: PipeWriter | null;
   #size: number;
   #open = true;
@@ -197,8 +200,9 @@ export class BunDisk implements Disk {
       return;
     }
     const descriptor = this.#open(path, () => openSync(path, "r"));
-    // The path alone does not identify the directory, which may have been replaced. Nor does the inode number, which some FUSE file
-    // systems do not report. On overlayfs and CephFS it needs all 64 bits.
+    // The path alone does not identify the directory, which may have been replaced. Nor does the
+    // inode number, which some FUSE file systems do not report. On overlayfs and CephFS it needs
+    // all 64 bits.
     const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor, { bigint: true }));
     const begin = (onSynced: OnSynced): void =>
       startFileCall("fsync", [descriptor], (cause) => {
@@ -279,7 +283,10 @@ export class BunDisk implements Disk {
   }
 }
 
-/** The space that is assumed for a file system that reports no size, as ramfs and many FUSE file systems do. */
+/**
+ * The space that is assumed for a file system that reports no size, as ramfs and many FUSE file
+ * systems do.
+ */
 const unknownSpace: DiskSpace = { free: 2 ** 40, total: 2 ** 40 };
 
 /** Blocks are counted in units of `frsize`. On virtiofs, `bsize` is up to 256 times as large. */
@@ -295,13 +302,20 @@ export function spaceOf(volume: {
     : { free: volume.bavail * unit, total: volume.blocks * unit };
 }
 
-/** Coalesces syncs of the same object. Requests that arrive while a sync is running all share the next sync. */
+/**
+ * Coalesces syncs of the same object. Requests that arrive while a sync is running all share the
+ * next sync.
+ */
 export class SharedSyncs {
-  /** Has a key for each running sync. The value is the next sync for that key, or null if none is queued. */
+  /**
+   * Has a key for each running sync. The value is the next sync for that key, or null if none is
+   * queued.
+   */
   readonly #running: Map<string, Sync | null> = new Map();
 
   /**
-   * Requests a sync. Returns false if the request joined a sync that is already queued, in which case `begin` is never called.
+   * Requests a sync. Returns false if the request joined a sync that is already queued, in which
+   * case `begin` is never called.
    */
   join(key: string, begin: Begin, onDone: OnSynced): boolean {
     const next = this.#running.get(key);

@@ -1,4 +1,5 @@
-// Runs Linux system calls on a thread of their own, one at a time, so that the caller can stop waiting for one that blocks.
+// Runs Linux system calls on a thread of their own, one at a time, so that the caller can stop
+// waiting for one that blocks.
 
 import { FFIType, ptr } from "bun:ffi";
 import { assert } from "../../base/assert.ts";
@@ -22,7 +23,10 @@ const callNumbers = {
 } as const;
 const column: number = system.isLinux ? ["x64", "arm64"].indexOf(process.arch) : -1;
 
-/** A buffer is passed by its address. The result of a call is the negated errno value after a failure. */
+/**
+ * A buffer is passed by its address. The result of a call is the negated errno value after a
+ * failure.
+ */
 export type SystemCall = readonly [keyof typeof callNumbers, ...(number | Uint8Array)[]];
 
 export interface CallRunner extends Disposable {

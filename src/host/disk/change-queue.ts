@@ -1,5 +1,6 @@
-// Applies changes to files in order, without letting a stalled disk stop the event loop. The caller waits briefly for each system call.
-// If one takes longer, it and all later changes continue in the background (docs/decisions/0082-file-changes-wait-briefly.md).
+// Applies changes to files in order, without letting a stalled disk stop the event loop. The caller
+// waits briefly for each system call. If one takes longer, it and all later changes continue in the
+// background (docs/decisions/0082-file-changes-wait-briefly.md).
 
 import { constants } from "node:os";
 import { DiskError } from "../../base/server-error.ts";
@@ -13,11 +14,20 @@ const maxCallWaitMillis = 20;
 const maxQueuedChanges = 16_384;
 /** The data of the writes that wait for a stalled disk. Beyond it, the event loop waits too. */
 const maxQueuedBytes = 64 * 1024 * 1024;
-/** The interval at which a stalled call is checked, and the time that one turn spends on the queue afterwards. */
+/**
+ * The interval at which a stalled call is checked, and the time that one turn spends on the queue
+ * afterwards.
+ */
 const [pollMillis, catchUpMillis] = [1, 4];
-/** A completed sync shows for this long that the device responds. It exceeds the pause between the syncs of a sequential publisher's replicas. */
+/**
+ * A completed sync shows for this long that the device responds. It exceeds the pause between the
+ * syncs of a sequential publisher's replicas.
+ */
 const responsiveMillis = 10;
-/** A lone client's sync blocks in any stall, and not only during a commit, so it needs more recent evidence. */
+/**
+ * A lone client's sync blocks in any stall, and not only during a commit, so it needs more recent
+ * evidence.
+ */
 const justSyncedMillis = 2;
 /** After a call has blocked, none skips the thread for this long. */
 const distrustMillis = 1000;
@@ -40,7 +50,10 @@ interface Change {
 }
 
 export class ChangeQueue implements DiskQueue {
-  /** The first error that its caller could not be told. Later changes may depend on that one, so none of them is made. */
+  /**
+   * The first error that its caller could not be told. Later changes may depend on that one, so
+   * none of them is made.
+   */
   failure: DiskError | null = null;
   freeSpace: (attempt: number) => boolean = () => false;
   /** How often the current call has found the volume full. */
@@ -72,8 +85,8 @@ export class ChangeQueue implements DiskQueue {
   }
 
   /**
-   * True if a change may skip the thread. A change blocks while the file system commits its journal, which syncs cause. None is
-   * running, and the device has just responded.
+   * True if a change may skip the thread. A change blocks while the file system commits its
+   * journal, which syncs cause. None is running, and the device has just responded.
    */
   get isResponsive(): boolean {
     return !this.isStarted || (this.isQuiet && this.#now() - this.#syncedMillis < responsiveMillis);
@@ -92,7 +105,10 @@ export class ChangeQueue implements DiskQueue {
     return !this.isStalled && this.#now() - this.#blockedMillis >= distrustMillis;
   }
 
-  /** Like `isResponsive`, for a write. Only a file's first write in each tick updates its time, and thus the file system's journal. */
+  /**
+   * Like `isResponsive`, for a write. Only a file's first write in each tick updates its time, and
+   * thus the file system's journal.
+   */
   mayWriteHere(file: WrittenFile): boolean {
     if (this.isResponsive) {
       return true;
@@ -106,7 +122,10 @@ export class ChangeQueue implements DiskQueue {
     return this.isQuiet && file.tick === previous;
   }
 
-  /** Records the duration of a write that skipped the thread. With too many dirty pages, the kernel slows a writer before it stops it. */
+  /**
+   * Records the duration of a write that skipped the thread. With too many dirty pages, the kernel
+   * slows a writer before it stops it.
+   */
   wroteHere(millis: number): void {
     if (millis >= maxCallWaitMillis) {
       this.#blockedMillis = this.#now();
@@ -130,7 +149,10 @@ export class ChangeQueue implements DiskQueue {
     }
   }
 
-  /** Makes a change, or queues it. Throws DiskError if it fails while the caller waits. `isHere` makes the calls on this thread. */
+  /**
+   * Makes a change, or queues it. Throws DiskError if it fails while the caller waits. `isHere`
+   * makes the calls on this thread.
+   */
   change(steps: Steps, isHere: boolean, bytes = 0): void {
     this.throwIfFailed();
     this.#add({ steps, bytes, isUnconditional: false }, isHere);
@@ -140,7 +162,10 @@ export class ChangeQueue implements DiskQueue {
     }
   }
 
-  /** Makes a call whose errors the caller handles. `onResult` is called before this returns, or in a later turn. */
+  /**
+   * Makes a call whose errors the caller handles. `onResult` is called before this returns, or in a
+   * later turn.
+   */
   call(call: SystemCall, onResult: (result: number) => void): void {
     let result: number | null = null;
     let isLate = false;
@@ -158,7 +183,10 @@ export class ChangeQueue implements DiskQueue {
     }
   }
 
-  /** Runs `action` after the queued changes, even if they fail. That may be within any call on the disk. */
+  /**
+   * Runs `action` after the queued changes, even if they fail. That may be within any call on the
+   * disk.
+   */
   inOrder(action: () => void): void {
     if (this.isStalled) {
       this.#changes.push(action);
@@ -167,7 +195,10 @@ export class ChangeQueue implements DiskQueue {
     }
   }
 
-  /** Starts background work after the queued changes. If they or `start` fail, `onFailed` is called in a later turn. */
+  /**
+   * Starts background work after the queued changes. If they or `start` fail, `onFailed` is called
+   * in a later turn.
+   */
   begin(start: () => void, onFailed: OnSynced): void {
     this.inOrder(() => {
       try {
@@ -180,7 +211,10 @@ export class ChangeQueue implements DiskQueue {
     });
   }
 
-  /** Like `begin`, for work that ends when the device has responded. A direct write does not commit the file system's journal. */
+  /**
+   * Like `begin`, for work that ends when the device has responded. A direct write does not commit
+   * the file system's journal.
+   */
   beginSync(kind: "sync" | "direct", start: (onEnded: OnSynced) => void, onDone: OnSynced): void {
     const count = kind === "sync" ? 1 : 0;
     const onEnded: OnSynced = (failure) => {

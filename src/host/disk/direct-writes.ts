@@ -1,11 +1,15 @@
-// Opens files for direct, synchronous writes where the kernel can run those in the background, and allocates their buffers.
+// Opens files for direct, synchronous writes where the kernel can run those in the background, and
+// allocates their buffers.
 
 import { ptr } from "bun:ffi";
 import { constants, readSync, statfsSync } from "node:fs";
 import { system } from "../system/system.ts";
 
 const alignment = 4096;
-/** ext4 and XFS. Other file systems copy on write, or may accept O_DIRECT and then block the thread that submits a write. */
+/**
+ * ext4 and XFS. Other file systems copy on write, or may accept O_DIRECT and then block the thread
+ * that submits a write.
+ */
 const overwritingTypes: ReadonlySet<number> = new Set([0xef53, 0x5846_5342]);
 
 export const directFlags: number = constants.O_RDWR | constants.O_DIRECT | constants.O_DSYNC;
@@ -24,7 +28,10 @@ export function overwritesInPlace(path: string): boolean {
   }
 }
 
-/** With `data=journal` or encryption, ext4 silently uses the page cache. Only real direct I/O rejects a misaligned read. */
+/**
+ * With `data=journal` or encryption, ext4 silently uses the page cache. Only real direct I/O
+ * rejects a misaligned read.
+ */
 export function bypassesCache(descriptor: number): boolean {
   try {
     readSync(descriptor, new Uint8Array(1), 0, 1, 1);

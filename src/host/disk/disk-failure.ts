@@ -74,7 +74,10 @@ const noDirectorySync: ReadonlySet<unknown> = new Set([
   "EBADF",
 ]);
 
-/** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
+/**
+ * Returns true on success, and also if the file system cannot sync directories, since there is then
+ * nothing to wait for.
+ */
 export function isDirectorySyncDone(cause: unknown): boolean {
   const code = cause instanceof Error && "code" in cause ? cause.code : null;
   return cause === null || cause === undefined || noDirectorySync.has(code);

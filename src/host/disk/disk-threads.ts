@@ -1,5 +1,5 @@
-// Makes all background calls of node:fs. They use the runtime's pool if it has threads to spare, and otherwise threads that do nothing
-// else, which cost more memory (decision 0089).
+// Makes all background calls of node:fs. They use the runtime's pool if it has threads to spare,
+// and otherwise threads that do nothing else, which cost more memory (decision 0089).
 
 import { ptr } from "bun:ffi";
 import fs from "node:fs";
@@ -14,7 +14,10 @@ import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
 
 /** The threads for disk I/O outside the runtime's pool. */
 const maxDiskThreads = 8;
-/** Another thread starts when a call has waited this long, which is more than a thread needs to start. */
+/**
+ * Another thread starts when a call has waited this long, which is more than a thread needs to
+ * start.
+ */
 const maxQueueMillis = 20;
 
 type Transfer = (
@@ -120,7 +123,10 @@ class DiskThreads {
     }
   }
 
-  /** Returns false if a limit of the process does not allow another thread. Each has an event loop, which needs descriptors. */
+  /**
+   * Returns false if a limit of the process does not allow another thread. Each has an event loop,
+   * which needs descriptors.
+   */
   #startThread(): boolean {
     if (this.#state === "failed" || !hasFreeDescriptor()) {
       return false;
@@ -149,7 +155,10 @@ class DiskThreads {
     job?.onDone(name === null ? null : systemError(name), result as never);
   }
 
-  /** The running call is not repeated, because a second sync would not report the failure of the first. */
+  /**
+   * The running call is not repeated, because a second sync would not report the failure of the
+   * first.
+   */
   #onLost(thread: Worker): void {
     const job = this.#threads.get(thread);
     this.#threads.delete(thread);

@@ -9,8 +9,9 @@ import { attempt, diskFailure, errnoName } from "./disk-failure.ts";
 
 export interface LockOptions {
   /**
-   * Ties the lock to the process's memory, which Linux releases only after the direct writes of a killed process have ended. Its descriptors
-   * can close earlier, if another process is inspecting that memory.
+   * Ties the lock to the process's memory, which Linux releases only after the direct writes of a
+   * killed process have ended. Its descriptors can close earlier, if another process is inspecting
+   * that memory.
    */
   readonly isUntilExit?: boolean;
   /** How long to block while another process owns the lock. */
@@ -22,7 +23,10 @@ export const maxLockWaitMillis = 3000;
 const retryMillis = 10;
 
 const { errno } = constants;
-/** The errors returned by a file system that does not support locks or whose lock server is unavailable, and by a sandbox. */
+/**
+ * The errors returned by a file system that does not support locks or whose lock server is
+ * unavailable, and by a sandbox.
+ */
 const unknown: ReadonlySet<number> = new Set([
   errno.ENOSYS,
   errno.ENOTSUP,

@@ -1,6 +1,6 @@
-// Removes files and directory trees without blocking the event loop. A file is unlinked immediately and its space is freed in the
-// background, because freeing a large file takes tens of milliseconds. Files are freed one at a time, so that a pool thread
-// remains available for syncs.
+// Removes files and directory trees without blocking the event loop. A file is unlinked immediately
+// and its space is freed in the background, because freeing a large file takes tens of
+// milliseconds. Files are freed one at a time, so that a pool thread remains available for syncs.
 
 import { closeSync, constants, openSync, rmSync, statSync } from "node:fs";
 import { join, sep } from "node:path";
@@ -13,7 +13,10 @@ const close: Close = (descriptor, onClosed) => startFileCall("close", [descripto
 
 /** Smaller files are removed synchronously, which is as fast as passing them to a thread. */
 const largeBytes = 1024 * 1024;
-/** The limit on unlinked files waiting to be freed, each of which uses a descriptor. Beyond it, removal is synchronous. */
+/**
+ * The limit on unlinked files waiting to be freed, each of which uses a descriptor. Beyond it,
+ * removal is synchronous.
+ */
 const maxWaiting = 1024;
 /** The largest share of the process's descriptor limit that waiting files may use. */
 const largestShare = 1 / 16;
@@ -48,8 +51,9 @@ export class FileRemoval {
   }
 
   /**
-   * Opens a file that is about to be removed, if its space should be freed in the background. Pass the result to `release`. Never open the
-   * target of a rename, because an SMB share refuses to replace an open file.
+   * Opens a file that is about to be removed, if its space should be freed in the background. Pass
+   * the result to `release`. Never open the target of a rename, because an SMB share refuses to
+   * replace an open file.
    */
   keepOpen(path: string): number | null {
     return system.unlinksOpenFiles && this.#waiting.length < this.#max ? openLarge(path) : null;
@@ -62,7 +66,10 @@ export class FileRemoval {
     }
   }
 
-  /** Closes the next descriptor in the background. Closing the last descriptor of an unlinked file frees its space. */
+  /**
+   * Closes the next descriptor in the background. Closing the last descriptor of an unlinked file
+   * frees its space.
+   */
   #free(): void {
     const descriptor = this.#isFreeing ? undefined : this.#waiting.shift();
     if (descriptor !== undefined) {
@@ -86,9 +93,9 @@ function openLarge(path: string): number | null {
 }
 
 /**
- * Removes a directory tree off the main thread, because on a busy disk each unlink can take milliseconds. Large files are removed
- * one at a time with pauses, because freeing their space slows down other disk I/O. Rejects with the system error. A missing
- * directory is not an error.
+ * Removes a directory tree off the main thread, because on a busy disk each unlink can take
+ * milliseconds. Large files are removed one at a time with pauses, because freeing their space
+ * slows down other disk I/O. Rejects with the system error. A missing directory is not an error.
  */
 export async function removeInBackground(directory: string): Promise<void> {
   await emptyInBackground(directory);

@@ -1,6 +1,7 @@
-// Syncs files with Linux's asynchronous I/O, which avoids the two hand-offs between threads that the thread pool needs. The kernel
-// runs the same code as for fdatasync and signals an eventfd that the event loop watches, so the loop never waits for the disk.
-// The same queue carries direct writes, which sync themselves.
+// Syncs files with Linux's asynchronous I/O, which avoids the two hand-offs between threads that
+// the thread pool needs. The kernel runs the same code as for fdatasync and signals an eventfd that
+// the event loop watches, so the loop never waits for the disk. The same queue carries direct
+// writes, which sync themselves.
 
 import { FFIType, ptr } from "bun:ffi";
 import { writeSync } from "node:fs";
@@ -13,7 +14,10 @@ import type { ChangeQueue } from "./change-queue.ts";
 
 /** The number of syncs that the kernel runs at once. Further ones use the thread pool. */
 const maxKernelSyncs = 32;
-/** The process stays alive while the eventfd is watched, so watching ends at most twice this long after the last sync. */
+/**
+ * The process stays alive while the eventfd is watched, so watching ends at most twice this long
+ * after the last sync.
+ */
 const watchMillis = 50;
 
 /** Receives 0 on success, or the errno value. */
@@ -28,7 +32,10 @@ export interface DirectWrite {
 
 /** A queue of syncs in the kernel. */
 export interface SyncQueue {
-  /** Starts a sync, or else `write`, that is reported under `id`. Returns false if the kernel rejects it. */
+  /**
+   * Starts a sync, or else `write`, that is reported under `id`. Returns false if the kernel
+   * rejects it.
+   */
   submit(descriptor: number, id: number, write?: DirectWrite): boolean;
   /** Returns the call that `submit` would make. Its result is 1 on success. */
   prepare?(descriptor: number, id: number, write: DirectWrite): SystemCall;
@@ -42,18 +49,27 @@ export interface SyncQueue {
 export class KernelSyncs {
   readonly #open: () => SyncQueue | null;
   #queue: SyncQueue | null = null;
-  /** "probing" lasts until a first signal has arrived, which proves that this runtime can watch an eventfd. */
+  /**
+   * "probing" lasts until a first signal has arrived, which proves that this runtime can watch an
+   * eventfd.
+   */
   #state: "unopened" | "probing" | "ready" | "unavailable" = "unopened";
   #reader: { read(): Promise<{ readonly done: boolean }>; releaseLock(): void } | null = null;
   #isReading = false;
-  /** Runs while there is a reader. It also keeps the process alive, which Bun does only for the first reader of a stream. */
+  /**
+   * Runs while there is a reader. It also keeps the process alive, which Bun does only for the
+   * first reader of a stream.
+   */
   #releaseTimer: ReturnType<typeof setInterval> | undefined;
   /** The callbacks of the running syncs, by id. */
   readonly #running: (OnResult | null)[] = new Array(maxKernelSyncs).fill(null);
   #count = 0;
   /** The running writes that may not have reached the kernel yet. */
   #unsubmitted = 0;
-  /** Whether a sync has started since the timer last ran. A new reader costs a descriptor and a buffer. */
+  /**
+   * Whether a sync has started since the timer last ran. A new reader costs a descriptor and a
+   * buffer.
+   */
   #isInUse = false;
 
   constructor(open: () => SyncQueue | null = openSyncQueue) {
@@ -64,7 +80,9 @@ export class KernelSyncs {
     return this.#state === "unavailable";
   }
 
-  /** Starts a sync, or else `write`. Returns false if the caller must use the thread pool instead. */
+  /**
+   * Starts a sync, or else `write`. Returns false if the caller must use the thread pool instead.
+   */
   start(descriptor: number, onResult: OnResult, write?: DirectWrite): boolean {
     if (this.#state === "unopened") {
       this.#probe();
@@ -77,7 +95,10 @@ export class KernelSyncs {
     return true;
   }
 
-  /** Like `start`, but `changes` submits the write, which may block. Calls `onRefused` if the caller must use the thread pool. */
+  /**
+   * Like `start`, but `changes` submits the write, which may block. Calls `onRefused` if the caller
+   * must use the thread pool.
+   */
   startThrough(
     changes: ChangeQueue,
     descriptor: number,
@@ -154,7 +175,9 @@ export class KernelSyncs {
     }
   };
 
-  /** Without signals, the only way to learn the results of the running syncs is to wait for them. */
+  /**
+   * Without signals, the only way to learn the results of the running syncs is to wait for them.
+   */
   readonly #onBroken = (): void => {
     this.#state = "unavailable";
     this.#isReading = false;
@@ -192,7 +215,9 @@ export class KernelSyncs {
 /** All servers in a process share the queue, because they share one event loop. */
 export const kernelSyncs: KernelSyncs = new KernelSyncs();
 
-/** The numbers of io_setup, io_submit and io_getevents, for which the C library has no functions. */
+/**
+ * The numbers of io_setup, io_submit and io_getevents, for which the C library has no functions.
+ */
 const callNumbers: Readonly<Record<string, { setUp: number; submit: number; collect: number }>> = {
   x64: { setUp: 206, submit: 209, collect: 208 },
   arm64: { setUp: 0, submit: 2, collect: 4 },
@@ -217,7 +242,9 @@ const signalFlag = 1;
 /** EFD_CLOEXEC | EFD_NONBLOCK. */
 const eventFlags = 0o2004000;
 
-/** Returns null on other systems than Linux, and where a sandbox or `fs.aio-max-nr` denies a queue. */
+/**
+ * Returns null on other systems than Linux, and where a sandbox or `fs.aio-max-nr` denies a queue.
+ */
 export function openSyncQueue(): SyncQueue | null {
   const numbers = system.isLinux ? callNumbers[process.arch] : undefined;
   const library = numbers && openLibrary();
@@ -225,8 +252,8 @@ export function openSyncQueue(): SyncQueue | null {
     return null;
   }
   const { syscall, eventfd } = library;
-  // The kernel is given addresses, so all records are in one buffer that never moves. The closures below keep it alive.
-  // Each id has a request, preceded by a pointer to it.
+  // The kernel is given addresses, so all records are in one buffer that never moves. The closures
+  // below keep it alive. Each id has a request, preceded by a pointer to it.
   const slotBytes = 8 + request.bytes;
   const eventsAt = 8 + maxKernelSyncs * slotBytes;
   const memory = new DataView(new ArrayBuffer(eventsAt + maxKernelSyncs * event.bytes));
@@ -235,7 +262,8 @@ export function openSyncQueue(): SyncQueue | null {
     return null;
   }
   const context = memory.getBigInt64(0, true);
-  // A filter may allow the queue and still deny reading its results, in which case no sync would ever end.
+  // A filter may allow the queue and still deny reading its results, in which case no sync would
+  // ever end.
   const canCollect = syscall(numbers.collect, context, 0, 1, base + eventsAt, 0) === 0;
   const eventDescriptor = canCollect ? eventfd(0, eventFlags) : -1;
   if (eventDescriptor < 0) {

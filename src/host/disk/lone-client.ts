@@ -1,11 +1,15 @@
-// Decides whether a sync may run on the main thread, which is faster than any sync in the background but stops the event loop. It
-// may while the only active client sends one request at a time and waits for its sync, and the disk is fast.
+// Decides whether a sync may run on the main thread, which is faster than any sync in the
+// background but stops the event loop. It may while the only active client sends one request at a
+// time and waits for its sync, and the disk is fast.
 
 import { quickChunkBytes } from "../network/fair-reading.ts";
 
 /** All other traffic must have been absent for this long. */
 const aloneMillis = 1000;
-/** A job has three requests. A client that sends more between two syncs has traffic that does not wait for them. */
+/**
+ * A job has three requests. A client that sends more between two syncs has traffic that does not
+ * wait for them.
+ */
 const maxChunksPerSync = 4;
 /** The limit on the moving average of sync times, and the weight of the latest sync in it. */
 const maxAverageMillis = 2;
@@ -16,7 +20,10 @@ const distrustMillis = 600_000;
 
 /** `now` is the monotonic time in milliseconds. */
 export class LoneClient {
-  /** Set by the executable, unless the server is in a cluster. A program that embeds the server has its own use for the event loop. */
+  /**
+   * Set by the executable, unless the server is in a cluster. A program that embeds the server has
+   * its own use for the event loop.
+   */
   isEnabled = false;
   /** The socket that was read last. */
   #socket: object | null = null;

@@ -1,5 +1,6 @@
-// Reads from Linux's page cache without waiting for the device, and has the kernel load ranges into it. The kernel runs any number
-// of loads at once. One pool thread waits for the oldest of them, so that the other threads remain available for syncs.
+// Reads from Linux's page cache without waiting for the device, and has the kernel load ranges into
+// it. The kernel runs any number of loads at once. One pool thread waits for the oldest of them, so
+// that the other threads remain available for syncs.
 
 import { FFIType, ptr } from "bun:ffi";
 import { closeSync } from "node:fs";
@@ -18,11 +19,14 @@ const callNumbers: Readonly<Record<string, { read: number; advise: number; contr
 const [noWait, willNeed, duplicate] = [8, 3, 1030];
 /** The kernel shortens longer advice to the device's read-ahead size, whose default this is. */
 const chunkBytes = 128 * 1024;
-/** Loads are also checked at this interval, because they may end out of order, and syncs may occupy all threads. */
+/**
+ * Loads are also checked at this interval, because they may end out of order, and syncs may occupy
+ * all threads.
+ */
 const pollMillis = 2;
 /**
- * A read that misses makes the kernel start loading, which blocks once the device's queue is full. With more loads than this, a read
- * therefore first asks which pages are present.
+ * A read that misses makes the kernel start loading, which blocks once the device's queue is full.
+ * With more loads than this, a read therefore first asks which pages are present.
  */
 const maxLoadsUnchecked = 2;
 /** PROT_READ and MAP_SHARED. */
@@ -65,7 +69,10 @@ export class PageCache {
     this.#numbers = numbers;
   }
 
-  /** Like `DiskFile.readCached`. Returns -1 after an error, as on a file system that does not support such reads. */
+  /**
+   * Like `DiskFile.readCached`. Returns -1 after an error, as on a file system that does not
+   * support such reads.
+   */
   read(
     descriptor: number,
     into: Uint8Array,
@@ -83,7 +90,10 @@ export class PageCache {
     return wanted === 0 ? 0 : this.#readNow(descriptor, into, start, wanted, position);
   }
 
-  /** Returns the length of the range's cached start, or the whole length if the kernel does not tell. */
+  /**
+   * Returns the length of the range's cached start, or the whole length if the kernel does not
+   * tell.
+   */
   #presentBytes(descriptor: number, position: number, length: number): number {
     const { mmap, mincore, munmap, getpagesize } = this.#library;
     const pageBytes = getpagesize();
@@ -150,7 +160,10 @@ export class PageCache {
     this.#waitForOldest();
   }
 
-  /** Only a blocking read notices an error or the end of the file. It has its own descriptor, because it may outlast its load. */
+  /**
+   * Only a blocking read notices an error or the end of the file. It has its own descriptor,
+   * because it may outlast its load.
+   */
   #waitForOldest(): void {
     const [load] = this.#loads;
     if (load === undefined || this.#isThreadWaiting) {

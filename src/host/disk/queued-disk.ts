@@ -1,5 +1,6 @@
-// Implements the disk of a store, whose changes go through a queue so that they cannot stop the event loop. A queued change cannot
-// report an error to its caller, so the errors that follow from the existing names are checked first.
+// Implements the disk of a store, whose changes go through a queue so that they cannot stop the
+// event loop. A queued change cannot report an error to its caller, so the errors that follow from
+// the existing names are checked first.
 
 import { constants } from "node:os";
 import { dirname } from "node:path";
@@ -136,7 +137,8 @@ export class QueuedDisk implements Disk {
 
   #create(path: string, mode: number): DiskFile {
     const kind = this.#checkTarget("open", path, "file");
-    // A late EMFILE would fail all streams. Without a free descriptor the creation therefore blocks, and a queued one reserves its own.
+    // A late EMFILE would fail all streams. Without a free descriptor the creation therefore
+    // blocks, and a queued one reserves its own.
     const isAtLimit = !this.#limit.hasFree();
     if (isAtLimit) {
       this.#drain();
@@ -289,7 +291,10 @@ export class QueuedDisk implements Disk {
     }
   }
 
-  /** Returns what the path is now. Throws DiskError unless it can become a file or directory, as `wanted`. */
+  /**
+   * Returns what the path is now. Throws DiskError unless it can become a file or directory, as
+   * `wanted`.
+   */
   #checkTarget(action: string, path: string, wanted: PathKind): PathKind {
     const kind = this.#names.kindOf(path);
     if (kind === "missing" ? !this.isDirectory(dirname(path)) : kind !== wanted) {
@@ -340,7 +345,8 @@ export class QueuedDisk implements Disk {
   // --- operations that change nothing
 
   shareFiles(kept: number, giveUp: () => boolean): Disposable {
-    // During a stall, closing a file frees no descriptor, and `openFile` waits for the queue instead.
+    // During a stall, closing a file frees no descriptor, and `openFile` waits for the queue
+    // instead.
     return this.#disk.shareFiles(kept, () => !this.queue.isStalled && giveUp());
   }
 

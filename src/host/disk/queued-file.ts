@@ -1,4 +1,5 @@
-// Implements a file whose writes go through the change queue. Reads see the writes that are still queued, and syncs start after them.
+// Implements a file whose writes go through the change queue. Reads see the writes that are still
+// queued, and syncs start after them.
 
 import { required } from "../../base/assert.ts";
 import { lengthOfAll } from "../../base/lists.ts";
@@ -7,9 +8,15 @@ import type { BunDiskFile } from "./bun-disk-file.ts";
 import type { ChangeQueue, Steps } from "./change-queue.ts";
 import { checked, diskFailure } from "./disk-failure.ts";
 
-/** The caller may reuse its buffers while a write is stalled, so data is copied, in pieces of this size. */
+/**
+ * The caller may reuse its buffers while a write is stalled, so data is copied, in pieces of this
+ * size.
+ */
 const pieceBytes = 1024 * 1024;
-/** If no sync is running, only the first page of a write this large goes through the thread, to update the file's time. */
+/**
+ * If no sync is running, only the first page of a write this large goes through the thread, to
+ * update the file's time.
+ */
 const minUncopiedBytes = 32 * 1024;
 const pageBytes = 4096;
 /** The buffer for the piece that the caller waits for. A write that stalls keeps it. */
@@ -21,7 +28,10 @@ interface Edit {
   readonly bytes: Uint8Array | null;
 }
 
-/** A descriptor. Handles that are opened while the file's creation is queued share that of its creator. */
+/**
+ * A descriptor. Handles that are opened while the file's creation is queued share that of its
+ * creator.
+ */
 export interface Opened {
   /** Null until the file has been created. */
   file: BunDiskFile | null;
@@ -192,7 +202,9 @@ export class QueuedFile implements DiskFile {
     this.#writeCopies(parts, position, length);
   }
 
-  /** Pieces end at page boundaries, so that a crash between two of them looks like any torn write. */
+  /**
+   * Pieces end at page boundaries, so that a crash between two of them looks like any torn write.
+   */
   #writeCopies(parts: readonly Uint8Array[], position: number, length: number): void {
     let index = 0;
     let taken = 0;

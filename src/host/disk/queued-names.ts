@@ -1,5 +1,6 @@
-// Creates, renames and removes names through the change queue, and looks up paths as if the queued changes had been made. A stalled
-// change keeps its directory locked, so that even looking for a missing name would block. A cached listing answers those lookups.
+// Creates, renames and removes names through the change queue, and looks up paths as if the queued
+// changes had been made. A stalled change keeps its directory locked, so that even looking for a
+// missing name would block. A cached listing answers those lookups.
 
 import { constants, statSync } from "node:fs";
 import { basename, dirname } from "node:path";
@@ -8,11 +9,16 @@ import type { SystemCall } from "./call-thread.ts";
 import type { ChangeQueue, Steps } from "./change-queue.ts";
 import { attempt, diskFailure } from "./disk-failure.ts";
 
-/** The creations, renames and removals that wait for a stalled disk. Beyond it, the event loop waits too. */
+/**
+ * The creations, renames and removals that wait for a stalled disk. Beyond it, the event loop waits
+ * too.
+ */
 const maxQueuedNames = 1024;
 /** The directories whose listings are cached for lookups during a stall. */
 const maxListings = 256;
-/** An older listing is read again before the next change, because an operator may have added files. */
+/**
+ * An older listing is read again before the next change, because an operator may have added files.
+ */
 const listingMillis = 10_000;
 /** NAME_MAX. */
 const longestName = 255;
@@ -75,7 +81,10 @@ export class QueuedNames {
     return "missing";
   }
 
-  /** Calls `read` with the path that a file or directory has on disk now. If it has none, returns its kind. Throws DiskError. */
+  /**
+   * Calls `read` with the path that a file or directory has on disk now. If it has none, returns
+   * its kind. Throws DiskError.
+   */
   at<T extends object>(path: string, read: (stored: string) => T): T | PathKind {
     const found = this.#resolve(path);
     if (typeof found === "string") {
@@ -103,7 +112,10 @@ export class QueuedNames {
     return [...names].filter((name) => this.kindOf(`${path}/${name}`) !== "missing").sort();
   }
 
-  /** Undoes the queued changes. Returns the paths to try in order, of which there are two during a rename. */
+  /**
+   * Undoes the queued changes. Returns the paths to try in order, of which there are two during a
+   * rename.
+   */
   #resolve(wanted: string): PathKind | readonly string[] {
     let path = wanted;
     let renamed = wanted;
@@ -124,7 +136,10 @@ export class QueuedNames {
     return renamed === path ? [path] : [path, renamed];
   }
 
-  /** Only the directories of the oldest change can be locked, and their listings were checked just before it. */
+  /**
+   * Only the directories of the oldest change can be locked, and their listings were checked just
+   * before it.
+   */
   #isUnlisted(path: string): boolean {
     const [running] = this.#changes;
     return (running === undefined ? [] : parentsOf(running)).some((parent) => {

@@ -1,4 +1,5 @@
-// Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
+// Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22
+// 21:45:52.349810 [INF] text`.
 
 import { fstatSync, statSync } from "node:fs";
 import { devNull } from "node:os";
@@ -52,7 +53,10 @@ export interface ConsoleLogDeps {
   /** The program name and host name used in syslog messages. */
   readonly program?: string;
   readonly machine?: string;
-  /** Receives the lines when no file is configured. Returns false if it dropped one. Defaults to stderr; tests override it. */
+  /**
+   * Receives the lines when no file is configured. Returns false if it dropped one. Defaults to
+   * stderr; tests override it.
+   */
   readonly write?: (text: string) => unknown;
   readonly isColored?: boolean;
 }
@@ -253,7 +257,10 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   }
 }
 
-/** Detects whether a descriptor is a terminal. It uses fstat, because importing node:tty loads much of Node's networking code. */
+/**
+ * Detects whether a descriptor is a terminal. It uses fstat, because importing node:tty loads much
+ * of Node's networking code.
+ */
 export function isTerminal(descriptor: number): boolean {
   try {
     const found = fstatSync(descriptor);

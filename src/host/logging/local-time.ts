@@ -1,12 +1,19 @@
-// Finds the local time zone offset for log lines. Asking the JavaScript engine loads all its time zone data, which would dominate
-// start-up time. Most servers run in zones without daylight saving time, where the system's zone file is enough.
+// Finds the local time zone offset for log lines. Asking the JavaScript engine loads all its time
+// zone data, which would dominate start-up time. Most servers run in zones without daylight saving
+// time, where the system's zone file is enough.
 
 import { readFileSync } from "node:fs";
 
-/** Matches the last line (a POSIX TZ string) of the file of a fixed-offset zone: a name and the hours west of Greenwich. */
+/**
+ * Matches the last line (a POSIX TZ string) of the file of a fixed-offset zone: a name and the
+ * hours west of Greenwich.
+ */
 const fixedZone: RegExp = /^(?:[A-Za-z]{3,}|<[-+0-9A-Za-z]+>)([-+]?)(\d{1,2})(?::(\d\d))?$/;
 
-/** Returns the minutes east of UTC given by a zone file's last line, or null if the offset varies during the year. */
+/**
+ * Returns the minutes east of UTC given by a zone file's last line, or null if the offset varies
+ * during the year.
+ */
 export function fixedOffset(lastLine: string): number | null {
   const match = fixedZone.exec(lastLine);
   if (match === null) {

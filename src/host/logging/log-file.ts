@@ -1,12 +1,15 @@
-// Writes a log file and rotates it when it exceeds its size limit. Once the file is open, errors never stop the server: a line
-// that cannot be written is dropped.
+// Writes a log file and rotates it when it exceeds its size limit. Once the file is open, errors
+// never stop the server: a line that cannot be written is dropped.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AppendFile, Disk } from "../../ports/disk.ts";
 import { system } from "../system/system.ts";
 
-/** Formats the log lines about rotation. The owner implements it, because it defines the line format. */
+/**
+ * Formats the log lines about rotation. The owner implements it, because it defines the line
+ * format.
+ */
 export interface RotationNotes {
   rotated(backup: string): string;
   rotationFailed(reason: string): string;
@@ -20,7 +23,10 @@ function twoDigits(value: number): string {
   return String(value).padStart(2, "0");
 }
 
-/** Returns year.month.day.hour.minute.second.nanosecond in local time, so that backup names sort chronologically. */
+/**
+ * Returns year.month.day.hour.minute.second.nanosecond in local time, so that backup names sort
+ * chronologically.
+ */
 function backupSuffix(wallNanos: bigint): string {
   const date = new Date(Number(wallNanos / 1_000_000n));
   const parts = [date.getMonth() + 1, date.getDate(), date.getHours(), date.getMinutes()];

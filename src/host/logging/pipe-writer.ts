@@ -1,5 +1,5 @@
-// Writes log text to a pipe, socket or terminal without waiting for its reader. Text that the reader has not taken is queued, and
-// dropped once the queue is full.
+// Writes log text to a pipe, socket or terminal without waiting for its reader. Text that the
+// reader has not taken is queued, and dropped once the queue is full.
 
 import { FFIType } from "bun:ffi";
 import { closeSync, constants, fstatSync, openSync, writeSync } from "node:fs";
@@ -27,7 +27,10 @@ export class PipeWriter implements Disposable {
   #queue: Buffer | null = null;
   #start = 0;
   #end = 0;
-  /** Set from the first dropped text until the queue is empty, so that the log has one gap instead of many. */
+  /**
+   * Set from the first dropped text until the queue is empty, so that the log has one gap instead
+   * of many.
+   */
   #isDropping = false;
   #timer: ReturnType<typeof setInterval> | undefined;
 
@@ -65,7 +68,8 @@ export class PipeWriter implements Disposable {
       return;
     }
     if (this.#queue === null) {
-      // Twice the limit, so that the text is moved to the front at most once per `maxUnreadLogBytes`. Untouched pages cost nothing.
+      // Twice the limit, so that the text is moved to the front at most once per
+      // `maxUnreadLogBytes`. Untouched pages cost nothing.
       this.#queue = Buffer.allocUnsafeSlow(2 * maxUnreadLogBytes);
       this.#timer = setInterval(this.#flush, retryMillis).unref();
       process.on("exit", this.#finish);
@@ -105,7 +109,10 @@ export class PipeWriter implements Disposable {
     this.#isDropping = false;
   }
 
-  /** Returns the number of bytes that need no further attempt. If the reader has closed its end, that is all of them. */
+  /**
+   * Returns the number of bytes that need no further attempt. If the reader has closed its end,
+   * that is all of them.
+   */
   #send(bytes: Uint8Array): number {
     let sent = 0;
     try {
@@ -120,7 +127,10 @@ export class PipeWriter implements Disposable {
   }
 }
 
-/** Opens the pipe or terminal again, because O_NONBLOCK on the inherited descriptor would affect every process that shares it. */
+/**
+ * Opens the pipe or terminal again, because O_NONBLOCK on the inherited descriptor would affect
+ * every process that shares it.
+ */
 function reopenNonBlocking(descriptor: number): number | null {
   const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = constants;
   try {
@@ -155,7 +165,10 @@ export function hasReader(descriptor: number): boolean {
 const standardError = 2;
 let standardErrorWriter: PipeWriter | null | undefined;
 
-/** Returns false if the text was dropped, because a closed or stalled reader must not stop the server. */
+/**
+ * Returns false if the text was dropped, because a closed or stalled reader must not stop the
+ * server.
+ */
 export function writeToStandardError(text: string): boolean {
   if (standardErrorWriter === undefined) {
     standardErrorWriter = hasReader(standardError) ? new PipeWriter(standardError) : null;

@@ -1,5 +1,5 @@
-// Sends log lines to a local or remote syslog in the format of Go's log/syslog, so that existing filters keep working. Sending
-// never blocks: lines that cannot be sent are dropped.
+// Sends log lines to a local or remote syslog in the format of Go's log/syslog, so that existing
+// filters keep working. Sending never blocks: lines that cannot be sent are dropped.
 
 import { FFIType, type Pointer, ptr } from "bun:ffi";
 import { createSocket, type Socket as DatagramSocket } from "node:dgram";
@@ -59,7 +59,10 @@ export class Syslog implements Disposable {
   readonly #sender: Sender;
   readonly #isLocal: boolean;
 
-  /** `address` null is the local syslog. Throws DiskError if that, or a configured Unix socket, cannot be reached. */
+  /**
+   * `address` null is the local syslog. Throws DiskError if that, or a configured Unix socket,
+   * cannot be reached.
+   */
   constructor(address: string | null, names: SyslogNames, paths: readonly string[] = localPaths) {
     this.#names = names;
     this.#isLocal = address === null;
@@ -97,7 +100,9 @@ function localSender(paths: readonly string[]): Sender {
   );
 }
 
-/** Reconnects to the same path after a failed send, because the syslog daemon may have restarted. */
+/**
+ * Reconnects to the same path after a failed send, because the syslog daemon may have restarted.
+ */
 class LocalSender implements Sender {
   readonly #path: string;
   #socket: UnixDatagrams | null;
@@ -136,7 +141,8 @@ function remoteSender(text: string): Sender {
     try {
       return new LocalSender(address.path, new UnixDatagrams(address.path));
     } catch (failure) {
-      // EPROTOTYPE says that a stream socket is there. Any other error means that no log line would ever arrive.
+      // EPROTOTYPE says that a stream socket is there. Any other error means that no log line would
+      // ever arrive.
       if (!(failure instanceof DiskError && failure.code === "EPROTOTYPE")) {
         throw failure;
       }
@@ -176,7 +182,10 @@ class DatagramSender implements Sender {
   }
 }
 
-/** Connects when there is a line to send. Reports each outage once on stderr, since there is no other log to report it in. */
+/**
+ * Connects when there is a line to send. Reports each outage once on stderr, since there is no
+ * other log to report it in.
+ */
 class StreamSender implements Sender {
   readonly #address: Exclude<SyslogAddress, { readonly network: "udp" }>;
   #socket: Socket | null = null;
@@ -268,7 +277,10 @@ function findCalls(): Calls {
   return { ...functions, errno };
 }
 
-/** Sends datagrams to a Unix domain socket, as syslog requires. It calls libc, because Bun supports only stream Unix sockets. */
+/**
+ * Sends datagrams to a Unix domain socket, as syslog requires. It calls libc, because Bun supports
+ * only stream Unix sockets.
+ */
 class UnixDatagrams implements Disposable {
   readonly #descriptor: number;
 

@@ -1,5 +1,5 @@
-// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit, and reuses a
-// connection only for requests with the TLS settings that verified it.
+// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size
+// limit, and reuses a connection only for requests with the TLS settings that verified it.
 
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
@@ -24,7 +24,10 @@ export const defaultTls: TlsSettings = {
   minVersion: "1.2",
 };
 
-/** S3 closes a connection after about 20 idle seconds, and a NAT gateway may forget one without notice. */
+/**
+ * S3 closes a connection after about 20 idle seconds, and a NAT gateway may forget one without
+ * notice.
+ */
 const idleSeconds = 10;
 
 export class BunHttpClient implements HttpClient {
@@ -66,8 +69,9 @@ export class BunHttpClient implements HttpClient {
 }
 
 /**
- * Creates a pool of connections that are verified with these settings. Bun shares no connection between sessions, and calls
- * `checkServerIdentity` for each new one. A request that has this function in its own options would never reuse a connection.
+ * Creates a pool of connections that are verified with these settings. Bun shares no connection
+ * between sessions, and calls `checkServerIdentity` for each new one. A request that has this
+ * function in its own options would never reuse a connection.
  */
 export function fetchSession(settings: TlsSettings): Bun.FetchSession {
   const tls = {

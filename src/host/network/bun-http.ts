@@ -1,5 +1,5 @@
-// Implements the HTTP server port with Bun.serve. A request is handled in the turn in which it arrives, unless the handler
-// returns a promise. A long response is produced over several turns.
+// Implements the HTTP server port with Bun.serve. A request is handled in the turn in which it
+// arrives, unless the handler returns a promise. A long response is produced over several turns.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -27,7 +27,9 @@ type RequestHandler = (request: HttpRequest) => HttpReply;
 
 /** The number of characters collected before they are sent as one chunk. */
 const partLength = 64 * 1024;
-/** The first part is longer, because a response that fits in it needs no stream, which is costly. */
+/**
+ * The first part is longer, because a response that fits in it needs no stream, which is costly.
+ */
 const firstPartLength = 512 * 1024;
 
 const work = loopScheduler.requests;
@@ -89,7 +91,9 @@ function sent(
   );
 }
 
-/** Returns null if the body exceeds `maxBytes` or the client disconnects before sending all of it. */
+/**
+ * Returns null if the body exceeds `maxBytes` or the client disconnects before sending all of it.
+ */
 async function bytesWithin(request: Request, maxBytes: number): Promise<Uint8Array | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -127,14 +131,16 @@ function serveOn(
     port,
     ...(tls === null ? {} : { tls: webTls(tls) }),
     development: false,
-    // Outside development mode Bun enables port reuse by default, and a second server would take half of the requests.
+    // Outside development mode Bun enables port reuse by default, and a second server would take
+    // half of the requests.
     reusePort: false,
     fetch: (request, server) => {
       loneClient.onRead(server, 0);
       return responseTo(request, plainAddress(server.requestIP(request)?.address), handler);
     },
     error: (error) => {
-      // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
+      // An exception here is a bug and must stop the process, so rethrow it outside Bun's request
+      // handling.
       if (error !== undefined) {
         setImmediate(rethrowFatal, error);
       }
@@ -158,7 +164,10 @@ class BunHttpListener implements HttpListener {
     this.port = this.#server.port ?? port;
   }
 
-  /** Bun cannot replace a server's certificates, so a new server takes over the port while the old one finishes its requests. */
+  /**
+   * Bun cannot replace a server's certificates, so a new server takes over the port while the old
+   * one finishes its requests.
+   */
   renewTls(settings: TlsSettings): void {
     const former = this.#server;
     this.#former.add(former);
@@ -186,8 +195,8 @@ export class BunHttp implements Http {
 }
 
 /**
- * Generates a lazy response body, a few pieces per turn. The result is a string if the text fits in the first part. Otherwise it is
- * a stream, which advances no faster than the client reads.
+ * Generates a lazy response body, a few pieces per turn. The result is a string if the text fits in
+ * the first part. Otherwise it is a stream, which advances no faster than the client reads.
  */
 async function bodyOf(
   pieces: Iterator<string>,

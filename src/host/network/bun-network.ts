@@ -1,5 +1,5 @@
-// Implements the network port with Bun.listen and Bun.connect. Each connection is one small object, and the connections of a
-// listener share the handlers that Bun calls.
+// Implements the network port with Bun.listen and Bun.connect. Each connection is one small object,
+// and the connections of a listener share the handlers that Bun calls.
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type {
@@ -20,13 +20,19 @@ import { interfaceAddresses } from "./interface-addresses.ts";
 import { listenOn, prepareForMany } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 
-/** A listener is prepared for many connections after this many connections, because loading libc through FFI costs a small server 1 MiB. */
+/**
+ * A listener is prepared for many connections after this many connections, because loading libc
+ * through FFI costs a small server 1 MiB.
+ */
 const busyListenerConnections = 32;
 
 /** Descriptors belong to the process, so all its servers and listeners share these. */
 const descriptorWatchers: Set<(limit: number) => void> = new Set();
 
-/** Bun does not report a failed accept, and the peer would wait in the backlog. So the listener rejects it a little earlier. */
+/**
+ * Bun does not report a failed accept, and the peer would wait in the backlog. So the listener
+ * rejects it a little earlier.
+ */
 function isOutOfDescriptors(socket: object): boolean {
   if (!("fd" in socket && typeof socket.fd === "number" && isSpare(socket.fd))) {
     return false;
@@ -81,7 +87,8 @@ class Attempt implements Disposable {
     const giveUp = (): void => this.#failWith(dialTimeout(host, port));
     this.#timer = setTimeout(exitingOnError, timerMillis(timeoutMillis), giveUp);
     const socket = sharedHandlers((opened) => this.#open(opened, open));
-    // Bun throws synchronously for an invalid port. The promise turns that into an asynchronous failure like any other.
+    // Bun throws synchronously for an invalid port. The promise turns that into an asynchronous
+    // failure like any other.
     const connected = new Promise((resolve) => {
       resolve(Bun.connect<BunSocket>({ hostname: host, port, socket } as never));
     });
@@ -95,7 +102,10 @@ class Attempt implements Disposable {
     clearTimeout(this.#timer);
   }
 
-  /** Bun cannot cancel a connect, so a connection that completes after the attempt has ended is closed here. */
+  /**
+   * Bun cannot cancel a connect, so a connection that completes after the attempt has ended is
+   * closed here.
+   */
   #open(socket: Socket, open: Accept): SocketHandlers {
     if (this.#isOver) {
       socket.terminate();

@@ -1,4 +1,5 @@
-// Adapts a Bun TCP connection to the `Socket` port. The connections of a listener share the handlers that Bun calls.
+// Adapts a Bun TCP connection to the `Socket` port. The connections of a listener share the
+// handlers that Bun calls.
 
 import { NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -9,12 +10,18 @@ import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.t
 import { plainAddress } from "./network-failure.ts";
 import { Retransmissions, tcpOptionsOf } from "./retransmissions.ts";
 
-/** After this many small chunks, a socket counts as "steady" (usually low-volume). See fair-reading.ts. */
+/**
+ * After this many small chunks, a socket counts as "steady" (usually low-volume). See
+ * fair-reading.ts.
+ */
 const steadyChunks = 8;
 
 export type Accept = (socket: Socket) => SocketHandlers;
 
-/** Placeholder until a socket's real handlers are set, so that the field need not be nullable. No data is delivered to it. */
+/**
+ * Placeholder until a socket's real handlers are set, so that the field need not be nullable. No
+ * data is delivered to it.
+ */
 export const placeholderHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
 
 /** Replaces a socket that has been upgraded to TLS as the target of Bun's events. */
@@ -30,7 +37,8 @@ const retransmissions: WeakMap<BunSocket, Retransmissions> = new WeakMap();
 
 export class BunSocket implements Socket {
   readonly kind = "tcp";
-  // Read when the socket opens: Bun no longer knows the peer's address after a reset, a close or a TLS upgrade.
+  // Read when the socket opens: Bun no longer knows the peer's address after a reset, a close or a
+  // TLS upgrade.
   readonly remoteAddress: string;
   readonly remotePort: number;
   readonly #socket: Bun.Socket<BunSocket>;
@@ -62,7 +70,8 @@ export class BunSocket implements Socket {
 
   write(bytes: Uint8Array, offset: number, length: number): number {
     if (this.#closed) {
-      // While the peer's last data is still being delivered, writes appear to succeed and are discarded.
+      // While the peer's last data is still being delivered, writes appear to succeed and are
+      // discarded.
       return this.#isOver ? -1 : length;
     }
     return this.#socket.write(bytes, offset, length);
@@ -125,7 +134,10 @@ export class BunSocket implements Socket {
     this.#handlers = handlers;
   }
 
-  /** Detaches the underlying connection for a TLS upgrade. This object then accepts no writes and emits no events. */
+  /**
+   * Detaches the underlying connection for a TLS upgrade. This object then accepts no writes and
+   * emits no events.
+   */
   release(): Bun.Socket<BunSocket> {
     this.#closed = true;
     this.#isOver = true;
@@ -135,7 +147,10 @@ export class BunSocket implements Socket {
     return this.#socket;
   }
 
-  /** Like `answer`, but deferred if the turn's budget is spent, as thousands may connect at once. Early data is buffered. */
+  /**
+   * Like `answer`, but deferred if the turn's budget is spent, as thousands may connect at once.
+   * Early data is buffered.
+   */
   answerInTime(accept: Accept): void {
     const work = loopScheduler.connections;
     if (!work.isSpent) {
@@ -154,7 +169,10 @@ export class BunSocket implements Socket {
     });
   }
 
-  /** Passes the new connection to `accept`, which may close the socket before returning its handlers. */
+  /**
+   * Passes the new connection to `accept`, which may close the socket before returning its
+   * handlers.
+   */
   answer(accept: Accept, early: readonly Uint8Array[] = []): void {
     const handlers = accept(this);
     // `accept` may already have called `redirect`.
@@ -193,7 +211,10 @@ export class BunSocket implements Socket {
     }
   }
 
-  /** Handles the peer's FIN. The close is queued because it takes time, and thousands of peers may disconnect in one turn. */
+  /**
+   * Handles the peer's FIN. The close is queued because it takes time, and thousands of peers may
+   * disconnect in one turn.
+   */
   peerEnded(): void {
     this.#hasPeerEnded = true;
     const end = (): void => {
@@ -201,7 +222,8 @@ export class BunSocket implements Socket {
         this.#socket.end();
       }
     };
-    // The replies to the peer's last requests must go out first, and the scheduler may run before this turn's flush.
+    // The replies to the peer's last requests must go out first, and the scheduler may run before
+    // this turn's flush.
     setImmediate(exitingOnError, () => loopScheduler.connections.begin("disconnect", end));
   }
 
@@ -210,7 +232,8 @@ export class BunSocket implements Socket {
       return;
     }
     this.#closed = true;
-    // An error after the peer's FIN only means that later writes had no reader, so it is not reported.
+    // An error after the peer's FIN only means that later writes had no reader, so it is not
+    // reported.
     const error = this.#hasPeerEnded ? undefined : failure;
     if (this.#reading?.isBehind === true) {
       this.#reading.whenEmpty(() => this.#notifyClosed(error));
@@ -238,7 +261,10 @@ export function codeOf(error: Error): string {
   return "code" in error ? String(error.code) : "EIO";
 }
 
-/** There is deliberately no `error` handler: an exception from the server's handlers must stop the process, not be swallowed. */
+/**
+ * There is deliberately no `error` handler: an exception from the server's handlers must stop the
+ * process, not be swallowed.
+ */
 export function sharedHandlers(
   accept: Accept,
   isRejected?: (socket: object) => boolean,

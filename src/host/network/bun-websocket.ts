@@ -1,5 +1,5 @@
-// Implements the WebSocket port on top of BunNetwork. It reads each connection's upgrade request, passes it to a validator, and
-// then opens a WebSocket or sends an HTTP error.
+// Implements the WebSocket port on top of BunNetwork. It reads each connection's upgrade request,
+// passes it to a validator, and then opens a WebSocket or sends an HTTP error.
 
 import { createHash } from "node:crypto";
 import type { NetworkError } from "../../base/server-error.ts";
@@ -30,7 +30,9 @@ type Accepted = Extract<UpgradeResponse, { kind: "accepted" }>;
 
 const extension = "permessage-deflate";
 const agreed = `${extension}; server_no_context_takeover; client_no_context_takeover`;
-/** The tail of an empty deflate block, which senders strip from each compressed message (RFC 7692). */
+/**
+ * The tail of an empty deflate block, which senders strip from each compressed message (RFC 7692).
+ */
 const emptyBlock: Uint8Array = new Uint8Array([0, 0, 0xff, 0xff]);
 const reasons: Readonly<Record<number, string>> = {
   400: "Bad Request",
@@ -49,7 +51,9 @@ const headEnd = "\r\n\r\n";
 interface UpgradeHead {
   readonly method: string;
   readonly path: string;
-  /** Keyed by lower-case name. Repeated headers, except X-Forwarded-For, are joined into one value. */
+  /**
+   * Keyed by lower-case name. Repeated headers, except X-Forwarded-For, are joined into one value.
+   */
   readonly headers: ReadonlyMap<string, string>;
   /** The bytes received after the headers. */
   readonly rest: Uint8Array;
@@ -85,7 +89,9 @@ function packingUpTo(longestBytes: () => number): MessageCompression {
 
 const tooLarge = "ERR_BUFFER_TOO_LARGE";
 
-/** Ignores offers with server_max_window_bits, which could require a smaller window than Bun uses. */
+/**
+ * Ignores offers with server_max_window_bits, which could require a smaller window than Bun uses.
+ */
 function offersCompression(head: UpgradeHead): boolean {
   const offers = (head.headers.get("sec-websocket-extensions") ?? "").split(",");
   return offers.some((offer) => {
@@ -102,7 +108,10 @@ function responseOf(first: string, headers: Readonly<Record<string, string>>, bo
   return Buffer.from(`HTTP/1.1 ${first}\r\n${lines.join("")}\r\n${body}`);
 }
 
-/** Handles one connection: it reads the upgrade request, then either carries a WebSocket or sends an error. */
+/**
+ * Handles one connection: it reads the upgrade request, then either carries a WebSocket or sends an
+ * error.
+ */
 class PendingUpgrade implements SocketHandlers {
   readonly #listener: BunWebsocketListener;
   readonly #socket: Socket;
@@ -178,7 +187,10 @@ class PendingUpgrade implements SocketHandlers {
     }
   }
 
-  /** Half-closes the connection, because a full close while the peer is still sending could discard the response. */
+  /**
+   * Half-closes the connection, because a full close while the peer is still sending could discard
+   * the response.
+   */
   #refuse({ status, headers, body }: Refused): void {
     this.#isRefused = true;
     const all = { ...headers, "content-length": String(body.length), connection: "close" };

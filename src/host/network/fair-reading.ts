@@ -1,25 +1,33 @@
-// Keeps busy sockets from monopolizing the event loop. Bun reads one socket up to twelve times, 512 KiB each, before it moves to
-// the next. Busy sockets therefore share a time budget per turn; once it is spent, they are not read and their data is not
-// delivered until the next turn.
+// Keeps busy sockets from monopolizing the event loop. Bun reads one socket up to twelve times, 512
+// KiB each, before it moves to the next. Busy sockets therefore share a time budget per turn; once
+// it is spent, they are not read and their data is not delivered until the next turn.
 
 import type { JobQueue, Scheduler } from "../../base/scheduler.ts";
 import { loopScheduler } from "../bun-clock.ts";
 
 /**
- * The largest threshold below which a chunk is delivered whole while the turn has time; only a continuous sender exceeds it. A
- * socket's threshold starts lower and adapts to how long its chunks take to process.
+ * The largest threshold below which a chunk is delivered whole while the turn has time; only a
+ * continuous sender exceeds it. A socket's threshold starts lower and adapts to how long its chunks
+ * take to process.
  */
 export const smallChunkBytes: number = 256 * 1024;
-/** Smaller chunks are delivered immediately regardless of the budget, because they are too cheap to justify reading the clock. */
+/**
+ * Smaller chunks are delivered immediately regardless of the budget, because they are too cheap to
+ * justify reading the clock.
+ */
 export const quickChunkBytes: number = 4 * 1024;
-/** The data that can accumulate on a low-volume socket during a long turn. Smaller chunks do not end its "steady" status. */
+/**
+ * The data that can accumulate on a low-volume socket during a long turn. Smaller chunks do not end
+ * its "steady" status.
+ */
 export const steadyChunkBytes: number = 128 * 1024;
 const firstPieceBytes = 16 * 1024;
 /** The most that Bun reads at once. */
 const maxPieceBytes = 512 * 1024;
 const minPieceBytes = 8 * 1024;
 /**
- * The piece size grows if processing takes less than `quickMillis` and shrinks above `slowMillis`, as the cost per byte varies.
+ * The piece size grows if processing takes less than `quickMillis` and shrinks above `slowMillis`,
+ * as the cost per byte varies.
  */
 const quickMillis = 4;
 const slowMillis = 8;
@@ -58,8 +66,9 @@ export class FairReading {
   }
 
   /**
-   * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets have a higher priority,
-   * because they would otherwise wait for seconds after a thousand busy ones.
+   * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets
+   * have a higher priority, because they would otherwise wait for seconds after a thousand busy
+   * ones.
    */
   take(chunk: Uint8Array, isSteady = false): void {
     if (!this.#isQueued) {
@@ -140,7 +149,8 @@ export class FairReading {
 
   #deliver(chunk: Uint8Array): void {
     const isLast = chunk.length <= this.#pieceBytes;
-    // The receiver may keep a piece, so it is also the receiver that frees the chunk, after all of its pieces.
+    // The receiver may keep a piece, so it is also the receiver that frees the chunk, after all of
+    // its pieces.
     const piece = isLast ? chunk : chunk.subarray(0, this.#pieceBytes);
     if (isLast) {
       this.#waiting.shift();
@@ -150,7 +160,10 @@ export class FairReading {
     this.#pieceBytes = this.#digest(piece, this.#pieceBytes, maxPieceBytes);
   }
 
-  /** Delivers a chunk, and returns the size limit `bytes` adjusted for the time that processing took. */
+  /**
+   * Delivers a chunk, and returns the size limit `bytes` adjusted for the time that processing
+   * took.
+   */
   #digest(chunk: Uint8Array, bytes: number, max: number): number {
     const { clock } = this.#scheduler;
     const start = clock.monotonicMillis();

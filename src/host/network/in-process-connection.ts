@@ -1,10 +1,13 @@
-// Exposes the client end of an in-process connection to an embedding program as a pair of web streams.
+// Exposes the client end of an in-process connection to an embedding program as a pair of web
+// streams.
 
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { openPipe } from "./in-process-network.ts";
 
-/** A connection that carries raw NATS protocol bytes, like a socket, without leaving the process. */
+/**
+ * A connection that carries raw NATS protocol bytes, like a socket, without leaving the process.
+ */
 export interface InProcessConnection extends AsyncDisposable {
   readonly readable: ReadableStream<Uint8Array>;
   readonly writable: WritableStream<Uint8Array>;

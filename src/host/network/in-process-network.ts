@@ -1,5 +1,6 @@
-// Implements in-process pipes that behave like sockets, with partial writes, back-pressure and a single close event. Except for
-// `close`, no handler runs before the call that triggered it has returned.
+// Implements in-process pipes that behave like sockets, with partial writes, back-pressure and a
+// single close event. Except for `close`, no handler runs before the call that triggered it has
+// returned.
 
 import { NetworkError } from "../../base/server-error.ts";
 import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
@@ -30,7 +31,10 @@ class PipeEnd implements Socket {
   #isScheduled = false;
   /** Set after a partial write, so that `drain` is called when the other end has space. */
   #wantsDrain = false;
-  /** `#isShutDown` means that this end sends no more data; `#isFinished` means that the other end does not. */
+  /**
+   * `#isShutDown` means that this end sends no more data; `#isFinished` means that the other end
+   * does not.
+   */
   #isShutDown = false;
   #isFinished = false;
   #isClosed = false;
@@ -120,7 +124,10 @@ class PipeEnd implements Socket {
     this.#handlers = handlers;
   }
 
-  /** Records that the other end has stopped writing. This end closes once all buffered data has been delivered. */
+  /**
+   * Records that the other end has stopped writing. This end closes once all buffered data has been
+   * delivered.
+   */
   finish(failure: Error | undefined): void {
     if (!this.#isFinished) {
       this.#isFinished = true;

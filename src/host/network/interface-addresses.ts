@@ -1,5 +1,5 @@
-// Lists the IP addresses of this machine. The C library asks the kernel over a netlink socket, which hardened services may not open.
-// The same addresses are then read from /proc.
+// Lists the IP addresses of this machine. The C library asks the kernel over a netlink socket,
+// which hardened services may not open. The same addresses are then read from /proc.
 
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
@@ -25,7 +25,10 @@ function networkTable(name: string): string {
   }
 }
 
-/** Parses the kernel's IPv4 routing trie and its list of IPv6 addresses. The result always includes the IPv4 loopback address. */
+/**
+ * Parses the kernel's IPv4 routing trie and its list of IPv6 addresses. The result always includes
+ * the IPv4 loopback address.
+ */
 export function addressesInTables(routes: string, ipv6: string): readonly string[] {
   const found = new Set(["127.0.0.1"]);
   let leaf = "";

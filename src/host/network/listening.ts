@@ -1,4 +1,5 @@
-// Makes Bun listen as nats-server does: on the same address for a configured host, and with the same backlog.
+// Makes Bun listen as nats-server does: on the same address for a configured host, and with the
+// same backlog.
 
 import { FFIType, type Pointer, read } from "bun:ffi";
 import { cFunctions } from "../c-library.ts";
@@ -18,13 +19,19 @@ const backlog = 65_535;
 
 /** IPPROTO_TCP and TCP_NOTSENT_LOWAT of Linux. */
 const [tcpLevel, unsentLimitOption] = [6, 25];
-/** The unsent bytes of a socket are limited to this fraction of the cgroup's memory limit, which is 128 KiB for 512 MiB. */
+/**
+ * The unsent bytes of a socket are limited to this fraction of the cgroup's memory limit, which is
+ * 128 KiB for 512 MiB.
+ */
 const unsentShare = 1 / 4096;
 const minUnsentBytes = 64 * 1024;
 /** Linux by default buffers no more than this. */
 const maxUnsentBytes = 4 * 1024 * 1024;
 
-/** Calls `open` for each candidate address and returns the first success. Throws NetworkError if none can be bound. */
+/**
+ * Calls `open` for each candidate address and returns the first success. Throws NetworkError if
+ * none can be bound.
+ */
 export function listenOn<T>(host: string, port: number, open: (hostname: string) => T): T {
   let cause: unknown;
   for (const hostname of hostnamesOf(host)) {
@@ -32,7 +39,8 @@ export function listenOn<T>(host: string, port: number, open: (hostname: string)
       return open(hostname);
     } catch (failure) {
       cause = failure;
-      // A machine without IPv6 rejects "::", so "0.0.0.0" is tried next, unless the port is in use and would fail there too.
+      // A machine without IPv6 rejects "::", so "0.0.0.0" is tried next, unless the port is in use
+      // and would fail there too.
       if (failure instanceof Error && "code" in failure && failure.code === "EADDRINUSE") {
         break;
       }
@@ -53,8 +61,9 @@ function findLookup(): Find | null {
 }
 
 /**
- * Resolves a host name to an IPv4 address with the system resolver. Bun listens on whichever address of a name the system returns
- * first, and has no option to prefer IPv4. Returns null if `host` is already an IP address or has no IPv4 address.
+ * Resolves a host name to an IPv4 address with the system resolver. Bun listens on whichever
+ * address of a name the system returns first, and has no option to prefer IPv4. Returns null if
+ * `host` is already an IP address or has no IPv4 address.
  */
 export function ipv4OfName(host: string): string | null {
   if (host === "" || host.includes(":") || /^(?:\d{1,3}\.){3}\d{1,3}$/.test(host)) {
@@ -73,11 +82,13 @@ export function ipv4OfName(host: string): string | null {
 /**
  * Prepares a listener on Linux for many connections.
  *
- * Its queue of connections that await accept grows from Bun's 512 to the system's limit, as nats-server has it. When thousands of
- * clients reconnect at once, each one that does not fit waits a second or more before it tries again.
+ * Its queue of connections that await accept grows from Bun's 512 to the system's limit, as
+ * nats-server has it. When thousands of clients reconnect at once, each one that does not fit waits
+ * a second or more before it tries again.
  *
- * Under a memory limit, its further connections buffer less in the kernel. A subscriber that stops reading otherwise occupies megabytes
- * there, for which the cgroup is charged. Bytes in flight are not limited, so distant clients keep their throughput.
+ * Under a memory limit, its further connections buffer less in the kernel. A subscriber that stops
+ * reading otherwise occupies megabytes there, for which the cgroup is charged. Bytes in flight are
+ * not limited, so distant clients keep their throughput.
  */
 export function prepareForMany(listener: object, memoryLimitBytes: number): void {
   if (!system.isLinux || !("fd" in listener) || typeof listener.fd !== "number") {

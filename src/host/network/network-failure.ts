@@ -1,4 +1,5 @@
-// Converts the errors of Bun's listen, connect and lookup calls into NetworkError with consistent messages.
+// Converts the errors of Bun's listen, connect and lookup calls into NetworkError with consistent
+// messages.
 
 import { NetworkError } from "../../base/server-error.ts";
 import { addressOf } from "../../formats/address.ts";
@@ -50,7 +51,10 @@ export function dialTimeout(host: string, port: number): NetworkError {
   return new NetworkError("ETIMEDOUT", `dial tcp ${addressOf(host, port)}: i/o timeout`);
 }
 
-/** Converts an IPv4-mapped address to plain IPv4. Listeners on "0.0.0.0" and "::" are dual-stack, so IPv4 peers appear mapped. */
+/**
+ * Converts an IPv4-mapped address to plain IPv4. Listeners on "0.0.0.0" and "::" are dual-stack, so
+ * IPv4 peers appear mapped.
+ */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) {
     return "";

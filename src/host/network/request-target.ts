@@ -11,8 +11,8 @@ const origin = /^[a-z][a-z\d+.-]*:\/\/[^/?#]*/i;
 const parts = /^([^?#]*)(?:\?([^#]*))?/s;
 
 /**
- * Splits an HTTP request target into path and query. Bun supplies a full URL only if the request has a usable Host header;
- * otherwise it supplies the raw target, which the URL class cannot parse.
+ * Splits an HTTP request target into path and query. Bun supplies a full URL only if the request
+ * has a usable Host header; otherwise it supplies the raw target, which the URL class cannot parse.
  */
 export function targetOf(url: string): RequestTarget {
   const found = parts.exec(url.replace(origin, ""));

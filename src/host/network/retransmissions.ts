@@ -1,5 +1,6 @@
-// Stops Linux from doubling a connection's retransmission timeout during an outage. A repaired network would otherwise stay unused
-// for as long again as the outage lasted. The connection keeps its data and, after the outage, its usual settings (decision 0084).
+// Stops Linux from doubling a connection's retransmission timeout during an outage. A repaired
+// network would otherwise stay unused for as long again as the outage lasted. The connection keeps
+// its data and, after the outage, its usual settings (decision 0084).
 
 import { FFIType } from "bun:ffi";
 import { cFunctions } from "../c-library.ts";
@@ -22,12 +23,21 @@ const infoAt = {
 const infoBytes = 76;
 const microsPerMilli = 1000;
 
-/** The range that Linux accepts for the longest retransmission timeout. The upper end is its default. */
+/**
+ * The range that Linux accepts for the longest retransmission timeout. The upper end is its
+ * default.
+ */
 const [shortestMillis, longestMillis] = [1000, 120_000];
-/** Linux gives up after about this long. It counts retransmissions, so it would give up early if they are frequent. */
+/**
+ * Linux gives up after about this long. It counts retransmissions, so it would give up early if
+ * they are frequent.
+ */
 const giveUpMillis = 900_000;
 const checkMillis = 250;
-/** A moving deadline closes the connection if the process stalls, so it is used only in an outage that has lasted this long. */
+/**
+ * A moving deadline closes the connection if the process stalls, so it is used only in an outage
+ * that has lasted this long.
+ */
 const deadlineFromMillis = 8000;
 
 export interface TcpOptions {
@@ -38,7 +48,10 @@ export interface TcpOptions {
 
 interface Outage {
   readonly retransmits: number;
-  /** An estimate of the time since the first retransmission. If it is too low, the moving deadline closes the connection. */
+  /**
+   * An estimate of the time since the first retransmission. If it is too low, the moving deadline
+   * closes the connection.
+   */
   readonly elapsedMillis: number;
   /** An interval that is long enough for the connection's round trip. */
   readonly intervalMillis: number;
@@ -80,7 +93,10 @@ export class Retransmissions {
     this.#tcp = tcp;
   }
 
-  /** Lasts until the peer's system acknowledges data. A peer that is only slow to read is not affected. */
+  /**
+   * Lasts until the peer's system acknowledges data. A peer that is only slow to read is not
+   * affected.
+   */
   hasten(): void {
     const tcp = this.#tcp;
     // This sends the data that could not leave the machine, for example while it had no route.
@@ -106,7 +122,8 @@ export class Retransmissions {
         clearInterval(this.#timer ?? undefined);
         this.#timer = null;
       } else if (!isLimited && elapsedMillis >= deadlineFromMillis) {
-        // Linux never sets its timer beyond the user timeout. If that has moved on when the timer fires, it retransmits.
+        // Linux never sets its timer beyond the user timeout. If that has moved on when the timer
+        // fires, it retransmits.
         tcp.set(option.userTimeout, elapsedMillis + outage.intervalMillis + shortestMillis);
       }
     };
@@ -122,9 +139,11 @@ export class Retransmissions {
     }
     const millisAt = (offset: number): number => info.getUint32(offset, true) / microsPerMilli;
     const backoff = info.getUint8(infoAt.backoff);
-    // Each timeout was twice the one before, so those that have expired add up to almost the present one.
+    // Each timeout was twice the one before, so those that have expired add up to almost the
+    // present one.
     const expiredShare = Math.max(0, 1 - 2 ** (1 - backoff));
-    // An ICMP "unreachable" undoes a doubling (RFC 6069), so the timeout no longer shows how long the outage has lasted.
+    // An ICMP "unreachable" undoes a doubling (RFC 6069), so the timeout no longer shows how long
+    // the outage has lasted.
     const undone = Math.max(0, retransmits - backoff);
     const roundTripMillis = millisAt(infoAt.rtt) + 4 * millisAt(infoAt.variance);
     return {

@@ -1,5 +1,5 @@
-// Parses incoming WebSocket frames (RFC 6455) incrementally. Uncompressed payload is delivered as it arrives, without waiting for
-// the end of its frame.
+// Parses incoming WebSocket frames (RFC 6455) incrementally. Uncompressed payload is delivered as
+// it arrives, without waiting for the end of its frame.
 
 import { concatBytes } from "../../base/bytes.ts";
 export const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
@@ -18,7 +18,10 @@ const longLength = 127;
 const longestHead = 14;
 const maskBytes = 4;
 export const maxControlPayloadBytes = 125;
-/** Payloads up to this size are moved together, so that many small frames need one handler call. Longer ones stay in place. */
+/**
+ * Payloads up to this size are moved together, so that many small frames need one handler call.
+ * Longer ones stay in place.
+ */
 const maxCoalescedBytes = 1024;
 /** Payloads of at least this many bytes are masked a word at a time. */
 const wordsFrom = 64;
@@ -33,11 +36,17 @@ export interface FrameHandlers {
   error(code: number, reason: string): void;
 }
 
-/** Decompresses messages, each of which must be buffered whole. The reader is given null if compression was not negotiated. */
+/**
+ * Decompresses messages, each of which must be buffered whole. The reader is given null if
+ * compression was not negotiated.
+ */
 export interface Inflating {
   /** The size limit for a message, both before and after decompression. */
   longestBytes(): number;
-  /** Returns null if the output exceeds `longestBytes`. Throws if the input is not valid compressed data. */
+  /**
+   * Returns null if the output exceeds `longestBytes`. Throws if the input is not valid compressed
+   * data.
+   */
   inflate(packed: readonly Uint8Array[], longestBytes: number): Uint8Array | null;
 }
 
@@ -81,8 +90,9 @@ export class FrameReader {
   }
 
   /**
-   * Parses a chunk. It is unmasked in place, and the handlers receive views of it. While `isPaused` is set, parsing stops after a
-   * compressed message, because the rest could inflate to a thousand times its size. Returns the number of bytes left unparsed.
+   * Parses a chunk. It is unmasked in place, and the handlers receive views of it. While `isPaused`
+   * is set, parsing stops after a compressed message, because the rest could inflate to a thousand
+   * times its size. Returns the number of bytes left unparsed.
    */
   take(chunk: Uint8Array): number {
     let at = 0;
@@ -108,7 +118,10 @@ export class FrameReader {
     return this.#isOver ? 0 : chunk.length - at;
   }
 
-  /** Reads frame header bytes and returns the offset reached. The header may continue in the next chunk. */
+  /**
+   * Reads frame header bytes and returns the offset reached. The header may continue in the next
+   * chunk.
+   */
   #takeHead(chunk: Uint8Array, start: number): number {
     let at = start;
     while (this.#headLength < this.#headSize()) {
@@ -138,7 +151,10 @@ export class FrameReader {
     return 2 + lengthBytes + ((second & maskBit) === 0 ? 0 : maskBytes);
   }
 
-  /** Starts a frame from its complete header. Returns an error message if the header is invalid, and otherwise null. */
+  /**
+   * Starts a frame from its complete header. Returns an error message if the header is invalid, and
+   * otherwise null.
+   */
   #begin(): string | null {
     const [first = 0, second = 0] = this.#head;
     const kind = first & opcodeBits;
@@ -305,8 +321,9 @@ export class FrameReader {
 }
 
 /**
- * Masks or unmasks `length` bytes at offset `at` and stores them at offset `to`, which must not be greater than `at`. The key's lowest
- * byte applies first. Returns the key for the bytes that follow.
+ * Masks or unmasks `length` bytes at offset `at` and stores them at offset `to`, which must not be
+ * greater than `at`. The key's lowest byte applies first. Returns the key for the bytes that
+ * follow.
  */
 export function applyMask(
   bytes: Uint8Array,
@@ -338,7 +355,9 @@ export function applyMask(
   return mask;
 }
 
-/** A valid close body is empty, or a status code that peers may send followed by an optional reason. */
+/**
+ * A valid close body is empty, or a status code that peers may send followed by an optional reason.
+ */
 function isValidCloseBody(body: Uint8Array): boolean {
   const [high, low] = body;
   if (high === undefined || low === undefined) {

@@ -11,7 +11,9 @@ import { WebsocketWire } from "./websocket-wire.ts";
 
 /** The GUID that RFC 6455 appends to the key to compute Sec-WebSocket-Accept. */
 export const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/** If this header is "true" in both the request and the response, the client sends unmasked frames. */
+/**
+ * If this header is "true" in both the request and the response, the client sends unmasked frames.
+ */
 export const unmaskedHeader = "Nats-No-Masking";
 const offer = "permessage-deflate; server_no_context_takeover; client_no_context_takeover";
 const keyBytes = 16;

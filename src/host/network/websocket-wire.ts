@@ -1,5 +1,5 @@
-// Runs an established WebSocket over a socket: it sends and receives frames, performs the closing handshake, and buffers the
-// output that the socket has not accepted yet.
+// Runs an established WebSocket over a socket: it sends and receives frames, performs the closing
+// handshake, and buffers the output that the socket has not accepted yet.
 
 import { NetworkError } from "../../base/server-error.ts";
 import type { Socket } from "../../ports/network.ts";
@@ -20,7 +20,10 @@ const codeBytes = 2;
 const longestHead = 14;
 const maskBit = 0x80;
 const maskBytes = 4;
-/** Pings are ignored once this many bytes are unsent, so that a peer that does not read cannot grow the buffer. */
+/**
+ * Pings are ignored once this many bytes are unsent, so that a peer that does not read cannot grow
+ * the buffer.
+ */
 const maxUnsentPongs = 64 * 1024;
 const goingAway = 1001;
 const ignoringHandlers: WireHandlers = { message() {}, drain() {}, close() {} };
@@ -30,7 +33,10 @@ export interface MessageCompression extends Inflating {
   deflate(bytes: Uint8Array): Uint8Array;
 }
 
-/** The shared buffer in which frames are assembled. Bytes that the socket does not accept immediately are copied out. */
+/**
+ * The shared buffer in which frames are assembled. Bytes that the socket does not accept
+ * immediately are copied out.
+ */
 let scratch: Uint8Array = new Uint8Array(64 * 1024 + longestHead);
 
 /** The masking rules for one side of a WebSocket. The default is the server's side. */
@@ -50,7 +56,9 @@ export class WebsocketWire implements Wire, FrameHandlers {
   readonly #masks: boolean;
   readonly #unsent: Uint8Array[] = [];
   #unsentBytes = 0;
-  /** Input that was received but not parsed, because the wire was paused after a compressed message. */
+  /**
+   * Input that was received but not parsed, because the wire was paused after a compressed message.
+   */
   readonly #unread: Uint8Array[] = [];
   /** Set if the socket closed before `#unread` was delivered. */
   #afterUnread: (() => void) | null = null;
@@ -139,7 +147,10 @@ export class WebsocketWire implements Wire, FrameHandlers {
     this.#socket.terminate();
   }
 
-  /** Closes the WebSocket because the server is stopping, without waiting for the peer's close frame. */
+  /**
+   * Closes the WebSocket because the server is stopping, without waiting for the peer's close
+   * frame.
+   */
   goAway(): void {
     this.#dropUnread();
     this.#sendFinalWrites(goingAway, "");

@@ -1,5 +1,6 @@
-// Decides where the credentials for S3 come from. The configuration takes precedence over the `AWS_*` variables, which are tried in
-// the order of the AWS SDKs. The instance metadata service is chosen only if the configuration asks for it.
+// Decides where the credentials for S3 come from. The configuration takes precedence over the
+// `AWS_*` variables, which are tried in the order of the AWS SDKs. The instance metadata service is
+// chosen only if the configuration asks for it.
 
 import { trimEnd } from "../../base/trim.ts";
 import type { AccessKeys, BucketSettings } from "../../ports/object-store.ts";
@@ -38,7 +39,10 @@ export type CredentialSource =
   | { readonly kind: "invalid"; readonly reason: string };
 
 const ecsHost = "169.254.170.2";
-/** The hosts other than 127.0.0.0/8 that may receive a container's token in plaintext, as `URL.hostname` spells them. */
+/**
+ * The hosts other than 127.0.0.0/8 that may receive a container's token in plaintext, as
+ * `URL.hostname` spells them.
+ */
 const agentHosts: ReadonlySet<string> = new Set([
   ecsHost,
   "169.254.170.23",

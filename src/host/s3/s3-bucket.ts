@@ -43,7 +43,10 @@ interface S3Request {
 
 const maxListingBytes = 4 * 1024 * 1024;
 const maxReplyBytes = 64 * 1024;
-/** A transfer gets one second per MiB. Each timeout doubles that, up to this factor, so that a slow link still makes progress. */
+/**
+ * A transfer gets one second per MiB. Each timeout doubles that, up to this factor, so that a slow
+ * link still makes progress.
+ */
 const millisPerByte = 1000 / 2 ** 20;
 const maxSlowdown = 32;
 const crcHeader = "x-amz-checksum-crc32";
@@ -62,7 +65,10 @@ export class S3Bucket implements OpenBucket {
   /** The content of the CA file, which is read again after a reload. */
   readonly #authorities: WeakMap<BucketSettings, string> = new WeakMap();
   #signing: { readonly scope: string; readonly cache: Map<string, ArrayBuffer> } | null = null;
-  /** Every store verifies an MD5, but a CRC-32 costs far less. Uploads carry both until a response shows whether it is verified. */
+  /**
+   * Every store verifies an MD5, but a CRC-32 costs far less. Uploads carry both until a response
+   * shows whether it is verified.
+   */
   #checksum: "both" | "crc32" | "md5" = "both";
   #slowdown = 1;
 
@@ -99,8 +105,8 @@ export class S3Bucket implements OpenBucket {
     const status = "status" in result ? result.status : 0;
     const isRefused = status === 501 || (status === 400 && result.failure === "rejected");
     if (checksum !== "md5" && isRefused) {
-      // Some stores reject the CRC header, and some confirm it but require an MD5 under Object Lock. If the cause was another one, the
-      // next upload tries both again.
+      // Some stores reject the CRC header, and some confirm it but require an MD5 under Object
+      // Lock. If the cause was another one, the next upload tries both again.
       this.#checksum = "md5";
       const failure = await this.put(key, body);
       this.#checksum = failure === null ? "md5" : "both";
@@ -140,7 +146,10 @@ export class S3Bucket implements OpenBucket {
     return "failure" in result ? plain(result) : result;
   }
 
-  /** Reads the first byte, because the response to a HEAD does not tell a missing key from a missing bucket. */
+  /**
+   * Reads the first byte, because the response to a HEAD does not tell a missing key from a missing
+   * bucket.
+   */
   async head(key: string): Promise<ObjectFailure | ObjectInfo> {
     const headers = { range: "bytes=0-0" };
     const result = await this.#send({ method: "GET", key, headers }, async (response) => {
@@ -320,7 +329,10 @@ function escaped(text: string): string {
   );
 }
 
-/** Returns where the body starts in the object, and the object's size if it is stated. A store may ignore a requested range. */
+/**
+ * Returns where the body starts in the object, and the object's size if it is stated. A store may
+ * ignore a requested range.
+ */
 function extentOf({
   status,
   headers,

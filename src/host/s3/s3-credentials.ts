@@ -1,4 +1,5 @@
-// Provides the keys that sign S3 requests. It keeps temporary keys, and renews them before they expire.
+// Provides the keys that sign S3 requests. It keeps temporary keys, and renews them before they
+// expire.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { AccessKeys, BucketSettings, ObjectFailure } from "../../ports/object-store.ts";
@@ -60,7 +61,10 @@ class RenewedKeys {
     this.#deps = deps;
   }
 
-  /** Keys that are due for renewal stay in use until they expire, so a short outage of their source delays no request. */
+  /**
+   * Keys that are due for renewal stay in use until they expire, so a short outage of their source
+   * delays no request.
+   */
   keys(): Promise<AccessKeys | ObjectFailure> {
     const { clock } = this.#deps;
     const [session, now] = [this.#session, clock.wallMillis()];

@@ -1,4 +1,5 @@
-// Derives the addresses of a bucket and of STS from the configuration, the `AWS_*` variables and the defaults of AWS, in that order.
+// Derives the addresses of a bucket and of STS from the configuration, the `AWS_*` variables and
+// the defaults of AWS, in that order.
 
 import { trimEnd } from "../../base/trim.ts";
 import type { BucketSettings } from "../../ports/object-store.ts";

@@ -1,5 +1,6 @@
-// Sends one HTTP request to S3 or a source of credentials, and reads XML responses. A request has a deadline, follows no redirect,
-// and reports a failure by its status and error code alone, because the rest of an error may quote credentials.
+// Sends one HTTP request to S3 or a source of credentials, and reads XML responses. A request has a
+// deadline, follows no redirect, and reports a failure by its status and error code alone, because
+// the rest of an error may quote credentials.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
@@ -47,7 +48,10 @@ const transientCodes: ReadonlySet<string> = new Set([
   "Throttling",
   "XAmzContentChecksumMismatch",
 ]);
-/** Codes of a 400 response that a wrong region causes. A response to HEAD has no code. MinIO names its region in every response. */
+/**
+ * Codes of a 400 response that a wrong region causes. A response to HEAD has no code. MinIO names
+ * its region in every response.
+ */
 const regionCodes: ReadonlySet<string> = new Set([
   "",
   "AuthorizationHeaderMalformed",
@@ -144,8 +148,9 @@ function withTrustHint(reason: string): string {
 }
 
 /**
- * `fetch` copies an array at once, which takes about a millisecond per MiB, so a large body becomes a stream that yields a slice per
- * turn. S3 requires the length, and rejects chunked transfer encoding.
+ * `fetch` copies an array at once, which takes about a millisecond per MiB, so a large body becomes
+ * a stream that yields a slice per turn. S3 requires the length, and rejects chunked transfer
+ * encoding.
  */
 function contentOf(
   headers: Headers,
@@ -174,7 +179,10 @@ export async function bodyWithin(response: Response, maxBytes: number): Promise<
   return body.length > maxBytes ? null : body;
 }
 
-/** Returns `length` bytes of the body from `start` on, or fewer if it ends before. The rest is not downloaded. */
+/**
+ * Returns `length` bytes of the body from `start` on, or fewer if it ends before. The rest is not
+ * downloaded.
+ */
 export async function bodyPart(
   response: Response,
   start: number,
@@ -224,7 +232,10 @@ function kindOf(status: number, code: string): ObjectFailure["failure"] {
   return status >= 500 || isTransient || transientCodes.has(code) ? "unreachable" : "rejected";
 }
 
-/** Returns the content of each element with this name. Such elements must have no attributes and must not be nested. */
+/**
+ * Returns the content of each element with this name. Such elements must have no attributes and
+ * must not be nested.
+ */
 export function xmlElements(xml: string, name: string): readonly string[] {
   return xml
     .split(`<${name}>`)

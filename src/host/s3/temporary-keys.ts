@@ -1,5 +1,5 @@
-// Requests temporary keys from STS, from a container's agent or from the instance metadata service. No failure quotes a token or a
-// response, because either may contain a secret.
+// Requests temporary keys from STS, from a container's agent or from the instance metadata service.
+// No failure quotes a token or a response, because either may contain a secret.
 
 import { unreachable as impossible } from "../../base/assert.ts";
 import { utf8Text } from "../../base/bytes.ts";

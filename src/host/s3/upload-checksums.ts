@@ -1,5 +1,5 @@
-// Computes the checksums that an object store verifies on an upload, a slice per turn. MD5 takes about 2 ms per MiB, so that of a
-// large object is computed on another thread.
+// Computes the checksums that an object store verifies on an upload, a slice per turn. MD5 takes
+// about 2 ms per MiB, so that of a large object is computed on another thread.
 
 const sliceBytes = 1024 * 1024;
 

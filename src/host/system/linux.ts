@@ -1,5 +1,5 @@
-// Supplies the traits of Linux. Its optional fast paths, such as direct writes and the kernel's sync
-// queue, are beside the code that uses them, and depend on `isLinux`.
+// Supplies the traits of Linux. Its optional fast paths, such as direct writes and the kernel's
+// sync queue, are beside the code that uses them, and depend on `isLinux`.
 
 import { FFIType } from "bun:ffi";
 import { closeSync, openSync } from "node:fs";
@@ -30,7 +30,10 @@ function openLockFile(path: string, mode: number): LockFile {
   };
 }
 
-/** Maps a file, which keeps it open. Returns null if that fails, which it does not on the file systems that take direct writes. */
+/**
+ * Maps a file, which keeps it open. Returns null if that fails, which it does not on the file
+ * systems that take direct writes.
+ */
 function mappingOf(descriptor: number): Disposable | null {
   const { i32, i64 } = FFIType;
   const library = cFunctions({

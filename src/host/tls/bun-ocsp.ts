@@ -1,4 +1,5 @@
-// Implements the OCSP port with PKI.js. This file is imported only when a configuration enables `ocsp_peer`.
+// Implements the OCSP port with PKI.js. This file is imported only when a configuration enables
+// `ocsp_peer`.
 
 import { createHash, X509Certificate } from "node:crypto";
 import { fromBER, Integer } from "asn1js";
@@ -179,7 +180,10 @@ function parseResponse(bytes: Uint8Array): BasicOCSPResponse {
   return BasicOCSPResponse.fromBER(responseBytes.response.getValue());
 }
 
-/** The library's own `verify` is not used, because it rejects a response that does not include its signer's certificate. */
+/**
+ * The library's own `verify` is not used, because it rejects a response that does not include its
+ * signer's certificate.
+ */
 async function isSignedBy(response: BasicOCSPResponse, signer: Certificate): Promise<boolean> {
   const { tbsResponseData, signature, signatureAlgorithm } = response;
   const signed = new Uint8Array(tbsResponseData.tbsView);
@@ -196,7 +200,10 @@ async function isSignedBy(response: BasicOCSPResponse, signer: Certificate): Pro
   }
 }
 
-/** Returns the included certificate that signed the response. Throws unless the CA issued it directly. */
+/**
+ * Returns the included certificate that signed the response. Throws unless the CA issued it
+ * directly.
+ */
 async function findDelegate(
   response: BasicOCSPResponse,
   issuer: X509Certificate,

@@ -1,5 +1,5 @@
-// Turns TLS settings into the options and contexts that Bun takes. A context is built once for all connections that share
-// the settings.
+// Turns TLS settings into the options and contexts that Bun takes. A context is built once for all
+// connections that share the settings.
 
 import { constants, X509Certificate } from "node:crypto";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -25,7 +25,10 @@ const errors: Readonly<Record<string, string>> = {
   ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
 };
 
-/** The configured CAs, or else the system's. Bun's bundled list is used only on a system that has no CAs at all. */
+/**
+ * The configured CAs, or else the system's. Bun's bundled list is used only on a system that has no
+ * CAs at all.
+ */
 export function trustedPem({ authorities }: TlsSettings): string {
   if (authorities !== null) {
     return authorities;
@@ -44,13 +47,15 @@ export function tlsOptions(settings: TlsSettings): object {
   return {
     ...(certificate === null ? {} : { cert: certificate }),
     ...(key === null ? {} : { key }),
-    // Reading the system's CAs takes tens of milliseconds, so it is skipped where no peer is verified.
+    // Reading the system's CAs takes tens of milliseconds, so it is skipped where no peer is
+    // verified.
     ...(authorities === null && !verifiesPeer ? {} : { ca: trustedPem(settings) }),
     ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
     ...(curves.length === 0 ? {} : { ecdhCurve: curves.join(":") }),
     // Every certificate in the CA file is a trust anchor, not only the self-signed ones.
     allowPartialTrustChain: true,
-    // A resumed session skips verification, and would outlive the peer's certificate. Bun resumes by tickets only.
+    // A resumed session skips verification, and would outlive the peer's certificate. Bun resumes
+    // by tickets only.
     secureOptions: verifiesPeer ? constants.SSL_OP_NO_TICKET : 0,
   };
 }

@@ -1,5 +1,6 @@
-// Upgrades a plaintext Bun socket to TLS. Bun is configured to complete the handshake whatever certificate the peer
-// presents; `verifyPeer` and the caller's `checkPeer` then decide, before any application data is read or written.
+// Upgrades a plaintext Bun socket to TLS. Bun is configured to complete the handshake whatever
+// certificate the peer presents; `verifyPeer` and the caller's `checkPeer` then decide, before any
+// application data is read or written.
 
 import type { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
@@ -23,7 +24,10 @@ type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;
 type TlsSocket = Bun.Socket<Securing>;
 
-/** The key log entry with the TLS 1.3 secret under which a client expects the server's first record after the handshake. */
+/**
+ * The key log entry with the TLS 1.3 secret under which a client expects the server's first record
+ * after the handshake.
+ */
 const serverSecretLabel = "SERVER_TRAFFIC_SECRET_0 ";
 /** The `readyState` of a socket that is open in both directions. */
 const established = 1;
@@ -42,7 +46,10 @@ const reasons: readonly (readonly [string, string])[] = [
   ["ALERT_CERTIFICATE_REQUIRED", "remote error: tls: certificate required"],
 ];
 
-/** Rethrows exceptions outside Bun's callback. Bun would pass them to the `error` handler as if the connection had failed. */
+/**
+ * Rethrows exceptions outside Bun's callback. Bun would pass them to the `error` handler as if the
+ * connection had failed.
+ */
 function runGuarded(action: () => void): void {
   try {
     action();
@@ -65,7 +72,10 @@ class Securing implements Disposable {
   /** Set once the handshake has succeeded. */
   #opened: BunSocket | null = null;
   #phase: "handshake" | "checking" | "over" = "handshake";
-  /** Data that arrived during `checkPeer`. The socket is paused at the first chunk, so this is at most one read. */
+  /**
+   * Data that arrived during `checkPeer`. The socket is paused at the first chunk, so this is at
+   * most one read.
+   */
   readonly #early: Uint8Array[] = [];
   /** The first error reported by the peer or the system. */
   #error: Error | undefined;
@@ -82,7 +92,8 @@ class Securing implements Disposable {
   begin(plain: Bun.Socket<BunSocket>): void {
     const { side, settings, serverName, received } = this.#handshake;
     if (plain.readyState !== established) {
-      // The peer closed while its first bytes were waiting to be handled. Bun would throw on the upgrade.
+      // The peer closed while its first bytes were waiting to be handled. Bun would throw on the
+      // upgrade.
       plain.terminate();
       setImmediate(runGuarded, () => this.closed(undefined));
       return;
@@ -119,7 +130,10 @@ class Securing implements Disposable {
     }
   }
 
-  /** `error` may be about the certificate even if the handshake succeeded, and even if none was requested. */
+  /**
+   * `error` may be about the certificate even if the handshake succeeded, and even if none was
+   * requested.
+   */
   handshakeEnded(tls: TlsSocket, isSuccess: boolean, error: Error | null): void {
     if (this.#phase !== "handshake") {
       return;
@@ -154,7 +168,8 @@ class Securing implements Disposable {
       tls.resume();
     }
     if (!session.ok && this.#serverSecret === null) {
-      // The last flight has been sent, so an alert would have to be encrypted. Only a TLS 1.3 server has the key for that.
+      // The last flight has been sent, so an alert would have to be encrypted. Only a TLS 1.3
+      // server has the key for that.
       tls.end();
       this.#fail(session.refusal.error);
     } else {
@@ -175,7 +190,9 @@ class Securing implements Disposable {
     }
   }
 
-  /** Changes no state, so an exception caused by an unusual certificate only fails this handshake. */
+  /**
+   * Changes no state, so an exception caused by an unusual certificate only fails this handshake.
+   */
   #establish(tls: TlsSocket, error: Error | null): Result<TlsSession, Rejection> {
     const { settings } = this.#handshake;
     try {
@@ -194,12 +211,13 @@ class Securing implements Disposable {
 
   #reject(tls: TlsSocket, description: number, secret: Uint8Array | null): void {
     if (this.#handshake.side === "client") {
-      // Discards the flight that Bun still buffers, which in TLS 1.3 has this side's certificate. No alert is possible:
-      // Bun logs a client's keys only after it has sent that flight.
+      // Discards the flight that Bun still buffers, which in TLS 1.3 has this side's certificate.
+      // No alert is possible: Bun logs a client's keys only after it has sent that flight.
       tls.terminate();
       return;
     }
-    // In TLS 1.2 there is no such secret, and none is needed: Bun still buffers the server's ChangeCipherSpec.
+    // In TLS 1.2 there is no such secret, and none is needed: Bun still buffers the server's
+    // ChangeCipherSpec.
     this.#raw?.write(
       secret === null
         ? plaintextAlert(description)
@@ -259,8 +277,9 @@ const handlers: Bun.SocketHandler<Securing> & { keylog(tls: TlsSocket, line: Buf
 };
 
 /**
- * Bun reports a client's handshake as failed if anything is wrong with the certificate, even when it has completed. Keying
- * material can be exported only after the server has proved that it has the certificate's key.
+ * Bun reports a client's handshake as failed if anything is wrong with the certificate, even when
+ * it has completed. Keying material can be exported only after the server has proved that it has
+ * the certificate's key.
  */
 function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
   try {
@@ -345,8 +364,9 @@ export class BunTls implements Tls {
 }
 
 /**
- * Translates the TLS library's protocol errors into the messages that nats-server logs. Errors about the peer's certificate are
- * in peer-verification.ts. `cause` is null if the peer just closed the connection.
+ * Translates the TLS library's protocol errors into the messages that nats-server logs. Errors
+ * about the peer's certificate are in peer-verification.ts. `cause` is null if the peer just closed
+ * the connection.
  */
 function handshakeError(cause: Error | null): string {
   if (cause === null) {

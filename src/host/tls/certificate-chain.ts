@@ -1,5 +1,5 @@
-// Builds the chain from a peer's certificate to a trusted CA. Bun reports only the certificates that the peer sent,
-// including unrelated ones, and not the chain that the TLS library verified.
+// Builds the chain from a peer's certificate to a trusted CA. Bun reports only the certificates
+// that the peer sent, including unrelated ones, and not the chain that the TLS library verified.
 
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
@@ -56,7 +56,10 @@ export function presentedCertificates(
   return found;
 }
 
-/** From the peer's certificate to a trusted one, each signed by the next. Empty if there is no such chain. */
+/**
+ * From the peer's certificate to a trusted one, each signed by the next. Empty if there is no such
+ * chain.
+ */
 export function chainToTrusted(
   presented: readonly X509Certificate[],
   settings: TlsSettings,
@@ -77,9 +80,10 @@ export function chainToTrusted(
 }
 
 /**
- * Whether a chain from `chainToTrusted` is valid when the extended key usage "any" stands for every usage. BoringSSL
- * rejects such a chain, and reports only one error, which may hide others. So every rule is checked again here. A chain
- * with name constraints fails, because they are not evaluated.
+ * Whether a chain from `chainToTrusted` is valid when the extended key usage "any" stands for every
+ * usage. BoringSSL rejects such a chain, and reports only one error, which may hide others. So
+ * every rule is checked again here. A chain with name constraints fails, because they are not
+ * evaluated.
  */
 export function isValidWithAnyUsage(
   chain: readonly X509Certificate[],
@@ -104,7 +108,9 @@ export function isCurrent({ validFrom, validTo }: X509Certificate): boolean {
   return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
 }
 
-/** A renewed CA may be listed together with its expired predecessor, so a current one is preferred. */
+/**
+ * A renewed CA may be listed together with its expired predecessor, so a current one is preferred.
+ */
 function issuerOf(
   certificate: X509Certificate,
   candidates: readonly X509Certificate[],
@@ -131,9 +137,13 @@ function trustedCertificates(settings: TlsSettings): readonly X509Certificate[] 
   return known;
 }
 
-/** Reads what node:crypto does not expose of the X.509 extensions. Throws if one is malformed or repeated. */
+/**
+ * Reads what node:crypto does not expose of the X.509 extensions. Throws if one is malformed or
+ * repeated.
+ */
 function readExtensions(certificate: Uint8Array): CertificateExtensions {
-  // Loading the parser takes tens of milliseconds and several megabytes, and few servers ever need it.
+  // Loading the parser takes tens of milliseconds and several megabytes, and few servers ever need
+  // it.
   const { AsnConvert }: typeof import("@peculiar/asn1-schema") = require("@peculiar/asn1-schema");
   const x509: typeof import("@peculiar/asn1-x509") = require("@peculiar/asn1-x509");
   const { tbsCertificate } = AsnConvert.parse(certificate, x509.Certificate);

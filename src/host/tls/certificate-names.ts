@@ -1,5 +1,6 @@
-// Checks a certificate against the host name or IP address that was dialled. Only subject alternative names count: Bun
-// falls back to the common name, which RFC 9525 forbids and nats-server does not do.
+// Checks a certificate against the host name or IP address that was dialled. Only subject
+// alternative names count: Bun falls back to the common name, which RFC 9525 forbids and
+// nats-server does not do.
 
 import type { X509Certificate } from "node:crypto";
 import { loadNodeNet } from "../libraries.ts";

@@ -1,5 +1,6 @@
-// Decides whether a peer's certificate is accepted, by the rules of nats-server. The TLS library has verified the chain
-// by then; this file applies the rules in which the two differ, and chooses the alert and the error message.
+// Decides whether a peer's certificate is accepted, by the rules of nats-server. The TLS library
+// has verified the chain by then; this file applies the rules in which the two differ, and chooses
+// the alert and the error message.
 
 import { createHash, type X509Certificate } from "node:crypto";
 import { loggable } from "../../base/loggable.ts";
@@ -89,7 +90,10 @@ export function describeCertificate(certificate: X509Certificate): PeerCertifica
   };
 }
 
-/** An empty subject is valid (RFC 5280, 4.1.2.6). node:crypto then gives undefined, although its types say otherwise. */
+/**
+ * An empty subject is valid (RFC 5280, 4.1.2.6). node:crypto then gives undefined, although its
+ * types say otherwise.
+ */
 function subjectOf({ subject }: { readonly subject: string | undefined }): readonly string[] {
   return subject ? subject.split("\n") : [];
 }

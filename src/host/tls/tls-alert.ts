@@ -1,5 +1,6 @@
-// Builds the fatal alert that tells a client why its certificate was rejected. Bun completes the handshake whatever the
-// certificate, and has no call that sends an alert, so the record is built here and written to the TCP connection.
+// Builds the fatal alert that tells a client why its certificate was rejected. Bun completes the
+// handshake whatever the certificate, and has no call that sends an alert, so the record is built
+// here and written to the TCP connection.
 
 import { createCipheriv, createHmac } from "node:crypto";
 import { loadNobleChaCha } from "../libraries.ts";
@@ -19,7 +20,10 @@ const applicationDataType = 23;
 const nonceBytes = 12;
 const tagBytes = 16;
 
-/** For TLS 1.2, while this side has not yet sent ChangeCipherSpec. That version has no `certificate_required`. */
+/**
+ * For TLS 1.2, while this side has not yet sent ChangeCipherSpec. That version has no
+ * `certificate_required`.
+ */
 export function plaintextAlert(description: number): Uint8Array {
   const known = description === alert.certificateRequired ? alert.handshakeFailure : description;
   return Uint8Array.of(alertType, 3, 3, 0, 2, fatal, known);

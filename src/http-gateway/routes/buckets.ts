@@ -1,4 +1,5 @@
-// Implements the routes that key-value buckets and object stores have in common: create, inspect, delete, list and watch.
+// Implements the routes that key-value buckets and object stores have in common: create, inspect,
+// delete, list and watch.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";

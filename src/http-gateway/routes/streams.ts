@@ -1,4 +1,5 @@
-// Implements the routes of streams: acknowledged publishes, resumable reads, and fetching and acknowledging for workers.
+// Implements the routes of streams: acknowledged publishes, resumable reads, and fetching and
+// acknowledging for workers.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { pushAll } from "../../base/lists.ts";
@@ -130,7 +131,8 @@ async function fetchBatch(call: Call): Promise<Reply> {
       call.reserve(deliveries.reduce((sum, { payload }) => sum + payload.length, 0));
     }
   } catch (error) {
-    // Delivered messages are returned in any case, because they would otherwise wait for a redelivery.
+    // Delivered messages are returned in any case, because they would otherwise wait for a
+    // redelivery.
     if (fetched.length === 0 || !(error instanceof HttpFailure)) {
       throw await explained(call, error, `CONSUMER.INFO.${stream}.${consumer}`);
     }

@@ -1,4 +1,5 @@
-// Handles requests about a whole account: reporting its usage and, for the system account, purging all of its streams.
+// Handles requests about a whole account: reporting its usage and, for the system account, purging
+// all of its streams.
 
 import { omitEmpty } from "../../formats/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";

@@ -1,4 +1,5 @@
-// Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
+// Represents one API request while it is executed: its content, its client, and its single reply,
+// which is counted and audited.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
@@ -26,7 +27,10 @@ export const auditSubject = "$JS.EVENT.ADVISORY.API";
 const auditType = "io.nats.jetstream.advisory.v1.api_audit";
 const requiredLevelHeader = "Nats-Required-Api-Level";
 const responsePrefix = "io.nats.jetstream.api.v1.";
-/** Errors about an offline stream or consumer are delayed by this long, because clients retry them at once. */
+/**
+ * Errors about an offline stream or consumer are delayed by this long, because clients retry them
+ * at once.
+ */
 const offlineDelayMillis = 500;
 const offlineCodes: readonly number[] = [
   apiErrors.streamOffline.errCode,
@@ -39,7 +43,10 @@ export interface ReplyForm {
   readonly type: string;
   /** Fields that error replies carry too, because they are never omitted. */
   readonly always?: Readonly<Record<string, unknown>>;
-  /** True if executing the request publishes advisories or log lines that name the client, so the client's details must be collected. */
+  /**
+   * True if executing the request publishes advisories or log lines that name the client, so the
+   * client's details must be collected.
+   */
   readonly isAnnounced?: boolean;
 }
 
@@ -57,13 +64,16 @@ export class ApiCall {
   readonly #form: ReplyForm;
   readonly #operation: ApiOperation;
   readonly #onResult: (result: ExecutionResult) => void;
-  /** The system account subject that gets a copy of the reply (see api-watch.ts); "" if no tool is watching the API. */
+  /**
+   * The system account subject that gets a copy of the reply (see api-watch.ts); "" if no tool is
+   * watching the API.
+   */
   readonly #watchedReply: string = "";
   onAnswered: () => void = () => undefined;
   #isEnded = false;
   /**
-   * True if a meta leader before 1.0 makes the change, and this server only reports the result. That leader sends
-   * any error reply, so `refuse` sends none.
+   * True if a meta leader before 1.0 makes the change, and this server only reports the result.
+   * That leader sends any error reply, so `refuse` sends none.
    */
   isObserved = false;
   /** Whether the request may be executed again from its start, without another effect. */
@@ -125,7 +135,10 @@ export class ApiCall {
     return this.decoded(decodeRequest(this.text, kind, this.context.settings));
   }
 
-  /** Like `decode` for an optional body. One that does not start like a JSON object or array yields zero values. */
+  /**
+   * Like `decode` for an optional body. One that does not start like a JSON object or array yields
+   * zero values.
+   */
   decodeOptional<T>(kind: Kind<T>): T | null {
     return /^[ \t\r\n]*[{[]/.test(this.text) ? this.decode(kind) : kind.zero;
   }
@@ -147,7 +160,10 @@ export class ApiCall {
     return condition;
   }
 
-  /** Replies with an error and returns false if the request needs a higher API level or the account has no JetStream. */
+  /**
+   * Replies with an error and returns false if the request needs a higher API level or the account
+   * has no JetStream.
+   */
   isServed(): boolean {
     const level = this.header(requiredLevelHeader) ?? "0";
     const isLevelMet = /^[+-]?\d+$/.test(level) && Number(level) <= this.context.apiLevel;
@@ -161,7 +177,8 @@ export class ApiCall {
   stream(name: string): ApiStream | null {
     const stream = this.context.catalog.find(this.account, name);
     if (stream === null) {
-      // Clients take "stream not found" as final, so it is not sent for a replica that is only closed for the moment.
+      // Clients take "stream not found" as final, so it is not sent for a replica that is only
+      // closed for the moment.
       const isClosed =
         this.context.cluster?.status.clusterInfo(this.account.name, name) !== undefined;
       this.refuse(isClosed ? apiErrors.clusterNotAvail : apiErrors.streamNotFound);
@@ -174,13 +191,19 @@ export class ApiCall {
     return stream;
   }
 
-  /** The requesting client; null if its details were not collected, because no advisory, watcher or other server needed them. */
+  /**
+   * The requesting client; null if its details were not collected, because no advisory, watcher or
+   * other server needed them.
+   */
   get client(): ClientInfo | null {
     const { client } = this.#operation;
     return client && { ...client, alts: undefined, jwt: undefined };
   }
 
-  /** Logs that this request has destroyed data, and which client sent it. The server's own housekeeping is logged for debugging. */
+  /**
+   * Logs that this request has destroyed data, and which client sent it. The server's own
+   * housekeeping is logged for debugging.
+   */
   logRemoval(what: string, isRoutine = false): void {
     const { user, acc, host, id, name, server, kind } = this.#operation.client ?? {};
     const known = Object.entries({ user, account: acc, host, cid: id, name, server })
@@ -192,7 +215,10 @@ export class ApiCall {
     );
   }
 
-  /** The client's own cluster, then the others, the nearest first. A leaf node's clients belong to the cluster of its hub. */
+  /**
+   * The client's own cluster, then the others, the nearest first. A leaf node's clients belong to
+   * the cluster of its hub.
+   */
   get nearClusters(): readonly string[] {
     const { cluster = "", alts = [] } = this.#operation.client ?? {};
     return [cluster, ...alts].filter((name) => name !== "");
@@ -299,7 +325,10 @@ export class ApiCall {
     this.#end({ kind: "retry" });
   }
 
-  /** Ends an attempt to purge. With `rest`, the accepting server sends that request to the next leader. */
+  /**
+   * Ends an attempt to purge. With `rest`, the accepting server sends that request to the next
+   * leader.
+   */
   concludePurge(error: ApiError | null, removed: number, rest: object | null): void {
     const purged = (this.#operation.purged ?? 0) + removed;
     if (error === null && rest !== null) {

@@ -1,8 +1,8 @@
-// Declares what the API handlers need from the engine: accounts, their streams and consumers, and the server's settings. The API
-// itself has no access to the disk.
+// Declares what the API handlers need from the engine: accounts, their streams and consumers, and
+// the server's settings. The API itself has no access to the disk.
 //
-// No method here throws on bad client input. Every `onDone` is called once, at once or later, when the change is durable. A
-// rejected request changes nothing.
+// No method here throws on bad client input. Every `onDone` is called once, at once or later, when
+// the change is durable. A rejected request changes nothing.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
@@ -73,16 +73,23 @@ export interface ApiContext {
   backupEncoder(): ChunkEncoder;
   /** Returns a short hash of the name, in letters and digits. */
   hashOf(name: string): string;
-  /** A new unique id of 22 letters and digits, for advisories and the names of ephemeral consumers. */
+  /**
+   * A new unique id of 22 letters and digits, for advisories and the names of ephemeral consumers.
+   */
   newId(): string;
-  /** Also finds an account whose JetStream is disabled. Returns null if there is no such account. */
+  /**
+   * Also finds an account whose JetStream is disabled. Returns null if there is no such account.
+   */
   account(name: string): ApiAccount | null;
   /**
-   * Fetches an account that is not loaded. It may exist once the promise resolves, which never rejects. Returns null if there is
-   * no resolver to ask.
+   * Fetches an account that is not loaded. It may exist once the promise resolves, which never
+   * rejects. Returns null if there is no resolver to ask.
    */
   readonly fetchAccount?: ((name: string) => Promise<unknown> | null) | undefined;
-  /** Calls back when the named server has processed everything that was sent to it before. May never call back. */
+  /**
+   * Calls back when the named server has processed everything that was sent to it before. May never
+   * call back.
+   */
   readonly flushLinksTo?: ((serverName: string, onFlushed: () => void) => void) | undefined;
   /** The client that sent the message, for the audit advisory; null if it cannot be determined. */
   requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo | null;
@@ -94,14 +101,20 @@ export interface ApiAccount {
   readonly isSystem: boolean;
   /** Whether JetStream is on for this account. */
   readonly isEnabled: boolean;
-  /** Set while the streams of an account that was enabled after the start are being recovered. Its requests wait for that. */
+  /**
+   * Set while the streams of an account that was enabled after the start are being recovered. Its
+   * requests wait for that.
+   */
   readonly recovery?: Promise<void> | null;
   readonly counts: ApiCounts;
   /** The publishes and requests that a limit rejected on this server, by stream. */
   readonly rejections: RecentRejections;
   readonly advisories: Advisories;
   usage(): AccountUsage;
-  /** The account's bytes on all servers of the cluster, available without iterating over the streams. */
+  /**
+   * The account's bytes on all servers of the cluster, available without iterating over the
+   * streams.
+   */
   bytesUsed(): AccountBytes;
   stream(name: string): ApiStream | null;
   /** Looks up, in an index, the stream that stores messages published on this subject. */
@@ -109,9 +122,10 @@ export interface ApiAccount {
   /** In any order. */
   streams(): Iterable<ApiStream>;
   /**
-   * `config` is as requested, with zeros and "" for omitted fields. Validates it, fills in the defaults, and checks the account
-   * and server limits and that the subjects are free. Repeating an identical configuration returns the existing stream; a
-   * different one under the same name is rejected with error 10058.
+   * `config` is as requested, with zeros and "" for omitted fields. Validates it, fills in the
+   * defaults, and checks the account and server limits and that the subjects are free. Repeating an
+   * identical configuration returns the existing stream; a different one under the same name is
+   * rejected with error 10058.
    */
   createStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
   /** Like createStream. Changes to immutable fields are rejected. */
@@ -123,8 +137,8 @@ export interface ApiAccount {
 
 export interface ConsumerChanges {
   /**
-   * `name` equals `durable` if that is given. With neither, the consumer gets a random name of eight letters and digits, which
-   * is not recorded in its configuration.
+   * `name` equals `durable` if that is given. With neither, the consumer gets a random name of
+   * eight letters and digits, which is not recorded in its configuration.
    */
   create(
     config: ConsumerConfig,
@@ -136,7 +150,10 @@ export interface ConsumerChanges {
   /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void;
   remove(name: string, reason: DeleteReason, onDone: OnApiDone): void;
-  /** Deletes the consumer of this name, and restores it with the given state. A crash in between leaves it deleted. */
+  /**
+   * Deletes the consumer of this name, and restores it with the given state. A crash in between
+   * leaves it deleted.
+   */
   replace(consumer: RestoredConsumer, onDone: OnApiDone): void;
   /** Includes direct consumers. */
   readonly all: Iterable<ApiConsumer>;
@@ -157,7 +174,10 @@ export interface ApiStream {
   /** Returns null if the stream is not a mirror. */
   mirrorStatus(): SourceStatus | null;
   sourceStatus(): readonly SourceStatus[];
-  /** Calls `onDone` once everything stored so far is durable or has failed; at once if that is already the case. */
+  /**
+   * Calls `onDone` once everything stored so far is durable or has failed; at once if that is
+   * already the case.
+   */
   whenDurable(onDone: () => void): void;
   /** Also finds direct consumers, which clients do not see. */
   consumer(name: string): ApiConsumer | null;
@@ -178,21 +198,40 @@ export interface ApiConsumer extends ConsumerDescription {
    * A follower counts them for each call, or reports 0 if `countsOnFollower` is false.
    */
   status(countsOnFollower?: boolean): ConsumerStatus;
-  /** Calls back, possibly at once, when the pending messages are counted or the consumer has stopped. Absent unless it runs here. */
+  /**
+   * Calls back, possibly at once, when the pending messages are counted or the consumer has
+   * stopped. Absent unless it runs here.
+   */
   whenCounted?(onCounted: (isStopped: boolean) => void): void;
-  /** Like `whenCounted`, for a caller that works in steps. Takes a step of the count, and returns whether more remain. */
+  /**
+   * Like `whenCounted`, for a caller that works in steps. Takes a step of the count, and returns
+   * whether more remain.
+   */
   advanceCount?(): boolean;
-  /** The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are truncated to that length. */
+  /**
+   * The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are
+   * truncated to that length.
+   */
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
-  /** Restarts flow control for a mirror or source, which may have named its server. Absent unless the consumer runs here. */
+  /**
+   * Restarts flow control for a mirror or source, which may have named its server. Absent unless
+   * the consumer runs here.
+   */
   paceFor?(reader: string | null): void;
-  /** The first blocked ordering key whose message has at least this sequence. Absent unless the consumer runs here. */
+  /**
+   * The first blocked ordering key whose message has at least this sequence. Absent unless the
+   * consumer runs here.
+   */
   blockedKeyFrom?(sequence: number): BusyKey | null;
-  /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */
+  /**
+   * Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there
+   * is no such group.
+   */
   unpin(group: string): boolean;
   /**
-   * Restarts delivery from this stream sequence, or after the ack floor if it is 0. Once that is durable, `onDone` receives the
-   * sequence that delivery starts from; on failure it receives the reason.
+   * Restarts delivery from this stream sequence, or after the ack floor if it is 0. Once that is
+   * durable, `onDone` receives the sequence that delivery starts from; on failure it receives the
+   * reason.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void;
 }
@@ -218,11 +257,17 @@ export interface AccountUsage extends AccountBytes {
 export interface StreamRestore extends RestoreTarget {
   /** The size of the messages according to the request, which the disk must have room for. */
   expectedBytes: number;
-  /** Called when the stream would survive a crash, before it starts. If it returns a reason, the restore fails. */
+  /**
+   * Called when the stream would survive a crash, before it starts. If it returns a reason, the
+   * restore fails.
+   */
   onPersisted: () => string | null;
   /** Called when the files of a failed restore have been removed. */
   onRemoved: () => void;
-  /** Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing behind. */
+  /**
+   * Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing
+   * behind.
+   */
   finish(onDone: OnStream): void;
   /** Cancels the restore and removes everything stored so far. */
   abandon(): void;
@@ -263,8 +308,9 @@ export interface StreamAlternate {
 }
 
 /**
- * An account's streams as a set. A standalone server and a cluster each implement it, so request handlers do not need to know
- * which one they run on. Each callback is called once, possibly before the method returns. A refused change has no effect.
+ * An account's streams as a set. A standalone server and a cluster each implement it, so request
+ * handlers do not need to know which one they run on. Each callback is called once, possibly before
+ * the method returns. A refused change has no effect.
  */
 export interface StreamCatalog {
   /** Null on a standalone server. */
@@ -287,9 +333,15 @@ export interface StreamCatalog {
     onPage: (page: StreamPage) => void,
   ): void;
   usage(account: ApiAccount): AccountUsage;
-  /** An update with new consumer limits has passed its check but is not applied yet, so consumers must not change. */
+  /**
+   * An update with new consumer limits has passed its check but is not applied yet, so consumers
+   * must not change.
+   */
   awaitsConsumerLimits(stream: ApiStream): boolean;
-  /** A consumer was created (`change` is 1) or deleted (-1) by request. The hidden consumers of mirrors and sources do not count. */
+  /**
+   * A consumer was created (`change` is 1) or deleted (-1) by request. The hidden consumers of
+   * mirrors and sources do not count.
+   */
   consumersChanged(stream: ApiStream, change: number, consumer: string): void;
   /** The stream and its mirrors, each with its cluster. */
   alternates(account: string, stream: string): readonly StreamAlternate[];

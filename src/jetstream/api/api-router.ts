@@ -1,5 +1,6 @@
-// Accepts the API requests of all accounts, has each one dispatched to the server that executes it, and sends the reply. On the
-// executing server it queues requests, so that a flood neither starves messages nor grows without limit.
+// Accepts the API requests of all accounts, has each one dispatched to the server that executes it,
+// and sends the reply. On the executing server it queues requests, so that a flood neither starves
+// messages nor grows without limit.
 
 import { textAt } from "../../base/text.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
@@ -47,7 +48,10 @@ const limitAdvisoryType = "io.nats.jetstream.advisory.v1.api_limit_reached";
 
 type ApiRequest = RoutedRequest<ApiOperation>;
 
-/** The subscription that delivered a request: a standalone server's, or in a cluster the plain one or the queue group's. */
+/**
+ * The subscription that delivered a request: a standalone server's, or in a cluster the plain one
+ * or the queue group's.
+ */
 type Delivery = "only" | "broadcast" | "queue";
 
 interface Waiting {
@@ -60,7 +64,9 @@ const slowMillis = 1000;
 /** The minimum interval between log lines. Slow requests in between are only counted. */
 const quietMillis = 1000;
 
-/** The cache of request info headers is emptied at this size, and leaves out longer header blocks. */
+/**
+ * The cache of request info headers is emptied at this size, and leaves out longer header blocks.
+ */
 const maxCachedClients = 256;
 const maxCachedHeaderBytes = 2048;
 
@@ -97,7 +103,8 @@ export class ApiRouter {
     this.close(account);
     const { domain, defaultDomains } = this.#context.settings;
     const { isSystem, accountClient } = account;
-    // In a cluster, and on servers without JetStream, an import carries an account's requests into the system account.
+    // In a cluster, and on servers without JetStream, an import carries an account's requests into
+    // the system account.
     const subscriptions = isSystem
       ? this.#listen(account, 2, systemPatterns)
       : (this.#dispatch === null ? ownPatterns : []).map((pattern) =>
@@ -105,7 +112,8 @@ export class ApiRouter {
             deliver: (message) => this.#accept(account, message, 2, "only"),
           }),
         );
-    // An account without JetStream that defaults to this domain is served by a leaf node of the same domain.
+    // An account without JetStream that defaults to this domain is served by a leaf node of the
+    // same domain.
     if (domain !== "" && (account.isEnabled || defaultDomains?.[account.name] !== domain)) {
       const ofDomain = `$JS.${domain}.API.`;
       const subjects = isSystem ? systemSubjects : domainSubjects;
@@ -199,7 +207,10 @@ export class ApiRouter {
     }
   }
 
-  /** Every server receives each request of a cluster, and a client's requests repeat the same header. */
+  /**
+   * Every server receives each request of a cluster, and a client's requests repeat the same
+   * header.
+   */
   #relayedFor(message: PassingMessage): ClientInfo | null {
     const { bytes, headerStart, headerLength } = message;
     if (headerLength > maxCachedHeaderBytes) {
@@ -234,7 +245,10 @@ export class ApiRouter {
     );
   }
 
-  /** Exactly one server accepts a request: the client's own if it can, otherwise one member of the queue group. */
+  /**
+   * Exactly one server accepts a request: the client's own if it can, otherwise one member of the
+   * queue group.
+   */
   #isAcceptedHere({ scope }: Route, relayed: ClientInfo | null, delivery: Delivery): boolean {
     const origin = typeof relayed?.server === "string" ? relayed.server : "";
     const isOwn = origin === this.#context.serverName;
@@ -261,7 +275,8 @@ export class ApiRouter {
     if (result.kind === "none" || (result.kind === "legacy" && route.scope !== "change")) {
       return;
     }
-    // Watchers are shown a request by the server that executes it, and older servers would execute a second copy.
+    // Watchers are shown a request by the server that executes it, and older servers would execute
+    // a second copy.
     const operation = { ...request.operation, isRelayed: true };
     this.#withAccount(request.account, (account) => {
       const call = new ApiCall(this.#context, account, route, operation, finish);
@@ -331,7 +346,10 @@ export class ApiRouter {
     );
   }
 
-  /** Fetches the account if necessary, and waits for its recovery. If the account does not exist, the system account is used instead. */
+  /**
+   * Fetches the account if necessary, and waits for its recovery. If the account does not exist,
+   * the system account is used instead.
+   */
   #withAccount(
     name: string,
     use: (account: ApiAccount) => void,
@@ -431,8 +449,9 @@ function fits(wanted: readonly string[], tokens: readonly string[]): boolean {
 }
 
 /**
- * Rejects a request about a stream whose servers are all down. The Go client ends a watch or an ordered subscription if its consumer
- * cannot be created again, unless the error is 10008 or 10023. nats-server sends 10023, because it cannot place the consumer.
+ * Rejects a request about a stream whose servers are all down. The Go client ends a watch or an
+ * ordered subscription if its consumer cannot be created again, unless the error is 10008 or 10023.
+ * nats-server sends 10023, because it cannot place the consumer.
  */
 function refuseOffline(call: ApiCall, { type }: Route): void {
   if (type === "consumer_create") {
@@ -447,8 +466,8 @@ function refuseOffline(call: ApiCall, { type }: Route): void {
 }
 
 /**
- * Logs API requests that took long, and where the time went: in the queue, in processing, or waiting for the disk or other
- * servers. It does not affect how requests are executed.
+ * Logs API requests that took long, and where the time went: in the queue, in processing, or
+ * waiting for the disk or other servers. It does not affect how requests are executed.
  */
 class SlowRequests {
   readonly #clock: Clock;

@@ -68,7 +68,10 @@ export interface Route extends ReplyForm {
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
   readonly scope?: ApiScope;
-  /** In a cluster, runs on the server that accepts the request, because the one that executes it may be of an older release. */
+  /**
+   * In a cluster, runs on the server that accepts the request, because the one that executes it may
+   * be of an older release.
+   */
   readonly earlyRefusal?: (context: ApiContext, text: string) => ApiError | null;
 }
 
@@ -211,7 +214,10 @@ export const unknownRequest: Route = {
   scope: "each",
 };
 
-/** Rejects a request that arrives in the system account but is served only in accounts with JetStream. */
+/**
+ * Rejects a request that arrives in the system account but is served only in accounts with
+ * JetStream.
+ */
 export const foreignRequest: Route = {
   pattern: ">",
   patternTokens: [">"],

@@ -1,5 +1,5 @@
-// Publishes copies of all accounts' API requests and replies in the system account, so that tools can watch them as if the API
-// were a service of that account. The copies are never executed.
+// Publishes copies of all accounts' API requests and replies in the system account, so that tools
+// can watch them as if the API were a service of that account. The copies are never executed.
 
 import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -39,7 +39,10 @@ export class ApiWatch {
     this.#accountClient.publish(subject, json);
   }
 
-  /** The API's own subscription receives the copies that this or another server publishes; they must not be executed. */
+  /**
+   * The API's own subscription receives the copies that this or another server publishes; they must
+   * not be executed.
+   */
   isCopy(reply: string): boolean {
     return reply.startsWith(this.#prefix) || copySubject.test(reply);
   }

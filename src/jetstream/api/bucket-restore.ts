@@ -1,5 +1,5 @@
-// Turns a copy in the bucket into a running stream with its durable consumers. The `tier` command uses it, and so does a server that
-// takes over an unreplicated stream whose files are lost.
+// Turns a copy in the bucket into a running stream with its durable consumers. The `tier` command
+// uses it, and so does a server that takes over an unreplicated stream whose files are lost.
 
 import { plural } from "../../base/plural.ts";
 import { messageOrRethrow } from "../../base/server-error.ts";

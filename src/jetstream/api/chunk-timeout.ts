@@ -1,5 +1,5 @@
-// Times the wait for the next chunk or acknowledgement of a backup or restore. The client may be behind any link, so the time that
-// data spends queued on a working link does not count.
+// Times the wait for the next chunk or acknowledgement of a backup or restore. The client may be
+// behind any link, so the time that data spends queued on a working link does not count.
 
 import type { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";

@@ -1,11 +1,15 @@
-// Declares the cluster administration that API handlers call: changing leaders, moving replicas and removing servers.
+// Declares the cluster administration that API handlers call: changing leaders, moving replicas and
+// removing servers.
 
 import type { Result } from "../../base/result.ts";
 import type { ApiError } from "../api-error.ts";
 import type { RescuedQuorum } from "../meta-group/rescue.ts";
 import type { Placement } from "../stream/config/stream-config.ts";
 
-/** Identifies a server by its name, or by the short peer ID that info replies show. "" means not given. */
+/**
+ * Identifies a server by its name, or by the short peer ID that info replies show. "" means not
+ * given.
+ */
 export interface NamedServer {
   readonly name: string;
   readonly peer: string;
@@ -32,13 +36,21 @@ export interface ReplicaMove {
 /** Evens out the numbers of replicas on the servers of each cluster. */
 export interface Rebalancing {
   plan(): readonly ReplicaMove[];
-  /** Starts a move if the stream's placement allows it and the destination has space for `bytes`. */
+  /**
+   * Starts a move if the stream's placement allows it and the destination has space for `bytes`.
+   */
   start(move: ReplicaMove, bytes: number): ApiError | null;
-  /** The servers that a stream's replicas are assigned to, and whether they are still being changed. Null if it does not exist. */
+  /**
+   * The servers that a stream's replicas are assigned to, and whether they are still being changed.
+   * Null if it does not exist.
+   */
   progress(account: string, stream: string): { servers: readonly string[]; moving: boolean } | null;
 }
 
-/** An error result is sent as the reply. Null means that the operation has succeeded or has been started. */
+/**
+ * An error result is sent as the reply. Null means that the operation has succeeded or has been
+ * started.
+ */
 export interface ClusterAdmin {
   readonly rebalancing: Rebalancing;
   /** Transfers the meta leadership to another server. */

@@ -12,7 +12,9 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 export interface ClusterIdentity {
   /** This server's peer ID. */
   readonly peer: string;
-  /** The meta group's name; "" if there is none yet, or if this server would abandon it for another. */
+  /**
+   * The meta group's name; "" if there is none yet, or if this server would abandon it for another.
+   */
   readonly group: string;
   /** The meta group's name, even if this server would abandon it. */
   readonly presentGroup: string;
@@ -72,7 +74,10 @@ export interface ClusterStatus {
   registeredName(peer: string): string | undefined;
   /** Whether JetStream with that peer ID is running on a linked server. */
   isLinked(peer: string): boolean;
-  /** The voters that keep the meta group from electing a leader, because their servers have returned without their data. */
+  /**
+   * The voters that keep the meta group from electing a leader, because their servers have returned
+   * without their data.
+   */
   lostQuorum(): LostQuorum | null;
   /** The data that this process has set aside because it contradicted a leader. */
   divergedData(): readonly AsideData[];
@@ -80,13 +85,21 @@ export interface ClusterStatus {
   asideSize(): AsideSize;
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
-  /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */
+  /**
+   * The `cluster` block of a stream's info; undefined if this server has no replica of the stream.
+   */
   clusterInfo(account: string, stream: string): object | undefined;
-  /** The `cluster` block for a consumer with this many replicas. With one replica, it names only the cluster and the leader. */
+  /**
+   * The `cluster` block for a consumer with this many replicas. With one replica, it names only the
+   * cluster and the leader.
+   */
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
   /** The name of the stream's Raft group; undefined if the meta state has no such stream. */
   groupOf(account: string, stream: string): string | undefined;
-  /** Whether the meta state assigns the stream to one of these clusters. Null while that state may be out of date. */
+  /**
+   * Whether the meta state assigns the stream to one of these clusters. Null while that state may
+   * be out of date.
+   */
   hasStream(account: string, stream: string, clusters: readonly string[]): boolean | null;
   /** Whether one of the stream's replicas is assigned to a server outside these clusters. */
   isPlacedBeyond(account: string, stream: string, clusters: readonly string[]): boolean;
@@ -94,7 +107,10 @@ export interface ClusterStatus {
   leads(account: string, stream: string): boolean;
   /** The meta group, in the format of `meta_cluster`. */
   meta(): object;
-  /** An account's Raft groups by name, in the format of /raftz. The meta group belongs to the system account. */
+  /**
+   * An account's Raft groups by name, in the format of /raftz. The meta group belongs to the system
+   * account.
+   */
   groups(account: string): Readonly<Record<string, object>>;
   /** Includes this server. A server that has lost its disk may be listed twice. */
   members(): readonly ClusterMember[];
@@ -105,13 +121,19 @@ export interface ClusterStatus {
   /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
   /**
-   * The names of the JetStream servers that are not known to have this feature. A server that is down counts with the level
-   * that it last reported. Null while a running server has not reported its level yet, which takes less than a second.
+   * The names of the JetStream servers that are not known to have this feature. A server that is
+   * down counts with the level that it last reported. Null while a running server has not reported
+   * its level yet, which takes less than a second.
    */
   serversWithout(feature: PeerFeature): readonly string[] | null;
-  /** The names of the JetStream servers that last reported a protocol level without this feature. */
+  /**
+   * The names of the JetStream servers that last reported a protocol level without this feature.
+   */
   serversKnownWithout(feature: PeerFeature): readonly string[];
-  /** The names of the servers that can host replicas but lack this server's bucket, or have it with an unrelated JetStream key. */
+  /**
+   * The names of the servers that can host replicas but lack this server's bucket, or have it with
+   * an unrelated JetStream key.
+   */
   serversWithAnother(setting: "bucket" | "key"): readonly string[];
   /** The replicas on this server that are not up to date. */
   lagging(): Gradual<readonly UnreadyStream[]>;

@@ -1,5 +1,5 @@
-// Handles the administrative requests that need a cluster: leader step-downs, server removal and stream moves. A standalone
-// server rejects or ignores them.
+// Handles the administrative requests that need a cluster: leader step-downs, server removal and
+// stream moves. A standalone server rejects or ignores them.
 
 import { Fields } from "../../formats/json-fields.ts";
 import {
@@ -74,7 +74,10 @@ export const stepDownStream: Serve = refusedIfStandalone((call, admin) => {
   }
 });
 
-/** `CONSUMER.LEADER.STEPDOWN.<stream>.<consumer>`: a consumer's leader is its stream's leader, so the stream steps down. */
+/**
+ * `CONSUMER.LEADER.STEPDOWN.<stream>.<consumer>`: a consumer's leader is its stream's leader, so
+ * the stream steps down.
+ */
 export const stepDownConsumer: Serve = refusedIfStandalone((call) => {
   const stream = call.stream(call.token(3));
   if (stream && call.check(stream.consumer(call.token(4)) !== null, apiErrors.consumerNotFound)) {
@@ -82,7 +85,10 @@ export const stepDownConsumer: Serve = refusedIfStandalone((call) => {
   }
 });
 
-/** `STREAM.PEER.REMOVE.<stream>` and `EVACUATE`: a running server keeps its replica until the others have the data. */
+/**
+ * `STREAM.PEER.REMOVE.<stream>` and `EVACUATE`: a running server keeps its replica until the others
+ * have the data.
+ */
 export const removePeer: Serve = refusedIfStandalone((call, admin) => {
   const wanted = hasBody(call) ? call.decode(peerKind) : null;
   if (wanted !== null && call.check(wanted.peer !== "", apiErrors.badRequest)) {
@@ -91,7 +97,8 @@ export const removePeer: Serve = refusedIfStandalone((call, admin) => {
 });
 
 /**
- * `CONSUMER.PEER.REMOVE.<stream>.<consumer>` and `EVACUATE`: a consumer is placed with its stream, so the stream's replica moves.
+ * `CONSUMER.PEER.REMOVE.<stream>.<consumer>` and `EVACUATE`: a consumer is placed with its stream,
+ * so the stream's replica moves.
  */
 export const removeConsumerPeer: Serve = refusedIfStandalone((call) => {
   const { context, account } = call;
@@ -207,8 +214,8 @@ function serverOf(call: ApiCall): NamedServer | null {
 }
 
 /**
- * The account named in the subject, which must be the caller's own unless the caller is the system account. Returns null if the
- * request was rejected or dropped.
+ * The account named in the subject, which must be the caller's own unless the caller is the system
+ * account. Returns null if the request was rejected or dropped.
  */
 function accountOf(call: ApiCall): string | null {
   const name = call.token(3);

@@ -77,7 +77,8 @@ function create(call: ApiCall, named: RequestSubject): void {
     request.config.deliverPolicy === "last" ||
     isTimeCold(stream.access.store, request.config.optStartTimeNanos, new MessageView("background"))
   ) {
-    // The store remembers the result of this search or its records, so the consumer then finds its start at once.
+    // The store remembers the result of this search or its records, so the consumer then finds its
+    // start at once.
     const { scans } = stream.access;
     const { consumerSet } = stream;
     scans.request(seekStart(stream.access, request.config), (found) => {
@@ -115,7 +116,8 @@ function createOn(
   const config = forSourcing(call, stream, { ...request.config, name });
   const isForSourcing = config.direct || config.sourcing;
   if (isForSourcing && isMigrationCopy(stream.access.config.metadata)) {
-    // A reader that is ahead of the copy would conclude that the stream has lost messages, and store them again.
+    // A reader that is ahead of the copy would conclude that the stream has lost messages, and
+    // store them again.
     call.refuse(apiErrors.consumerCreate("the stream is still being migrated"));
     return;
   }
@@ -130,7 +132,8 @@ function createOn(
     return;
   }
   const wanted = former === null ? config : keeping(config, former.config);
-  // Checked here rather than with the configuration, so that such a consumer in a backup is restored, though it delivers nothing.
+  // Checked here rather than with the configuration, so that such a consumer in a backup is
+  // restored, though it delivers nothing.
   const error = isReservedDestination(wanted.deliverSubject)
     ? apiErrors.consumerInvalidDeliverSubject
     : deadLetterError(call, stream, wanted, former?.config ?? null);
@@ -165,15 +168,19 @@ function createOn(
   stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, onDone, call.attempt);
 }
 
-/** An older server would choose its own name, so that a second execution would create another consumer. */
+/**
+ * An older server would choose its own name, so that a second execution would create another
+ * consumer.
+ */
 export function chooseConsumerName(context: ApiContext): string | undefined {
   const isSupported = context.cluster?.status.serversKnownWithout("consumerNames").length === 0;
   return isSupported ? context.newId().slice(-nameLength) : undefined;
 }
 
 /**
- * Rejects an ordered consumer before the request can reach a stream leader that would ignore the setting. Servers of unknown level
- * are left to the leader, which knows whether the consumer exists already.
+ * Rejects an ordered consumer before the request can reach a stream leader that would ignore the
+ * setting. Servers of unknown level are left to the leader, which knows whether the consumer exists
+ * already.
  */
 export function refusalForOlderServers(context: ApiContext, text: string): ApiError | null {
   const status = text.includes(orderKey) ? context.cluster?.status : undefined;
@@ -184,7 +191,10 @@ export function refusalForOlderServers(context: ApiContext, text: string): ApiEr
     : null;
 }
 
-/** Ends the request and returns false if the consumer orders by key and some server of the cluster could not keep that order. */
+/**
+ * Ends the request and returns false if the consumer orders by key and some server of the cluster
+ * could not keep that order.
+ */
 function isServedEverywhere(call: ApiCall, config: ConsumerConfig): boolean {
   return (
     !keyOrderOf(withConsumerLevel(config)) ||
@@ -193,8 +203,9 @@ function isServedEverywhere(call: ApiCall, config: ConsumerConfig): boolean {
 }
 
 /**
- * Validates the dead letter subject. An unchanged one is accepted, whatever has happened to the streams since. The account may
- * have thousands of streams, so they are examined only for consumers that use dead letters.
+ * Validates the dead letter subject. An unchanged one is accepted, whatever has happened to the
+ * streams since. The account may have thousands of streams, so they are examined only for consumers
+ * that use dead letters.
  */
 function deadLetterError(
   call: ApiCall,
@@ -220,7 +231,10 @@ export function originHeaders(call: ApiCall, stream: ApiStream): HeaderLines {
   return mode === "linearizable" ? [identity, [readsHeader, mode]] : [identity];
 }
 
-/** False if the requesting mirror or source has sequences of a different stream, or sequences that this stream has lost. */
+/**
+ * False if the requesting mirror or source has sequences of a different stream, or sequences that
+ * this stream has lost.
+ */
 function matchesIdentity(call: ApiCall, stream: ApiStream): boolean {
   const identity = call.header(identityHeader) ?? "";
   const lastSequence = Number(call.header(lastSequenceHeader) ?? 0);
@@ -228,7 +242,10 @@ function matchesIdentity(call: ApiCall, stream: ApiStream): boolean {
   return isSame && !(lastSequence > stream.access.store.state.lastSequence);
 }
 
-/** A mirror or source that sent its last sequence gets this stream's identity and last sequence with the error. */
+/**
+ * A mirror or source that sent its last sequence gets this stream's identity and last sequence with
+ * the error.
+ */
 function refuseMismatch(call: ApiCall, stream: ApiStream): void {
   const identity = identityOf(call, stream);
   const lastSequence = String(stream.access.store.state.lastSequence);
@@ -262,8 +279,9 @@ function refusalOf(
 }
 
 /**
- * Adapts the consumer that a mirror or source requests, with a name prefix. On interest and work queue streams it becomes
- * durable, so that it survives a broken link. Otherwise each attempt gets a new name.
+ * Adapts the consumer that a mirror or source requests, with a name prefix. On interest and work
+ * queue streams it becomes durable, so that it survives a broken link. Otherwise each attempt gets
+ * a new name.
  */
 function forSourcing(call: ApiCall, stream: ApiStream, config: ConsumerConfig): ConsumerConfig {
   if (!(config.direct && config.sourcing && config.name !== "")) {

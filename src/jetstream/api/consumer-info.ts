@@ -17,10 +17,16 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
 
-/** The `config` blocks for lists. An update replaces a configuration instead of changing it, so a cached value is never out of date. */
+/**
+ * The `config` blocks for lists. An update replaces a configuration instead of changing it, so a
+ * cached value is never out of date.
+ */
 const listedConfigs: WeakMap<ConsumerConfig, object> = new WeakMap();
 
-/** Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if the consumer stops first. */
+/**
+ * Calls `reply` with the consumer's info once its pending messages are counted. Ends the request if
+ * the consumer stops first.
+ */
 export function withConsumerInfo(
   call: ApiCall,
   stream: ApiStream,
@@ -88,7 +94,8 @@ export function consumerInfoJson(
 }
 
 /**
- * By default an ephemeral consumer has one replica, except on interest and work queue streams, where it has the stream's count.
+ * By default an ephemeral consumer has one replica, except on interest and work queue streams,
+ * where it has the stream's count.
  */
 export function replicasOf(
   { config: { replicas: max, retention } }: StreamAccess,

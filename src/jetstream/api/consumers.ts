@@ -131,7 +131,10 @@ export function deleteConsumer(call: ApiCall): void {
   }
 }
 
-/** `CONSUMER.PAUSE.<stream>.<consumer>`; without a time, or with one in the past, the consumer resumes. */
+/**
+ * `CONSUMER.PAUSE.<stream>.<consumer>`; without a time, or with one in the past, the consumer
+ * resumes.
+ */
 export function pauseConsumer(call: ApiCall): void {
   const wanted = call.decodeOptional(pauseKind);
   const found = wanted !== null && call.isServed() ? consumerOf(call) : null;
@@ -174,7 +177,10 @@ export function unpinConsumer(call: ApiCall): void {
   }
 }
 
-/** `CONSUMER.RESET.<stream>.<consumer>`; without a sequence, the consumer goes back to its ack floor. */
+/**
+ * `CONSUMER.RESET.<stream>.<consumer>`; without a sequence, the consumer goes back to its ack
+ * floor.
+ */
 export function resetConsumer(call: ApiCall): void {
   const wanted = call.decoded(decodeText(call.text === "" ? "{}" : call.text, resetKind));
   const found = wanted && consumerOf(call);
@@ -200,7 +206,10 @@ export function resetConsumer(call: ApiCall): void {
   });
 }
 
-/** Finds the consumer. If it or its stream is missing or offline, replies with an error and returns null. */
+/**
+ * Finds the consumer. If it or its stream is missing or offline, replies with an error and returns
+ * null.
+ */
 function consumerOf(call: ApiCall): { stream: ApiStream; consumer: ApiConsumer } | null {
   const stream = call.stream(call.token(2));
   const consumer = stream?.consumer(call.token(3)) ?? null;

@@ -1,6 +1,7 @@
-// Delays an API reply until the subjects that it names can be reached from the client's server. In a cluster, replies
-// travel in the system account and interest in the client's account, over different connections. A reply can therefore
-// overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
+// Delays an API reply until the subjects that it names can be reached from the client's server. In
+// a cluster, replies travel in the system account and interest in the client's account, over
+// different connections. A reply can therefore overtake the subscription of a new stream, consumer
+// or restore, and the client's next request would get "no responders".
 
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
@@ -8,7 +9,9 @@ import type { AccountClient, SubjectChange } from "../client/account-client.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import type { ApiContext } from "./api-context.ts";
 
-/** The reply is sent anyway after this long, for example if link permissions keep the interest out. */
+/**
+ * The reply is sent anyway after this long, for example if link permissions keep the interest out.
+ */
 const maxReplyDelayMillis = 500;
 /** Further replies are sent at once. */
 const maxDelayedReplies = 10_000;

@@ -1,5 +1,6 @@
-// Serves the subjects `$JS.<domain>.API.…` that clients of other JetStream domains use. The API, streams and consumers subscribe
-// to their own prefixed subjects; this file forwards pull requests and the subjects of key-value and object stores.
+// Serves the subjects `$JS.<domain>.API.…` that clients of other JetStream domains use. The API,
+// streams and consumers subscribe to their own prefixed subjects; this file forwards pull requests
+// and the subjects of key-value and object stores.
 
 import { Timer } from "../../base/timer.ts";
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
@@ -7,10 +8,16 @@ import type { Host } from "../../ports/host.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { isOnlyDelayed, markedAsOfHub } from "../failover/pulls/resumed-pull.ts";
 
-/** Every server of a cluster subscribes. The queue group ensures that only one forwards each message. */
+/**
+ * Every server of a cluster subscribes. The queue group ensures that only one forwards each
+ * message.
+ */
 export const domainQueue = "_midge_domain_";
 
-/** For this long after its start, a server keeps a hub's pull requests that find no consumer, because its routes may not be up yet. */
+/**
+ * For this long after its start, a server keeps a hub's pull requests that find no consumer,
+ * because its routes may not be up yet.
+ */
 const maxEarlyMillis = 10_000;
 /** The pull requests of one account that a starting server keeps for a hub. */
 const maxEarlyPulls = 4096;
@@ -59,8 +66,8 @@ export function forwardBuckets(client: AccountClient, prefix: string): readonly 
 }
 
 /**
- * Forwards pull requests under the domain's `prefix` to the consumers' plain subjects, keeping the original sender. One
- * subscription serves all consumers, so that they need no second one each.
+ * Forwards pull requests under the domain's `prefix` to the consumers' plain subjects, keeping the
+ * original sender. One subscription serves all consumers, so that they need no second one each.
  */
 export function forwardPulls(
   { clock, timers }: Pick<Host, "clock" | "timers">,

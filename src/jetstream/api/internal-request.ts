@@ -1,5 +1,5 @@
-// Sends the API requests that a clustered server makes on behalf of an account. They are ordinary API requests, so a
-// leader that runs an earlier release also replies to them.
+// Sends the API requests that a clustered server makes on behalf of an account. They are ordinary
+// API requests, so a leader that runs an earlier release also replies to them.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";
@@ -41,7 +41,10 @@ export function requestApi(
   systemClient.request(`$JS.API.${subject}`, body, timeoutMillis, receive, headers);
 }
 
-/** `onInfo` gets null if the stream or consumer does not exist, or its leader does not reply in time. */
+/**
+ * `onInfo` gets null if the stream or consumer does not exist, or its leader does not reply in
+ * time.
+ */
 export function requestInfo(
   context: ApiContext,
   account: string,

@@ -1,4 +1,5 @@
-// Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions apply to them unchanged.
+// Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions
+// apply to them unchanged.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -14,7 +15,10 @@ import { isTimeCold } from "../store/message-reads.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 
-/** For `INFO`: whether a copy keeps the state of its origin, whichever server leads it. Null while that is unknown. */
+/**
+ * For `INFO`: whether a copy keeps the state of its origin, whichever server leads it. Null while
+ * that is unknown.
+ */
 export function accountMigrationJson(call: ApiCall): object | undefined {
   if (call.header(migrationHeader) === null) {
     return undefined;
@@ -24,7 +28,10 @@ export function accountMigrationJson(call: ApiCall): object | undefined {
   return { keeps_state: older === null ? null : older.length === 0 };
 }
 
-/** For `STREAM.INFO`: the number of connected mirrors and sources of other accounts or domains, and a mirror's offset. */
+/**
+ * For `STREAM.INFO`: the number of connected mirrors and sources of other accounts or domains, and
+ * a mirror's offset.
+ */
 export function streamMigrationJson(
   call: ApiCall,
   { consumerSet, access }: ApiStream,
@@ -43,7 +50,10 @@ export function streamMigrationJson(
   };
 }
 
-/** `CONSUMER.RESET` with `midge_created`. The request is also a consumer's record of a backup, whose configuration is ignored. */
+/**
+ * `CONSUMER.RESET` with `midge_created`. The request is also a consumer's record of a backup, whose
+ * configuration is ignored.
+ */
 export function importConsumerState(
   call: ApiCall,
   stream: ApiStream,

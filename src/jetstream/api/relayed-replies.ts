@@ -1,5 +1,6 @@
-// Delays the reply to an API request that this server relayed to another one, until the interest in the subjects that the
-// reply names has arrived here. The replying server cannot know when that is: the interest may come from a third server.
+// Delays the reply to an API request that this server relayed to another one, until the interest in
+// the subjects that the reply names has arrived here. The replying server cannot know when that is:
+// the interest may come from a third server.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Broker } from "../../broker/broker.ts";
@@ -22,7 +23,9 @@ const routeTypes: readonly (readonly [prefix: string, type: string])[] = [
 export interface RelayedRepliesDeps {
   readonly broker: Pick<Broker, "internalClient">;
   readonly timers: Timers;
-  /** Whether the reply came from another server that advertises its JetStream interest to this one. */
+  /**
+   * Whether the reply came from another server that advertises its JetStream interest to this one.
+   */
   readonly bringsInterest: (origin: PassingMessage["origin"]) => boolean;
 }
 

@@ -1,13 +1,15 @@
-// Declares how a request gets from the server that accepted it to the server that executes it. On a standalone server these are
-// the same; the implementation for clusters is jetstream/control/cluster-dispatch.ts.
+// Declares how a request gets from the server that accepted it to the server that executes it. On a
+// standalone server these are the same; the implementation for clusters is
+// jetstream/control/cluster-dispatch.ts.
 
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { CreationAttempt } from "./api-context.ts";
 
 /**
- * Which server executes a request. "meta": the meta leader. "change": the same, for a request that creates or updates a stream.
- * "stream": the stream's leader. "show": the same, or any replica while the stream has no leader. "each": every server.
+ * Which server executes a request. "meta": the meta leader. "change": the same, for a request that
+ * creates or updates a stream. "stream": the stream's leader. "show": the same, or any replica
+ * while the stream has no leader. "each": every server.
  */
 export type ApiScope = "meta" | "change" | "stream" | "show" | "each";
 
@@ -28,16 +30,25 @@ export interface ApiOperation extends CreationAttempt {
    * it.
    */
   readonly isRelayed: boolean;
-  /** The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a `Remainder`. */
+  /**
+   * The messages that earlier attempts have purged. Absent if the accepting server cannot pass on a
+   * `Remainder`.
+   */
   readonly purged?: number;
 }
 
-/** What is left of a purge that has stopped for a change of leader. It replaces these fields of the operation. */
+/**
+ * What is left of a purge that has stopped for a change of leader. It replaces these fields of the
+ * operation.
+ */
 export type Remainder = Required<Pick<ApiOperation, "text" | "purged">>;
 
 /** What the meta leader asks of a stream's leader. */
 export type CatalogOperation =
-  /** Replies with the stream's info once it runs with the configuration that the meta log has at `index`. */
+  /**
+   * Replies with the stream's info once it runs with the configuration that the meta log has at
+   * `index`.
+   */
   | { readonly kind: "confirm"; readonly form: "create" | "update"; readonly index: number }
   /** Replies with an error if the bucket has messages of the stream. */
   | { readonly kind: "checkTierUnused" }
@@ -49,8 +60,8 @@ export type CatalogOperation =
     };
 
 /**
- * Requests the infos of streams from one server, whatever the scope, and is attempted only once. The reply has a line for each
- * stream, which is empty if that server cannot report the stream now.
+ * Requests the infos of streams from one server, whatever the scope, and is attempted only once.
+ * The reply has a line for each stream, which is empty if that server cannot report the stream now.
  */
 export interface ListOperation {
   readonly kind: "list";
@@ -83,8 +94,9 @@ export type ExecutionResult =
   | { readonly kind: "none" | "retry"; readonly remainder?: Remainder };
 
 /**
- * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of the stream is down. "legacy": the
- * leader runs a release before 1.0, which receives every client request directly and replies by itself.
+ * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of
+ * the stream is down. "legacy": the leader runs a release before 1.0, which receives every client
+ * request directly and replies by itself.
  */
 export type DispatchResult =
   | Reply
@@ -98,7 +110,10 @@ export interface Execution {
   readonly isAwaited?: () => boolean;
   /** Only the first call counts. */
   finish(result: ExecutionResult): void;
-  /** Set by the executor. Called when this server lost its leadership and the attempt will never finish. */
+  /**
+   * Set by the executor. Called when this server lost its leadership and the attempt will never
+   * finish.
+   */
   onAbandoned: () => void;
 }
 

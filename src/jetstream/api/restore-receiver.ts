@@ -1,5 +1,5 @@
-// Receives a backup chunk by chunk and acknowledges each. The last reply is the restored stream's info or an error. A failed
-// restore leaves nothing behind.
+// Receives a backup chunk by chunk and acknowledges each. The last reply is the restored stream's
+// info or an error. A failed restore leaves nothing behind.
 
 import { containedError, withoutDetails } from "../../base/input-guard.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
@@ -112,7 +112,10 @@ export class RestoreReceiver {
     }
   }
 
-  /** Throws BackupError. A backup lists its consumers first, so a restore that must fail ends before its messages are sent. */
+  /**
+   * Throws BackupError. A backup lists its consumers first, so a restore that must fail ends before
+   * its messages are sent.
+   */
   #checkConsumers(): void {
     const { restore, consumerRefusal } = this.#deps;
     for (const { config } of restore.consumers.slice(this.#checkedConsumers)) {

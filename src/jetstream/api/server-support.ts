@@ -1,4 +1,5 @@
-// Rejects a setting that an older server of the cluster would ignore, because that server could not keep its guarantee.
+// Rejects a setting that an older server of the cluster would ignore, because that server could not
+// keep its guarantee.
 
 import type { Result } from "../../base/result.ts";
 import type { PeerFeature } from "../../formats/peer-features.ts";
@@ -51,7 +52,10 @@ const streamSettings = [
   },
 ] as const;
 
-/** Like `isSupportedEverywhere`, for the settings of a stream. Those that the stream already has are not checked again. */
+/**
+ * Like `isSupportedEverywhere`, for the settings of a stream. Those that the stream already has are
+ * not checked again.
+ */
 export function isStreamSupported(call: ApiCall, config: StreamConfig): boolean {
   const { context, account } = call;
   const errorOf = apiErrors.streamInvalidConfig;
@@ -88,15 +92,19 @@ function bucketProblem({ tieredStorage, cluster, serverName }: ApiContext): stri
 }
 
 /**
- * Returns why the cluster cannot have tiered streams now, or null. An older meta leader accepts their settings without this check,
- * and would place their replicas on servers that cannot read the objects.
+ * Returns why the cluster cannot have tiered streams now, or null. An older meta leader accepts
+ * their settings without this check, and would place their replicas on servers that cannot read the
+ * objects.
  */
 export function tierObstacle(context: ApiContext): string | null {
   const older = context.cluster?.status.serversKnownWithout("tier") ?? [];
   return older.length > 0 ? unsupportedBy("tiered storage", older) : bucketProblem(context);
 }
 
-/** Rejects a request about the bucket before it can reach a server that does not know the request, and would never reply. */
+/**
+ * Rejects a request about the bucket before it can reach a server that does not know the request,
+ * and would never reply.
+ */
 export function tierRefusalForOlderServers({ cluster }: ApiContext): ApiError | null {
   const older = cluster?.status.serversKnownWithout("tier") ?? [];
   return older.length === 0
@@ -104,7 +112,9 @@ export function tierRefusalForOlderServers({ cluster }: ApiContext): ApiError | 
     : apiErrors.streamGeneral(unsupportedBy("tiered storage", older));
 }
 
-/** Rejects a stream's settings before the request can reach a meta leader that would ignore them. */
+/**
+ * Rejects a stream's settings before the request can reach a meta leader that would ignore them.
+ */
 export function streamRefusalForOlderServers(context: ApiContext, text: string): ApiError | null {
   return configRefusalForOlderServers(context, text, () =>
     decodeStreamRequest(text, context.settings),
@@ -131,7 +141,10 @@ export function configRefusalForOlderServers(
   return null;
 }
 
-/** Returns the reason why a consumer from a backup needs newer servers, or null. A restore in progress cannot be declined. */
+/**
+ * Returns the reason why a consumer from a backup needs newer servers, or null. A restore in
+ * progress cannot be declined.
+ */
 export function restoredConsumerRefusal(
   context: ApiContext,
   config: ConsumerConfig,

@@ -1,5 +1,5 @@
-// Sends a backup to the requesting client in chunks, with a limited window of unacknowledged chunks, and ends with a message that
-// says whether it is complete.
+// Sends a backup to the requesting client in chunks, with a limited window of unacknowledged
+// chunks, and ends with a message that says whether it is complete.
 
 import { backoffMillis } from "../../base/backoff.ts";
 import { messageOf } from "../../base/server-error.ts";
@@ -15,7 +15,10 @@ import { afterChunkTimeout } from "./chunk-timeout.ts";
 const downloadTimeoutMillis = 30_000;
 /** How long the sender waits for the client to subscribe. */
 const interestTimeoutMillis = 2000;
-/** Clients subscribe as soon as they have the reply, so the checks are frequent at first and then back off. */
+/**
+ * Clients subscribe as soon as they have the reply, so the checks are frequent at first and then
+ * back off.
+ */
 const interestCheckMillis = { first: 1, max: 100 };
 /** The bytes produced and sent in one turn before yielding to other work. */
 const turnBytes = 1 << 20;
@@ -50,7 +53,10 @@ export class SnapshotSender {
   #inFlight = 0;
   #sent = 0;
   #isWaiting = false;
-  /** The client subscribed to exactly the deliver subject. A wildcard subscription over its inboxes does not count. */
+  /**
+   * The client subscribed to exactly the deliver subject. A wildcard subscription over its inboxes
+   * does not count.
+   */
   #wasSubscribed = false;
   #hasEnded = false;
 

@@ -1,4 +1,5 @@
-// Builds the stream info of API replies: the stream's configuration, its state and the progress of its mirror and sources.
+// Builds the stream info of API replies: the stream's configuration, its state and the progress of
+// its mirror and sources.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -26,7 +27,9 @@ import type { ApiContext, ApiStream } from "./api-context.ts";
 
 /** The most subjects in one reply. */
 export const maxSubjectDetails = 100_000;
-/** The number of nodes of the subject tree that one step visits, which takes about a millisecond. */
+/**
+ * The number of nodes of the subject tree that one step visits, which takes about a millisecond.
+ */
 const subjectBatchSize = 1000;
 /** The most deleted sequences in one reply. Listing more would take too much memory. */
 const maxDeletedDetails = 1_000_000;
@@ -41,7 +44,10 @@ export interface StreamInfoRequest {
   readonly nearClusters?: readonly string[];
 }
 
-/** An update replaces a configuration instead of changing it, so a cached value is never out of date. */
+/**
+ * An update replaces a configuration instead of changing it, so a cached value is never out of
+ * date.
+ */
 const listedConfigs: WeakMap<StreamConfig, object> = new WeakMap();
 
 /** The `config` block for lists, which monitoring tools poll. */
@@ -114,7 +120,10 @@ export function identityOf({ context }: ApiCall, stream: ApiStream): string {
   return streamIdentity(stream.access.createdNanos, (name) => context.hashOf(name));
 }
 
-/** As in nats-server, it is 0 until the first message, purge or restore, unless the configuration sets it. */
+/**
+ * As in nats-server, it is 0 until the first message, purge or restore, unless the configuration
+ * sets it.
+ */
 export function firstSequenceOf({ store, config, reportedState }: ApiStream["access"]): number {
   const { firstSequence, lastSequence } = reportedState ?? store.state;
   return lastSequence > 0 || config.firstSequence === 1 || store.wasPurged ? firstSequence : 0;
@@ -147,8 +156,9 @@ export interface SubjectPage {
 }
 
 /**
- * Counts the messages of each matching subject and returns one page, in subject order, starting at `offset`. Counting may take
- * several turns; if the stream is deleted meanwhile, the reply is "stream not found".
+ * Counts the messages of each matching subject and returns one page, in subject order, starting at
+ * `offset`. Counting may take several turns; if the stream is deleted meanwhile, the reply is
+ * "stream not found".
  */
 export function* countSubjects(
   call: ApiCall,
@@ -205,7 +215,9 @@ export function sourceStatusJson(status: SourceStatus): object {
   };
 }
 
-/** Formats a stored timestamp (microseconds and remaining nanoseconds). 0 becomes Go's zero time. */
+/**
+ * Formats a stored timestamp (microseconds and remaining nanoseconds). 0 becomes Go's zero time.
+ */
 export function timeOf(micros: number, restNanos: number): string {
   return micros === 0 && restNanos === 0
     ? zeroTime

@@ -60,7 +60,10 @@ export interface Page<T> extends Omit<StreamPage, "streams"> {
   readonly online: readonly T[];
 }
 
-/** Takes the first `limit` online streams or consumers. Offline ones among them do not count towards the limit. */
+/**
+ * Takes the first `limit` online streams or consumers. Offline ones among them do not count towards
+ * the limit.
+ */
 export function pageOf<T extends { readonly offlineReason: string }>(
   all: readonly T[],
   limit: number,

@@ -1,5 +1,5 @@
-// Handles the requests to get or delete one stored message. Direct gets, which do not use JSON replies, are served by the stream
-// itself.
+// Handles the requests to get or delete one stored message. Direct gets, which do not use JSON
+// replies, are served by the stream itself.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -149,7 +149,8 @@ function attemptReply(
   const { lastSequence } = access.store.state;
   const isBySubject = wanted.last_by_subj !== "" || wanted.next_by_subj !== "";
   if (result === "absent" && isBySubject && access.visibleSequence < lastSequence) {
-    // A message that is not durable yet may have replaced the subject's durable ones, through a rollup or a limit.
+    // A message that is not durable yet may have replaced the subject's durable ones, through a
+    // rollup or a limit.
     result = find(access, wanted, lastSequence, view);
   }
   if (result === "found") {
@@ -191,8 +192,8 @@ export function deleteMessage(call: ApiCall): void {
 }
 
 /**
- * As in nats-server, file streams have different errors for sequences before, after and within the stream, and memory streams
- * have one. Tools expect both behaviours.
+ * As in nats-server, file streams have different errors for sequences before, after and within the
+ * stream, and memory streams have one. Tools expect both behaviours.
  */
 function missingFailure({ config, store }: StreamAccess, wanted: number): ApiError {
   const { firstSequence, lastSequence } = store.state;

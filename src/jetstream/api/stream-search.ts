@@ -1,5 +1,5 @@
-// Handles a `STREAM.MSG.GET` request that has the search header. The reply has the sequences of the matches, and the position from
-// which to continue.
+// Handles a `STREAM.MSG.GET` request that has the search header. The reply has the sequences of the
+// matches, and the position from which to continue.
 
 import {
   decodeText,

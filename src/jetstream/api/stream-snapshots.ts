@@ -1,5 +1,5 @@
-// Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
-// backup formats are implemented in backup/.
+// Handles the requests to back up and restore a stream: validates them, publishes the advisories
+// and starts the transfer. The backup formats are implemented in backup/.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";

@@ -1,5 +1,6 @@
-// Handles the requests about an account's streams in the bucket of tiered storage: listing them, uploading a backlog, restoring a
-// stream, and releasing a copy whose servers no longer exist. A request reaches only the keys below its own account's prefix.
+// Handles the requests about an account's streams in the bucket of tiered storage: listing them,
+// uploading a backlog, restoring a stream, and releasing a copy whose servers no longer exist. A
+// request reaches only the keys below its own account's prefix.
 
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
@@ -90,7 +91,10 @@ export function restoreTieredStream(call: ApiCall): void {
   });
 }
 
-/** `STREAM.TIER.RELEASE.<stream>`. If the account has a stream of this name, its leader executes the request. */
+/**
+ * `STREAM.TIER.RELEASE.<stream>`. If the account has a stream of this name, its leader executes the
+ * request.
+ */
 export function releaseTieredStream(call: ApiCall): void {
   withArchives(call, call.decode(releaseKind), async (archives, { copy: id, force }) => {
     const copy =
@@ -142,7 +146,10 @@ function copyJson({ stream, owner, summary, createdNanos, isSuperseded }: Stream
   };
 }
 
-/** Replies with an error and returns null unless exactly one copy has this ID. An empty ID matches every copy that is not superseded. */
+/**
+ * Replies with an error and returns null unless exactly one copy has this ID. An empty ID matches
+ * every copy that is not superseded.
+ */
 async function chosenCopy(
   call: ApiCall,
   archives: ArchiveCatalog,

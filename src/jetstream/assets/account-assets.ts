@@ -1,5 +1,6 @@
-// Manages one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
-// and carries out stream requests, serially for each stream name; in a cluster the meta leader does that.
+// Manages one account's JetStream on this server: its limits, its usage and its streams. On a
+// standalone server it also validates and carries out stream requests, serially for each stream
+// name; in a cluster the meta leader does that.
 
 import { RecentRejections } from "../../base/recent-rejections.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -184,7 +185,10 @@ export class AccountAssets implements ApiAccount {
     });
   }
 
-  /** With `inCluster`, the meta leader has validated the configuration, and this server restores the first replica. */
+  /**
+   * With `inCluster`, the meta leader has validated the configuration, and this server restores the
+   * first replica.
+   */
   restoreStream(
     wanted: StreamConfig,
     onReady: OnChange<StreamRestore>,
@@ -234,7 +238,8 @@ export class AccountAssets implements ApiAccount {
     this.#isEnabled = limits !== null;
     this.resources.granted = limits ?? zeroLimits;
     if (limits === null) {
-      // Replicated streams stay open here, because other servers may depend on these replicas. As leaders, they reject publishes.
+      // Replicated streams stay open here, because other servers may depend on these replicas. As
+      // leaders, they reject publishes.
       await this.#closeStreams((local) => !local.isReplicated);
     }
   }

@@ -1,5 +1,6 @@
-// Validates the creation, restore and update of a stream, on a standalone server and in a cluster. It checks the configuration,
-// the limits of the account and its tier, and the subjects, and changes nothing.
+// Validates the creation, restore and update of a stream, on a standalone server and in a cluster.
+// It checks the configuration, the limits of the account and its tier, and the subjects, and
+// changes nothing.
 
 import { maxOf } from "../../base/lists.ts";
 import { type Result, refused } from "../../base/result.ts";
@@ -20,21 +21,33 @@ import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import { reservedBytesOf } from "../stream/config/tier-config.ts";
 import type { ConfigIndex } from "./config-index.ts";
 
-/** An account's streams as the validator sees them. In a cluster this includes changes that are proposed and not yet applied. */
+/**
+ * An account's streams as the validator sees them. In a cluster this includes changes that are
+ * proposed and not yet applied.
+ */
 export interface ValidationScope {
   readonly resources: AccountResources;
   readonly isClustered: boolean;
   /** `jetstream{limits{duplicate_window}}`; 0 is none. */
   readonly duplicateWindowLimitNanos: bigint;
   configOf(stream: string): StreamConfig | null;
-  /** Describes a guarantee that the server requires of this stream and that the configuration lacks, or returns null. */
+  /**
+   * Describes a guarantee that the server requires of this stream and that the configuration lacks,
+   * or returns null.
+   */
   unmetRequirement(config: StreamConfig): string | null;
   readonly existing: ConfigIndex;
-  /** The configurations of new streams, and the new configurations of existing ones, that are not applied yet. */
+  /**
+   * The configurations of new streams, and the new configurations of existing ones, that are not
+   * applied yet.
+   */
   readonly pending: readonly StreamConfig[];
 }
 
-/** Returns the configuration with its defaults filled in. An existing stream passes if its configuration is the same. */
+/**
+ * Returns the configuration with its defaults filled in. An existing stream passes if its
+ * configuration is the same.
+ */
 export function validateCreate(
   scope: ValidationScope,
   wanted: StreamConfig,
@@ -63,7 +76,10 @@ export function validateCreate(
   return error === null ? checked : refused(error);
 }
 
-/** `leaderError` is the result of the checks that only the stream's leader can make: `consumerLimitError` and `disablingRefusal`. */
+/**
+ * `leaderError` is the result of the checks that only the stream's leader can make:
+ * `consumerLimitError` and `disablingRefusal`.
+ */
 export function validateUpdate(
   scope: ValidationScope,
   former: StreamConfig,
@@ -84,7 +100,10 @@ export function validateUpdate(
   return error === null ? checked : refused(error);
 }
 
-/** The error for an update of a stream that does not exist. nats-server reports an invalid configuration first. */
+/**
+ * The error for an update of a stream that does not exist. nats-server reports an invalid
+ * configuration first.
+ */
 export function missingStreamError(
   scope: ValidationScope,
   wanted: StreamConfig,
@@ -108,7 +127,9 @@ export function equivalentStreamConfig(one: StreamConfig, other: StreamConfig): 
   return sameStreamConfig(normalized(one), normalized(other));
 }
 
-/** Whether an update sets a consumer limit that existing consumers have not been checked against. */
+/**
+ * Whether an update sets a consumer limit that existing consumers have not been checked against.
+ */
 export function changesConsumerLimits(former: StreamConfig, wanted: StreamConfig): boolean {
   const { inactiveThresholdNanos: threshold, maxAckPending } = wanted.consumerLimits;
   return (
@@ -206,14 +227,17 @@ function isInTier({ resources }: ValidationScope, replicas: number, config: Stre
   return !resources.isTiered || replicas === Math.max(config.replicas, 1);
 }
 
-/** A tier's limit applies to one replica of each stream; an account's limit applies to all replicas. */
+/**
+ * A tier's limit applies to one replica of each stream; an account's limit applies to all replicas.
+ */
 function copiesOf({ isClustered, resources }: ValidationScope, replicas: number): number {
   return isClustered && !resources.isTiered ? Math.max(replicas, 1) : 1;
 }
 
 /**
- * Counts the other streams that share their limits with `config`, and the bytes of its storage type that they reserve. A stream
- * that is being updated counts once, with the larger of its reservations.
+ * Counts the other streams that share their limits with `config`, and the bytes of its storage type
+ * that they reserve. A stream that is being updated counts once, with the larger of its
+ * reservations.
  */
 function othersInTier(
   scope: ValidationScope,

@@ -1,5 +1,6 @@
-// Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
-// request gets its reply. Message delivery is implemented by Consumer.
+// Creates, updates, recovers and deletes the consumers of one stream. A change to a durable
+// consumer is on disk before the request gets its reply. Message delivery is implemented by
+// Consumer.
 
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { RecentRejections } from "../../base/recent-rejections.ts";
@@ -67,7 +68,10 @@ export interface ConsumersDeps {
   readonly advisories: Advisories;
   readonly resources: AccountResources;
   readonly rejections: RecentRejections;
-  /** Set for a replicated stream. Its Raft log then stores the consumers, which have no separate files. */
+  /**
+   * Set for a replicated stream. Its Raft log then stores the consumers, which have no separate
+   * files.
+   */
   readonly log?: ConsumerLog;
 }
 
@@ -147,7 +151,10 @@ export class AccountConsumers implements ConsumerChanges {
     );
   }
 
-  /** For a stream that is about to stop and to start again on this server, where `attachReceivers` follows. */
+  /**
+   * For a stream that is about to stop and to start again on this server, where `attachReceivers`
+   * follows.
+   */
   detachReceivers(): readonly ReceiverState[] {
     this.setSuspended(true);
     return [...this.#running.values()].flatMap((consumer) => consumer.detachReceivers());
@@ -263,8 +270,8 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   /**
-   * For an unreplicated memory stream in a cluster, which exists again after a restart. Recreates the consumers that are described
-   * in `files`, without their state, and describes new ones there.
+   * For an unreplicated memory stream in a cluster, which exists again after a restart. Recreates
+   * the consumers that are described in `files`, without their state, and describes new ones there.
    */
   keepConfigurationsIn(files: StreamLocation): void {
     const { accountDeps, location } = this.#deps;
@@ -282,8 +289,9 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   /**
-   * Returns the state of a consumer with memory storage and removes its files, except for a configuration that it keeps. It has a
-   * state on disk only because its stream was scaled down to one replica, which passes all consumers on through the disk.
+   * Returns the state of a consumer with memory storage and removes its files, except for a
+   * configuration that it keeps. It has a state on disk only because its stream was scaled down to
+   * one replica, which passes all consumers on through the disk.
    */
   #takeFromDisk(description: ConsumerDescription): Uint8Array | null {
     const { name, config } = description;
@@ -304,8 +312,8 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   /**
-   * Restores a consumer from a backup. It is validated like a new one, and resumes from its saved state. `replicas` is the stream's
-   * replica count after the restore.
+   * Restores a consumer from a backup. It is validated like a new one, and resumes from its saved
+   * state. `replicas` is the stream's replica count after the restore.
    */
   restore(
     { name, config: wanted, createdNanos, state }: RestoredConsumer,
@@ -361,7 +369,10 @@ export class AccountConsumers implements ConsumerChanges {
     this.#eachInSteps((consumer) => void consumer.stop("leadership"), onStopped);
   }
 
-  /** Deletes all consumers when the stream is deleted. Their files are removed with the stream's directory. */
+  /**
+   * Deletes all consumers when the stream is deleted. Their files are removed with the stream's
+   * directory.
+   */
   async removeAll(): Promise<void> {
     this.closedError = apiErrors.streamNotFound;
     const running = [...this.#running.values()];
@@ -470,7 +481,10 @@ export class AccountConsumers implements ConsumerChanges {
       : null;
   }
 
-  /** The number of consumers that count towards limits. Those created for mirrors and sources do not. */
+  /**
+   * The number of consumers that count towards limits. Those created for mirrors and sources do
+   * not.
+   */
   #counted(): number {
     const all = [...this.#byName.values()];
     return all.filter(({ config }) => !config.direct && !config.sourcing).length;
@@ -504,7 +518,8 @@ export class AccountConsumers implements ConsumerChanges {
       return;
     }
     if (config.durable === "" && this.#deps.log === undefined) {
-      // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not wait until it is durable.
+      // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not
+      // wait until it is durable.
       this.#persist(consumer, config, (error) => {
         if (error) {
           this.remove(name, "asked", () => undefined);
@@ -607,7 +622,8 @@ export class AccountConsumers implements ConsumerChanges {
     if (log !== undefined && acceptsLag(config) && stream.config.retention === "limits") {
       // Flow control requires heartbeats, by which the client notices a lost consumer.
       const mayBeLost = config.memoryStorage || config.flowControl;
-      // Without a commit, only the lease confirms the start position, and linearizable reads trust no clock.
+      // Without a commit, only the lease confirms the start position, and linearizable reads trust
+      // no clock.
       const postponesCreation =
         mayBeLost && snapshot === null && readModeOf(stream.config) !== "linearizable";
       const mayLag = (): boolean => stream.config.retention === "limits";
@@ -713,8 +729,8 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   /**
-   * Where the consumer's configuration is stored, if anywhere. In a cluster it outlives a state that is in memory, except for the
-   * consumers of watches, which their clients recreate.
+   * Where the consumer's configuration is stored, if anywhere. In a cluster it outlives a state
+   * that is in memory, except for the consumers of watches, which their clients recreate.
    */
   #describedIn(config: ConsumerConfig): StreamLocation | null {
     const { accountDeps, location, log, stream } = this.#deps;

@@ -1,4 +1,5 @@
-// Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and the server's limits.
+// Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and
+// the server's limits.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { ApiAccount } from "../api/api-context.ts";
@@ -43,7 +44,9 @@ export interface AccountDeps
   /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;
   readonly recorderOf: RecorderOf;
-  /** Returns the configuration of a stream on this or another server, or null if it is not known. */
+  /**
+   * Returns the configuration of a stream on this or another server, or null if it is not known.
+   */
   configOf(account: string, stream: string): StreamConfig | null;
   /** Returns null on a standalone server. */
   readonly assignments: () => Assignments | null;

@@ -1,5 +1,6 @@
-// Provides placeholders for offline streams and consumers, which are damaged or need features that this server lacks. They keep
-// their names, are listed by the API and can be deleted. Their files are not touched.
+// Provides placeholders for offline streams and consumers, which are damaged or need features that
+// this server lacks. They keep their names, are listed by the API and can be deleted. Their files
+// are not touched.
 
 import type { ApiConsumer } from "../api/api-context.ts";
 import { noSubscription } from "../client/account-client.ts";

@@ -1,5 +1,6 @@
-// Recovers an account's streams from disk. A stream or consumer that is damaged, or needs features that this server lacks, is
-// kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
+// Recovers an account's streams from disk. A stream or consumer that is damaged, or needs features
+// that this server lacks, is kept offline with the reason. It never prevents the recovery of other
+// streams, and no files are removed.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -37,7 +38,10 @@ interface Found<T> {
   readonly offlineReason: string;
 }
 
-/** Opens the stream and its consumers. The stream accepts no messages before `start()`. If it is no longer wanted, it may only be closed. */
+/**
+ * Opens the stream and its consumers. The stream accepts no messages before `start()`. If it is no
+ * longer wanted, it may only be closed.
+ */
 export function* recoverStream(
   assets: AccountAssets,
   found: FoundStream,
@@ -88,7 +92,8 @@ export function* recoverStream(
     }
     yield* recoverConsumer(local, consumer, where, log);
   }
-  // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
+  // Not for an offline stream, because it is unknown which messages an offline consumer still
+  // needs.
   if (local.offlineReason === "") {
     local.stream?.resumeRetention();
   }
@@ -137,8 +142,8 @@ function* recoverConsumer(
   const { description, offlineReason } = readConsumer(found);
   const where = `${stream.slice(0, -1)} > ${description.name}'`;
   const quoted = JSON.stringify(description.name);
-  // An unsupported consumer takes its stream offline. A damaged one does so only if the retention policy would otherwise remove
-  // messages that it may still need.
+  // An unsupported consumer takes its stream offline. A damaged one does so only if the retention
+  // policy would otherwise remove messages that it may still need.
   const retainsMessages = local.access.config.retention !== "limits";
   if (offlineReason !== "") {
     log.warn(`  Detected unsupported consumer ${where}: ${offlineReason}`);

@@ -1,5 +1,5 @@
-// Manages a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
-// of its messages are durable.
+// Manages a stream while it is restored from a backup. Its name is taken, but it is neither served
+// nor recorded on disk until all of its messages are durable.
 
 import { trampoline } from "../../base/lists.ts";
 import { messageOf } from "../../base/server-error.ts";
@@ -19,7 +19,10 @@ import type { AccountStream } from "./account-stream.ts";
 import type { HostAccount, StreamHost } from "./stream-host.ts";
 
 export interface RestoreOptions {
-  /** Selects the tier whose limits apply: a cluster restores one replica first and adds the others afterwards. */
+  /**
+   * Selects the tier whose limits apply: a cluster restores one replica first and adds the others
+   * afterwards.
+   */
   readonly tierReplicas: number;
   /** Called once, when the stream runs or nothing is left of it. */
   readonly onEnd: (isRestored: boolean) => void;
@@ -116,7 +119,10 @@ export class AccountRestore implements StreamRestore {
     });
   }
 
-  /** Opens the stream on the restored store. Either returns an error at once, or returns null and calls `onDone` later. */
+  /**
+   * Opens the stream on the restored store. Either returns an error at once, or returns null and
+   * calls `onDone` later.
+   */
   #open(onDone: OnStream): ApiError | null {
     const { host } = this.#account;
     if (this.#abandoned !== null) {
@@ -161,7 +167,10 @@ export class AccountRestore implements StreamRestore {
     }
   }
 
-  /** Abandons an unfinished restore. A stream that the account already lists is closed with the account's other streams. */
+  /**
+   * Abandons an unfinished restore. A stream that the account already lists is closed with the
+   * account's other streams.
+   */
   async close(): Promise<void> {
     this.abandon();
     await this.#abandoned;

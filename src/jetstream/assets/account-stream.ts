@@ -23,7 +23,9 @@ export class AccountStream implements ApiStream {
   /** Null if the stream could not be opened and is offline. */
   readonly stream: Stream | null;
   readonly budget: StreamBudget;
-  /** The replica ID that a memory stream, which has no marker file, keeps while JetStream restarts. */
+  /**
+   * The replica ID that a memory stream, which has no marker file, keeps while JetStream restarts.
+   */
   keptReplica: ReplicaId | undefined;
   #offlineReason = "";
   /** The update in progress, and the callbacks that wait for it. */
@@ -136,7 +138,10 @@ export class AccountStream implements ApiStream {
     });
   }
 
-  /** Warns if the stream lacks a required guarantee, which happens if it is older than the requirement. */
+  /**
+   * Warns if the stream lacks a required guarantee, which happens if it is older than the
+   * requirement.
+   */
   checkRequirements(): void {
     const { account, config } = this.access;
     const unmet = this.stream && unmetRequirement(account, config, this.#deps.accountDeps.settings);

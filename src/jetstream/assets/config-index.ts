@@ -1,5 +1,5 @@
-// Indexes the stream configurations of one account by name and by subject, and keeps their totals. The cost of a change or a
-// lookup does not grow with the number of streams.
+// Indexes the stream configurations of one account by name and by subject, and keeps their totals.
+// The cost of a change or a lookup does not grow with the number of streams.
 
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -20,7 +20,10 @@ export class ConfigIndex {
   readonly #subjects: PatternTrie<string> = new PatternTrie();
   /** The names of mirrors, keyed by the name of their origin. */
   readonly #mirrors: Map<string, Set<string>> = new Map();
-  /** The last lookup. MQTT makes one for every QoS 1 and 2 message, and a publisher usually repeats its subject. */
+  /**
+   * The last lookup. MQTT makes one for every QoS 1 and 2 message, and a publisher usually repeats
+   * its subject.
+   */
   #lastSubject = "";
   #lastOwner = "";
 

@@ -1,5 +1,6 @@
-// Carries unreplicated memory streams and their consumers from one engine to the next, when JetStream restarts inside a running
-// server. The messages are not copied: the next engine opens the same store.
+// Carries unreplicated memory streams and their consumers from one engine to the next, when
+// JetStream restarts inside a running server. The messages are not copied: the next engine opens
+// the same store.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { snapshotOf } from "../consumer/state/consumer-state.ts";

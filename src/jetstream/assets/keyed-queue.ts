@@ -1,5 +1,5 @@
-// Serializes changes that have the same name. A change to a stream waits for the previous one, so that, for example, a name is
-// not reused while its files are still being removed.
+// Serializes changes that have the same name. A change to a stream waits for the previous one, so
+// that, for example, a name is not reused while its files are still being removed.
 
 import { trampoline } from "../../base/lists.ts";
 
@@ -13,8 +13,8 @@ export class KeyedQueue {
   readonly #changes: Map<string, Changes> = new Map();
 
   /**
-   * Calls `change` at once, or when the earlier changes for this name have finished. `change` must call `done` when it has
-   * finished.
+   * Calls `change` at once, or when the earlier changes for this name have finished. `change` must
+   * call `done` when it has finished.
    */
   run(name: string, change: (done: () => void) => void): void {
     const changes = this.#changes.get(name);

@@ -1,5 +1,5 @@
-// Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
-// the replicated state, and stops them when it ends.
+// Runs the consumers of a replicated stream while this server is its leader. Each period of
+// leadership starts new consumers from the replicated state, and stops them when it ends.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -26,7 +26,10 @@ import type { StreamReplica } from "../replica/stream-replica.ts";
 import { type ReceiverState, statesOf } from "../stream/receiver-state.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
 
-/** A new leader starts this many small consumers however long that takes, so most streams serve at once. */
+/**
+ * A new leader starts this many small consumers however long that takes, so most streams serve at
+ * once.
+ */
 const startBatchSize = 32;
 
 export interface LeaderConsumersDeps {
@@ -81,7 +84,9 @@ export class LeaderConsumers implements ConsumerHost {
     return this.#leadership?.consumers ?? null;
   }
 
-  /** On a follower, the consumers that clients see, from the replicated state. Null on the leader. */
+  /**
+   * On a follower, the consumers that clients see, from the replicated state. Null on the leader.
+   */
   get followed(): readonly FollowerConsumer[] | null {
     const { replica } = this;
     return this.#leadership !== null || replica === null
@@ -167,7 +172,10 @@ export class LeaderConsumers implements ConsumerHost {
     }
   }
 
-  /** Suspends the consumers and sends their receiver state to the followers. `onSent` is not called if `resume` or the end of the leadership comes first. */
+  /**
+   * Suspends the consumers and sends their receiver state to the followers. `onSent` is not called
+   * if `resume` or the end of the leadership comes first.
+   */
   handOver(onSent: () => void): void {
     const leadership = this.#leadership;
     if (leadership === null) {
@@ -269,8 +277,9 @@ function* takeOverAll(
 }
 
 /**
- * A new leader logs each consumer's state again, because starting may have dropped removed messages from it. That would stall all
- * replicas if the state is large, so such a state is logged only if it has changed or a replica may differ.
+ * A new leader logs each consumer's state again, because starting may have dropped removed messages
+ * from it. That would stall all replicas if the state is large, so such a state is logged only if
+ * it has changed or a replica may differ.
  */
 function loggedPartOf(started: ConsumerLedger, logged: LeadershipLog["takenOver"]): LoggedPart {
   if (logged === null) {
@@ -292,7 +301,10 @@ function summaryOf(ledger: ConsumerLedger): string {
   return [sizes, delivered, ledger.floorConsumer, ledger.floorStream].join();
 }
 
-/** Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated. */
+/**
+ * Gives monitoring a read-only view of a consumer on a follower, from the state that the log has
+ * replicated.
+ */
 export class FollowerConsumer implements ApiConsumer {
   readonly name: string;
   readonly config: ConsumerConfig;
@@ -337,14 +349,18 @@ export class FollowerConsumer implements ApiConsumer {
 }
 
 /**
- * Wraps the log of a stream's consumers for one period of leadership. After that period ends, their changes are discarded and
- * their commit callbacks never run, even if this server becomes the leader again. A callback also waits until the lease confirms
- * the leadership, because a replaced leader with nothing to commit would otherwise vouch for an outdated state.
+ * Wraps the log of a stream's consumers for one period of leadership. After that period ends, their
+ * changes are discarded and their commit callbacks never run, even if this server becomes the
+ * leader again. A callback also waits until the lease confirms the leadership, because a replaced
+ * leader with nothing to commit would otherwise vouch for an outdated state.
  */
 class LeadershipLog implements ConsumerLog {
   readonly lease: Lease;
   readonly reporter: FailoverLeadership["reporter"];
-  /** The logged state of the consumer that begins next, unless that one is new or its replicas may differ. */
+  /**
+   * The logged state of the consumer that begins next, unless that one is new or its replicas may
+   * differ.
+   */
   takenOver: ConsumerLedger | "diverged" | null = null;
   /** Null once the leadership has ended. */
   #log: ConsumerLog | null;

@@ -1,4 +1,5 @@
-// Opens a replica of a replicated stream: it is listed among its account's streams and driven by a Raft group.
+// Opens a replica of a replicated stream: it is listed among its account's streams and driven by a
+// Raft group.
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -30,15 +31,18 @@ export interface LocalReplica {
   readonly replicated: ReplicatedStream;
 }
 
-/** `isNew` means that the caller is about to write the stream's configuration to `files`. Throws if the store cannot be opened. */
+/**
+ * `isNew` means that the caller is about to write the stream's configuration to `files`. Throws if
+ * the store cannot be opened.
+ */
 export function prepareReplica(
   assets: AccountAssets,
   config: StreamConfig,
   files: StreamLocation,
   { isNew, isVolatile, startsEmpty }: Record<"isNew" | "isVolatile" | "startsEmpty", boolean>,
 ): Gradual<PreparedStream> {
-  // Unless the replica is volatile, its entries are on disk in the journal anyway. So a memory stream uses files too, and
-  // the store is synced only before the journal drops the entries.
+  // Unless the replica is volatile, its entries are on disk in the journal anyway. So a memory
+  // stream uses files too, and the store is synced only before the journal drops the entries.
   return assets.host.prepare(config, {
     files,
     options: {

@@ -1,6 +1,6 @@
-// Manages the lifecycle of one account's streams on this server: open, reconfigure, close and erase. Standalone servers and
-// cluster replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each
-// stream's configuration.
+// Manages the lifecycle of one account's streams on this server: open, reconfigure, close and
+// erase. Standalone servers and cluster replicas both go through it. It validates nothing, and
+// keeps the subject index and the reservations in step with each stream's configuration.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { messageOf, ServerError } from "../../base/server-error.ts";
@@ -50,9 +50,15 @@ export interface PreparedStream {
 }
 
 export class StreamHost {
-  /** The subjects and reservations that the streams claim. A stream that is being updated claims those of both configurations. */
+  /**
+   * The subjects and reservations that the streams claim. A stream that is being updated claims
+   * those of both configurations.
+   */
   readonly claims: ConfigIndex = new ConfigIndex();
-  /** Each resolves when an erased stream is closed and the stores have begun to remove it. They must stay open until then. */
+  /**
+   * Each resolves when an erased stream is closed and the stores have begun to remove it. They must
+   * stay open until then.
+   */
   readonly erasing: Set<Promise<void>> = new Set();
   readonly #account: HostAccount;
   readonly #deps: AccountDeps;
@@ -81,7 +87,8 @@ export class StreamHost {
       onDone(null);
       return;
     }
-    // It subscribes at once, for publishers that retry; acknowledgements wait until the configuration is on disk.
+    // It subscribes at once, for publishers that retry; acknowledgements wait until the
+    // configuration is on disk.
     local.start();
     this.persist(description, (failure) => {
       if (failure === null) {
@@ -93,14 +100,18 @@ export class StreamHost {
     });
   }
 
-  /** Opens a stream over its store; it takes no messages before `start()`. Throws if the store cannot be read. */
+  /**
+   * Opens a stream over its store; it takes no messages before `start()`. Throws if the store
+   * cannot be read.
+   */
   open(description: StreamDescription, store: MessageStore): AccountStream {
     return this.openPrepared(description, atOnce(this.#recover(description.config, store, null)));
   }
 
   /**
-   * Does the part of opening a stored stream whose cost grows with its size. `replica` is the directory of a replicated stream and the
-   * options of its store. Throws if the store cannot be read.
+   * Does the part of opening a stored stream whose cost grows with its size. `replica` is the
+   * directory of a replicated stream and the options of its store. Throws if the store cannot be
+   * read.
    */
   *prepare(
     config: StreamConfig,
@@ -115,7 +126,10 @@ export class StreamHost {
     return yield* this.#recover(config, store, replica?.files ?? null, options.storage);
   }
 
-  /** Opens a closed memory stream again, over the same store. Its duplicate window also has the IDs of removed messages. */
+  /**
+   * Opens a closed memory stream again, over the same store. Its duplicate window also has the IDs
+   * of removed messages.
+   */
   *reopen(former: Stream): Gradual<AccountStream> {
     const prepared = yield* this.#recover(former.config, former.store, null);
     const ids = {
@@ -134,7 +148,8 @@ export class StreamHost {
   ): Gradual<PreparedStream> {
     const { failure } = store;
     if (failure !== null) {
-      // A store whose recovery failed appears to be empty. Consumers, mirrors and replicas would take that for the stream's state.
+      // A store whose recovery failed appears to be empty. Consumers, mirrors and replicas would
+      // take that for the stream's state.
       void store.close();
       throw new ServerError("storage", failure);
     }
@@ -241,7 +256,10 @@ export class StreamHost {
     return local;
   }
 
-  /** Writes the configuration of a file stream without a Raft group, which makes the stream survive a restart. */
+  /**
+   * Writes the configuration of a file stream without a Raft group, which makes the stream survive
+   * a restart.
+   */
   persist(description: StreamDescription, onDone: OnDone): void {
     const { name, storage } = description.config;
     if (storage === "memory") {
@@ -255,7 +273,10 @@ export class StreamHost {
     }
   }
 
-  /** Applies a validated configuration, on the stream's leader. Done when it is durable and its limits are enforced. */
+  /**
+   * Applies a validated configuration, on the stream's leader. Done when it is durable and its
+   * limits are enforced.
+   */
   reconfigure(local: AccountStream, config: StreamConfig, onDone: OnApiDone): void {
     const apply = (): void => {
       local.configure(config);
@@ -302,7 +323,10 @@ export class StreamHost {
     local.budget[Symbol.dispose]();
   }
 
-  /** Unlists the stream, deletes its consumers and removes its files. For `isDeleted`, see `Stores.removeStream`. */
+  /**
+   * Unlists the stream, deletes its consumers and removes its files. For `isDeleted`, see
+   * `Stores.removeStream`.
+   */
   erase(
     local: AccountStream,
     onDone: OnDone,
@@ -341,8 +365,8 @@ export class StreamHost {
 }
 
 /**
- * Opens the message store of a stream as its configuration specifies. Throws if the store cannot be opened. For `isNew`, see
- * StreamStoreOptions.
+ * Opens the message store of a stream as its configuration specifies. Throws if the store cannot be
+ * opened. For `isNew`, see StreamStoreOptions.
  */
 export function openStore(
   stores: Stores,

@@ -1,4 +1,5 @@
-// Defines the error for an invalid backup. Its message is sent to the client that requested the restore.
+// Defines the error for an invalid backup. Its message is sent to the client that requested the
+// restore.
 
 export class BackupError extends Error {
   override name = "BackupError";

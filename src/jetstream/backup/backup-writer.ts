@@ -1,5 +1,6 @@
-// Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages and an end entry. Messages
-// stored after the backup began are left out; messages removed meanwhile may be missing.
+// Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages
+// and an end entry. Messages stored after the backup began are left out; messages removed meanwhile
+// may be missing.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -44,7 +45,10 @@ export class BackupWriter {
   #next = 0;
   #hasEnded = false;
 
-  /** `state` is the stream's state when the backup was requested. Its consumer count is overwritten here. */
+  /**
+   * `state` is the stream's state when the backup was requested. Its consumer count is overwritten
+   * here.
+   */
   constructor(
     stream: BackedUpStream,
     state: object,
@@ -60,7 +64,8 @@ export class BackupWriter {
       ? [...stream.consumers()].filter(({ offlineReason }) => offlineReason === "")
       : [];
     this.#out.write(archiveMagic);
-    // A job may be backed up between its acknowledgement and its removal. In nats-server's backups, it may have been skipped instead.
+    // A job may be backed up between its acknowledgement and its removal. In nats-server's backups,
+    // it may have been skipped instead.
     const isQueue = stream.access.config.retention === "workqueue";
     const passed = isQueue ? { midge_passed_acked: true } : {};
     const counted = {
@@ -72,7 +77,10 @@ export class BackupWriter {
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
   }
 
-  /** Produces part of the next `length` bytes. Returns true if `take` has no more to produce. Throws UnreadableError. */
+  /**
+   * Produces part of the next `length` bytes. Returns true if `take` has no more to produce. Throws
+   * UnreadableError.
+   */
   prepare(length: number): boolean {
     for (let left = maxPreparedRecords; this.#ready.length < length && !this.#hasEnded; left--) {
       if (left === 0) {
@@ -83,7 +91,10 @@ export class BackupWriter {
     return true;
   }
 
-  /** Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the backup. Throws UnreadableError, and may then be called again. */
+  /**
+   * Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the
+   * backup. Throws UnreadableError, and may then be called again.
+   */
   take(length: number): Uint8Array {
     while (this.#ready.length < length && !this.#hasEnded) {
       this.#makeMore();
@@ -121,7 +132,10 @@ export class BackupWriter {
     this.#out.write(content);
   }
 
-  /** Returns false if there are no more messages. Throws UnreadableError if the next one cannot be read. */
+  /**
+   * Returns false if there are no more messages. Throws UnreadableError if the next one cannot be
+   * read.
+   */
   #writeMessage(): boolean {
     const view = this.#view;
     const { store } = this.#stream.access;

@@ -1,5 +1,5 @@
-// Converts a consumer's configuration and state to and from their backup formats: JSON in version 2 archives, and nats-server's
-// own files in version 1 backups.
+// Converts a consumer's configuration and state to and from their backup formats: JSON in version 2
+// archives, and nats-server's own files in version 1 backups.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -34,8 +34,8 @@ export interface ConsumerRecord {
 }
 
 /**
- * nats-server's format has no backlogged messages. A consumer that has any gets an additional `midge_state` with the exact state,
- * which nats-server ignores.
+ * nats-server's format has no backlogged messages. A consumer that has any gets an additional
+ * `midge_state` with the exact state, which nats-server ignores.
  */
 export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
   const record = { config: consumerConfigJson(config), state: stateJson(withoutBacklogged(state)) };
@@ -47,7 +47,10 @@ export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Arra
   return utf8Bytes(goJson({ ...record, ...exact }));
 }
 
-/** Lists the backlogged messages as pending. If there are too many, delivery restarts at the ack floor instead. */
+/**
+ * Lists the backlogged messages as pending. If there are too many, delivery restarts at the ack
+ * floor instead.
+ */
 function withoutBacklogged(state: ConsumerBackup): ConsumerBackup {
   const { backlogged, deliveredStream, deliveredConsumer, floorStream, floorConsumer } = state;
   if (backlogged === undefined) {

@@ -1,5 +1,6 @@
-// Reads consecutive fields of a nats-server file: varints in Go's format, little-endian integers and byte ranges. Every method
-// throws the error that `malformed` creates if the bytes end too early or a number is out of range.
+// Reads consecutive fields of a nats-server file: varints in Go's format, little-endian integers
+// and byte ranges. Every method throws the error that `malformed` creates if the bytes end too
+// early or a number is out of range.
 
 import { fromZigzag, readVarint } from "../../formats/wide-varint.ts";
 
@@ -78,7 +79,10 @@ export class FieldReader {
     this.#at += length;
   }
 
-  /** From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never end. */
+  /**
+   * From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never
+   * end.
+   */
   exact(value: number): number {
     if (!Number.isSafeInteger(value)) {
       throw this.malformed();

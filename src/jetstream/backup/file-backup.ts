@@ -1,6 +1,7 @@
-// Reads a version 1 backup: a tar archive of nats-server's own files for the stream, its message blocks and its consumers. Blocks
-// arrive in order; a message's tombstone may be in a later block. Removals without a tombstone are in `index.db`, which follows the
-// blocks, or before 2.10 in the `<n>.idx` that precedes each block.
+// Reads a version 1 backup: a tar archive of nats-server's own files for the stream, its message
+// blocks and its consumers. Blocks arrive in order; a message's tombstone may be in a later block.
+// Removals without a tombstone are in `index.db`, which follows the blocks, or before 2.10 in the
+// `<n>.idx` that precedes each block.
 
 import { utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -129,8 +130,9 @@ export class FileBackup {
   }
 
   /**
-   * nats-server writes the index after it has sent the blocks. If the stream took messages meanwhile, a removed message may have been
-   * replaced by one that the backup lacks, so it is kept if its subject still exists.
+   * nats-server writes the index after it has sent the blocks. If the stream took messages
+   * meanwhile, a removed message may have been replaced by one that the backup lacks, so it is kept
+   * if its subject still exists.
    */
   *#applyIndex(file: Uint8Array): Gradual<void> {
     const { config, store } = this.#restore;

@@ -1,5 +1,6 @@
-// Reads a nats-server message block, from its store or a version 1 backup: a sequence of checksummed records. It reports each
-// record, and the caller works out which messages remain. Field sizes are in bytes:
+// Reads a nats-server message block, from its store or a version 1 backup: a sequence of
+// checksummed records. It reports each record, and the caller works out which messages remain.
+// Field sizes are in bytes:
 //
 //   record  length 4, top bit: has headers | sequence 8, top bits: erased, tombstone | time 8 |
 //           subject length 2 | subject | [header length 4 | headers] | body | checksum 8
@@ -19,7 +20,10 @@ const hashedBytes = 16;
 /** The checksum of nats-server's files: HighwayHash with one key. */
 export interface NatsHash {
   of(...parts: readonly Uint8Array[]): bigint;
-  /** Verifies many short records at once. Returns the offset after them, or `start` if the first is invalid or long. */
+  /**
+   * Verifies many short records at once. Returns the offset after them, or `start` if the first is
+   * invalid or long.
+   */
   checkRecords(block: Uint8Array, start: number): number;
 }
 
@@ -85,7 +89,10 @@ export function checkedContent(bytes: Uint8Array, hash: NatsHash): Uint8Array | 
   return end >= 0 && hash.of(content) === view.getBigUint64(end, true) ? content : null;
 }
 
-/** Whether the invalid bytes at the end of a block look like a write that a crash interrupted: a partial record, or zeros. */
+/**
+ * Whether the invalid bytes at the end of a block look like a write that a crash interrupted: a
+ * partial record, or zeros.
+ */
 export function isTornRecord(rest: Uint8Array): boolean {
   const view = new DataView(rest.buffer, rest.byteOffset, rest.byteLength);
   const isPartial = rest.length < headBytes || view.getUint32(0, true) % headersFlag > rest.length;

@@ -1,5 +1,5 @@
-// Completes the consumer states in nats-server's files, for stores and backups alike, where they alone would make this server
-// deliver or remove other messages than nats-server does.
+// Completes the consumer states in nats-server's files, for stores and backups alike, where they
+// alone would make this server deliver or remove other messages than nats-server does.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
@@ -37,9 +37,10 @@ export function stateStartingAt(sequence: number): ConsumerBackup {
 }
 
 /**
- * A purge by subject can move a consumer of nats-server past messages that it never delivered. Its work queues keep
- * those, whereas this server would remove them as acknowledged when the stream starts. They are therefore listed as having used up
- * their deliveries, which keeps them too. Interest streams need no correction: both servers remove such messages at the start.
+ * A purge by subject can move a consumer of nats-server past messages that it never delivered. Its
+ * work queues keep those, whereas this server would remove them as acknowledged when the stream
+ * starts. They are therefore listed as having used up their deliveries, which keeps them too.
+ * Interest streams need no correction: both servers remove such messages at the start.
  */
 export function* keepingPassedMessages<T extends ConsumerWithState>(
   consumers: readonly T[],
@@ -74,7 +75,10 @@ export function* keepingPassedMessages<T extends ConsumerWithState>(
 export interface PassedMessages {
   /** No later message has been passed. */
   readonly lastSequence: number;
-  /** Returns the index of the first consumer that matches the message, or -1 if none matches or one still needs it. */
+  /**
+   * Returns the index of the first consumer that matches the message, or -1 if none matches or one
+   * still needs it.
+   */
   consumerOf(
     message: Pick<BlockRecord, "sequence" | "bytes" | "subjectStart" | "subjectLength">,
   ): number;

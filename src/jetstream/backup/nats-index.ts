@@ -1,6 +1,7 @@
-// Decodes the files in which nats-server records which messages of each block exist, for stores and backups alike. Messages that a
-// limit removed leave no other trace. `index.db` has versions 1 (nats-server 2.10) to 4 (2.14 and 2.15). Before 2.10, each block had
-// its own `<n>.idx`. The Raft snapshot of a replicated stream records the same. The functions throw the error of their reader.
+// Decodes the files in which nats-server records which messages of each block exist, for stores and
+// backups alike. Messages that a limit removed leave no other trace. `index.db` has versions 1
+// (nats-server 2.10) to 4 (2.14 and 2.15). Before 2.10, each block had its own `<n>.idx`. The Raft
+// snapshot of a replicated stream records the same. The functions throw the error of their reader.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -99,8 +100,9 @@ export function decodeBlockIndex(reader: FieldReader, block: number): NatsIndex 
 }
 
 /**
- * Returns the sequences that a stream's Raft snapshot lists as removed. Returns none if they contradict its message count, because
- * the set of a block may list sequences that exist in other blocks.
+ * Returns the sequences that a stream's Raft snapshot lists as removed. Returns none if they
+ * contradict its message count, because the set of a block may list sequences that exist in other
+ * blocks.
  */
 export function decodeSnapshotRemovals(reader: FieldReader): SequenceSet {
   const [magic, version] = [reader.byte(), reader.byte()];

@@ -1,5 +1,5 @@
-// Stores the messages of a backup with their original sequences and times, and derives their tags and expiry from their headers.
-// The stream's admission rules and limits are not applied.
+// Stores the messages of a backup with their original sequences and times, and derives their tags
+// and expiry from their headers. The stream's admission rules and limits are not applied.
 
 import { utf8Length } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -35,20 +35,31 @@ export interface RestoreTarget {
   readonly maxPayload: number;
   /** The stream's creation time, if the backup records it. */
   createdNanos: bigint | null;
-  /** The stream's positions in its mirror or sources, as in its `origins` journal. Empty if they are unknown. */
+  /**
+   * The stream's positions in its mirror or sources, as in its `origins` journal. Empty if they are
+   * unknown.
+   */
   origins: Uint8Array;
-  /** Positive only if the backup does not record positions: the time of the stream's last message. */
+  /**
+   * Positive only if the backup does not record positions: the time of the stream's last message.
+   */
   sourcesStartMicros?: number;
   /** The consumers that were added, until the restore is finished. */
   readonly consumers: readonly RestoredConsumer[];
   addConsumer(consumer: RestoredConsumer): void;
-  /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
+  /**
+   * Returns an error if the restore must stop, for example at a storage limit. Called periodically
+   * while messages are stored.
+   */
   refusal(): ApiError | null;
   natsHashOf(name: string): NatsHash;
 }
 
 export interface BackupRequest {
-  /** The sequence range from the restore request, which is the stream's state when the backup was taken. */
+  /**
+   * The sequence range from the restore request, which is the stream's state when the backup was
+   * taken.
+   */
   readonly firstSequence: number;
   readonly lastSequence: number;
   readonly nowMicros: number;

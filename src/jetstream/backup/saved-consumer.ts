@@ -16,7 +16,10 @@ export function durableConsumers(all: Iterable<SavableConsumer>): readonly Consu
     .map((consumer) => (lastSequence) => savedForm(consumer, lastSequence));
 }
 
-/** Omits the times of the deliveries, so a restored consumer delivers its unacknowledged messages again at once. */
+/**
+ * Omits the times of the deliveries, so a restored consumer delivers its unacknowledged messages
+ * again at once.
+ */
 function savedForm(consumer: SavableConsumer, lastSequence: number): SavedConsumer {
   const { name, config, createdNanos } = consumer;
   const exact = consumer.backup(lastSequence, maxSavedPending);
@@ -27,7 +30,10 @@ function savedForm(consumer: SavableConsumer, lastSequence: number): SavedConsum
   return { name, created: String(createdNanos), record: consumerRecordJson({ config, state }) };
 }
 
-/** The stream reuses the sequences after `lastSequence`, so a position must not be beyond it. Throws BucketError. */
+/**
+ * The stream reuses the sequences after `lastSequence`, so a position must not be beyond it. Throws
+ * BucketError.
+ */
 export function restoredConsumer(
   { name, created, record }: SavedConsumer,
   lastSequence: number,

@@ -1,5 +1,5 @@
-// Reads the regular files of a tar stream, the format of version 1 backups. It reports their names and contents, skips
-// directories and global headers, and rejects other entries.
+// Reads the regular files of a tar stream, the format of version 1 backups. It reports their names
+// and contents, skips directories and global headers, and rejects other entries.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -44,7 +44,10 @@ export class TarReader {
     return this.#hasEnded;
   }
 
-  /** Adds bytes and calls `onFile` for each completed file. The bytes are retained, not copied. Throws BackupError. */
+  /**
+   * Adds bytes and calls `onFile` for each completed file. The bytes are retained, not copied.
+   * Throws BackupError.
+   */
   write(bytes: Uint8Array): void {
     if (this.#hasEnded) {
       return;
@@ -97,7 +100,10 @@ export class TarReader {
   }
 }
 
-/** Parses the records of an extended header. Each has the form "<length> <key>=<value>" and ends with a newline. */
+/**
+ * Parses the records of an extended header. Each has the form "<length> <key>=<value>" and ends
+ * with a newline.
+ */
 function recordsOf(content: Uint8Array): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
   let at = 0;

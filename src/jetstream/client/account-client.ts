@@ -1,5 +1,5 @@
-// Declares how JetStream publishes and subscribes in one account, for acknowledgements, deliveries, replies and advisories. The
-// broker's internal client for the account implements it.
+// Declares how JetStream publishes and subscribes in one account, for acknowledgements, deliveries,
+// replies and advisories. The broker's internal client for the account implements it.
 
 import type { Answers } from "../../base/answers.ts";
 import type { DeliveryBatch } from "../../base/delivery-batch.ts";
@@ -24,7 +24,10 @@ export interface AccountClient {
   readonly linkReads: number;
   /** Changes with each start of the server. */
   readonly serverId: string;
-  /** For how long messages have been queued on the link that an earlier message came from, or on any link, while its bytes keep arriving. */
+  /**
+   * For how long messages have been queued on the link that an earlier message came from, or on any
+   * link, while its bytes keep arriving.
+   */
   linkBacklogMillis(origin: PassingMessage["origin"] | "longest"): number;
   /** Identifies the connection that a message came from; 0 if there is none. */
   connectionIdAt?(origin: PassingMessage["origin"]): number;
@@ -42,11 +45,14 @@ export interface AccountClient {
   /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
-   * Publishes on the hot path (acknowledgements and deliveries) without allocating. The message is routed by `to` and shows
-   * `subject`; all bytes are copied. Returns the number of receivers.
+   * Publishes on the hot path (acknowledgements and deliveries) without allocating. The message is
+   * routed by `to` and shows `subject`; all bytes are copied. Returns the number of receivers.
    */
   deliver(message: OutgoingMessage): number;
-  /** Sends a consumer's batch of stored messages, as `Fabric.deliverBatch` describes. Returns how many were sent. */
+  /**
+   * Sends a consumer's batch of stored messages, as `Fabric.deliverBatch` describes. Returns how
+   * many were sent.
+   */
   deliverBatch(batch: DeliveryBatch): number;
   /**
    * This method and `sendStoredReplies` respond to direct gets, as `Fabric.queueStoredReply`
@@ -59,7 +65,10 @@ export interface AccountClient {
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
   /** Like `subscribe`, but the interest is not advertised to the other servers of the cluster. */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable;
-  /** Like `subscribe`, but the interest is not advertised on any link. A client without links may omit it. */
+  /**
+   * Like `subscribe`, but the interest is not advertised on any link. A client without links may
+   * omit it.
+   */
   subscribeUnadvertised?(subject: string, subscriber: Subscriber, queue: string): Disposable;
   request(
     subject: string,
@@ -69,28 +78,35 @@ export interface AccountClient {
     headers?: Uint8Array,
   ): Disposable;
   hasInterest(subject: string): boolean;
-  /** Whether the subject's only subscriber is leaving a stopping server. A client without links may omit it. */
+  /**
+   * Whether the subject's only subscriber is leaving a stopping server. A client without links may
+   * omit it.
+   */
   isOnStandby?(subject: string): boolean;
   /** Whether the subscriber's server may be dead. A client without links may omit it. */
   isBehindQuietLink?(reply: string): boolean;
   /** The kinds of connection that lead to the subscriber. A client without links may omit it. */
   locateInbox?(reply: string): readonly MessageSource[];
   /**
-   * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
-   * omitted.
+   * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in
+   * no queue group if that is omitted.
    */
   hasListener(subject: string, queue?: string): boolean;
   /**
-   * At the end of each turn, reports the subscription subjects that gained their first subscriber, lost their last one, or whose
-   * queue group changed size. With `isIncomplete`, any subject may have changed. Dispose of the result to stop.
+   * At the end of each turn, reports the subscription subjects that gained their first subscriber,
+   * lost their last one, or whose queue group changed size. With `isIncomplete`, any subject may
+   * have changed. Dispose of the result to stop.
    */
   watchInterest(onChange: (change: SubjectChange) => void): Disposable;
   /**
-   * True while a receiver of the deliveries has too much buffered output. The caller then pauses until `onWritable` is called,
-   * once.
+   * True while a receiver of the deliveries has too much buffered output. The caller then pauses
+   * until `onWritable` is called, once.
    */
   mustWait(onWritable: () => void): boolean;
-  /** Called during a delivery: makes the connection that the message came from wait while the backlog is high. */
+  /**
+   * Called during a delivery: makes the connection that the message came from wait while the
+   * backlog is high.
+   */
   slowPublisher(backlog: Backlog): void;
 }
 

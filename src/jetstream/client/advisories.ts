@@ -1,5 +1,5 @@
-// Publishes JetStream advisories in one account. Each gets its type, a new ID and a timestamp, and is sent only if there is
-// subscription interest.
+// Publishes JetStream advisories in one account. Each gets its type, a new ID and a timestamp, and
+// is sent only if there is subscription interest.
 
 import { goJson } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -57,8 +57,8 @@ export class Advisories {
   }
 
   /**
-   * Announces a new stream. One created more than ten seconds ago already existed and is only being reopened, so it is not
-   * announced.
+   * Announces a new stream. One created more than ten seconds ago already existed and is only being
+   * reopened, so it is not announced.
    */
   created(name: string, createdNanos: bigint): void {
     if (this.#deps.clock.wallNanos() - createdNanos < newNanos) {

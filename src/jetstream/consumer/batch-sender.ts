@@ -1,6 +1,7 @@
-// Sends first deliveries in batches: one call to the fabric turns the records that follow a message in the store into frames.
-// A batch ends before anything that needs a decision, such as a gap in the stream, a byte limit or a missing subscriber, and
-// delivery.ts sends that message alone. Clients receive the same bytes either way.
+// Sends first deliveries in batches: one call to the fabric turns the records that follow a message
+// in the store into frames. A batch ends before anything that needs a decision, such as a gap in
+// the stream, a byte limit or a missing subscriber, and delivery.ts sends that message alone.
+// Clients receive the same bytes either way.
 
 import { DeliveryBatch, maxBatchMessages } from "../../base/delivery-batch.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -13,9 +14,15 @@ import type { Receiver } from "./receive/receiver.ts";
 const maxBatchBytes = 256 * 1024;
 /** Larger messages are sent alone, because copying them costs more than the rest of a delivery. */
 const maxBatchedRecordBytes = 8 * 1024;
-/** The fabric tries a filter's patterns one by one, so consumers with longer filters send each message alone. */
+/**
+ * The fabric tries a filter's patterns one by one, so consumers with longer filters send each
+ * message alone.
+ */
 const maxBatchFilterBytes = 256;
-/** A batch scans every record. If the stream has more bytes than this per matching message, the index finds them faster. */
+/**
+ * A batch scans every record. If the stream has more bytes than this per matching message, the
+ * index finds them faster.
+ */
 const maxScannedBytesPerMessage = 16 * 1024;
 /** The records after the first one may be somewhat longer. */
 const sizeMargin = 1.125;
@@ -24,7 +31,9 @@ const recordEndBytes = 8;
 /** The most sequences that one batch spans. */
 const maxBatchSequences = 0x1_0000;
 
-/** All consumers in the process share one batch, because it is only used within a call to `send`. */
+/**
+ * All consumers in the process share one batch, because it is only used within a call to `send`.
+ */
 const batch: DeliveryBatch = new DeliveryBatch();
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -42,8 +51,9 @@ export class BatchSender {
   }
 
   /**
-   * Sends and records up to `max` messages, beginning with the one that the cursor has just read into `view`. Returns their number.
-   * If that is 0, nothing has changed and the view is still valid.
+   * Sends and records up to `max` messages, beginning with the one that the cursor has just read
+   * into `view`. Returns their number. If that is 0, nothing has changed and the view is still
+   * valid.
    */
   send(view: MessageView, max: number, pending: number, now: number): number {
     const core = this.#core;
@@ -77,13 +87,16 @@ export class BatchSender {
     return isLimited ? Math.min(available, config.maxAckPending - ledger.pending.size) : available;
   }
 
-  /** Fills in the batch's records and targets. Returns false if it could not take a second message. */
+  /**
+   * Fills in the batch's records and targets. Returns false if it could not take a second message.
+   */
   #selectRecords(view: MessageView, wanted: number, pending: number, now: number): boolean {
     const { deps, owner } = this.#core;
     const { store, visibleSequence } = deps.stream;
     const { sequence } = view;
     const filter = owner.filter.joined;
-    // The first record's size is an estimate for the others. If it is too low, the next batch sends the rest.
+    // The first record's size is an estimate for the others. If it is too low, the next batch sends
+    // the rest.
     const recordBytes = view.bodyStart + view.bodyLength + recordEndBytes - view.recordStart;
     const stride = filter.length === 0 ? 1 : (store.state.lastSequence + 1 - sequence) / pending;
     if (

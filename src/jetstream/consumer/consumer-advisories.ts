@@ -1,5 +1,6 @@
-// Builds a consumer's advisories and its acknowledgement metric: their subjects, types and fields. The receiver checks for
-// subscription interest. Fields are listed in the order in which they are serialized.
+// Builds a consumer's advisories and its acknowledgement metric: their subjects, types and fields.
+// The receiver checks for subscription interest. Fields are listed in the order in which they are
+// serialized.
 
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goTime, zeroTime } from "../../formats/go-time.ts";

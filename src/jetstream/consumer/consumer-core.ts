@@ -1,5 +1,5 @@
-// Keeps the state that the components of one consumer share (its current configuration, ledger and cursor) and the operations
-// that more than one of them needs.
+// Keeps the state that the components of one consumer share (its current configuration, ledger and
+// cursor) and the operations that more than one of them needs.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -45,7 +45,10 @@ export interface CoreOrder {
   retry(sequence: number): void;
 }
 
-/** The view of the components. They change the core only through its methods, and `Consumer` alone assigns its fields. */
+/**
+ * The view of the components. They change the core only through its methods, and `Consumer` alone
+ * assigns its fields.
+ */
 export type ConsumerCore = Readonly<OwnedCore>;
 
 export class OwnedCore implements RemovalObserver {
@@ -61,7 +64,9 @@ export class OwnedCore implements RemovalObserver {
   /** Null unless the consumer orders by key. */
   order: CoreOrder | null = null;
   config: ConsumerConfig;
-  /** The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none. */
+  /**
+   * The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none.
+   */
   lastDelivered = 0;
   lastAcknowledged = 0;
   /** Whether a message was acknowledged in this turn. */
@@ -148,7 +153,10 @@ export class OwnedCore implements RemovalObserver {
     return `'${account} > ${name} > ${this.deps.name}'`;
   }
 
-  /** The accepted forms of the acknowledgement subject. Both are accepted, because another server or run may have delivered a message. */
+  /**
+   * The accepted forms of the acknowledgement subject. Both are accepted, because another server or
+   * run may have delivered a message.
+   */
   get acceptedAckSubjects(): readonly AckSubjectNames[] {
     const { ackNames } = this;
     return [false, true].map((namesDomain) => ({ ...ackNames, namesDomain }));
@@ -194,7 +202,10 @@ export class OwnedCore implements RemovalObserver {
     this.deps.log.warn(`JetStream consumer ${this.where} ${text}`);
   }
 
-  /** Sends an idle heartbeat and returns the number of its receivers. `stalled` is the subject of an open flow control request. */
+  /**
+   * Sends an idle heartbeat and returns the number of its receivers. `stalled` is the subject of an
+   * open flow control request.
+   */
   sendHeartbeat(to: Uint8Array, stalled = "", pending: number | null = null): number {
     const header = idleHeartbeat(
       this.ledger.deliveredConsumer,
@@ -211,8 +222,9 @@ export class OwnedCore implements RemovalObserver {
   }
 
   /**
-   * Calls back when the state is durable, and never if it cannot be stored. That includes the removals from the stream that the state
-   * relies on, because a message that came back after a crash would be delivered again.
+   * Calls back when the state is durable, and never if it cannot be stored. That includes the
+   * removals from the stream that the state relies on, because a message that came back after a
+   * crash would be delivered again.
    */
   whenDurable(onDurable: () => void, onLate?: () => void): void {
     const { removedTicket } = this;
@@ -229,7 +241,10 @@ export class OwnedCore implements RemovalObserver {
     }, onLate);
   }
 
-  /** Runs the action at once, unless this server may have been replaced as the stream leader. It then waits for a quorum. */
+  /**
+   * Runs the action at once, unless this server may have been replaced as the stream leader. It
+   * then waits for a quorum.
+   */
   whenLeading(action: () => void): void {
     if (this.stateStore.lease?.isValidAt(this.now) === false) {
       this.whenDurable(action);
@@ -269,7 +284,10 @@ export class OwnedCore implements RemovalObserver {
     this.owner.touch();
   }
 
-  /** Records the delivery of `count` consecutive sequences with ack policy "none". The cursor has already passed them. */
+  /**
+   * Records the delivery of `count` consecutive sequences with ack policy "none". The cursor has
+   * already passed them.
+   */
   deliverUnacknowledged(first: number, count: number): void {
     if (!this.keepsUntilAcknowledged) {
       this.ledger.deliverUnacknowledged(first + count - 1, count);
@@ -299,8 +317,9 @@ export class OwnedCore implements RemovalObserver {
   }
 
   /**
-   * Queues a message whose delivery was recorded but not sent. That delivery does not count towards `max_deliver`.
-   * It does nothing if the message has been delivered again, or if its ack wait began at `beforeMillis` or later.
+   * Queues a message whose delivery was recorded but not sent. That delivery does not count towards
+   * `max_deliver`. It does nothing if the message has been delivered again, or if its ack wait
+   * began at `beforeMillis` or later.
    */
   resend(
     { sequence, deliveries }: UnsentDelivery,
@@ -323,7 +342,8 @@ export class OwnedCore implements RemovalObserver {
     const { pending, redelivery } = this.ledger;
     const due = this.now - redelivery.waitAfter(pending.deliveries(index));
     if (pending.time(index) > due) {
-      // The message is queued before its ack wait has expired. Record that, so that a restart or a new leader also treats it as due.
+      // The message is queued before its ack wait has expired. Record that, so that a restart or a
+      // new leader also treats it as due.
       this.ledger.waitFrom(index, due);
     }
     redelivery.enqueue(index);
@@ -349,7 +369,8 @@ export class OwnedCore implements RemovalObserver {
   }
 
   /**
-   * Stops delivering a message. It is acknowledged once its dead letter is stored. Without dead letters, it stays unacknowledged.
+   * Stops delivering a message. It is acknowledged once its dead letter is stored. Without dead
+   * letters, it stays unacknowledged.
    */
   giveUp(index: number, reason: DeadLetterReason, description = ""): void {
     const { ledger } = this;
@@ -367,8 +388,8 @@ export class OwnedCore implements RemovalObserver {
   }
 
   /**
-   * Raises the ack floor to just below the first pending message. Acknowledging an exceeded message does not move the floor by
-   * itself.
+   * Raises the ack floor to just below the first pending message. Acknowledging an exceeded message
+   * does not move the floor by itself.
    */
   raiseFloor(): void {
     const { ledger } = this;

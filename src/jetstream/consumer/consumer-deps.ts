@@ -18,9 +18,15 @@ import type { OpenConsumerStore } from "./state/consumer-store.ts";
 export interface ConsumerSettings {
   /** The JetStream domain, or "" if there is none. */
   readonly domain: string;
-  /** Eight letters and digits derived from the account name. It is a token in the long form of acknowledgement subjects. */
+  /**
+   * Eight letters and digits derived from the account name. It is a token in the long form of
+   * acknowledgement subjects.
+   */
   readonly accountHash: string;
-  /** `js_ack_fc_v2`: acknowledgement and flow control subjects include the domain and the account hash. */
+  /**
+   * `js_ack_fc_v2`: acknowledgement and flow control subjects include the domain and the account
+   * hash.
+   */
   readonly namesDomainInAcks: boolean;
   readonly maxPayload: number;
   /** The highest level that a request may require with `Nats-Required-Api-Level`. */
@@ -28,7 +34,10 @@ export interface ConsumerSettings {
 }
 
 export interface ConsumerEvents {
-  /** Publishes an advisory or a metric if there is subscription interest. The implementation adds the ID and the timestamp. */
+  /**
+   * Publishes an advisory or a metric if there is subscription interest. The implementation adds
+   * the ID and the timestamp.
+   */
   advise(subject: string, type: string, event: Readonly<Record<string, unknown>>): void;
   /** The consumer has been unused for `inactive_threshold`. Its owner must delete it. */
   onInactive(): void;

@@ -45,7 +45,10 @@ export interface ConsumerStatus {
   readonly keyOrder?: KeyOrderStatus | null;
 }
 
-/** Returns the part of the status that follows from persisted state and the times of activity. A running consumer adds its clients. */
+/**
+ * Returns the part of the status that follows from persisted state and the times of activity. A
+ * running consumer adds its clients.
+ */
 export function storedStatus(
   config: ConsumerConfig,
   ledger: ConsumerLedger,

@@ -1,4 +1,5 @@
-// Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
+// Assembles a consumer from its components and manages its lifecycle. It uses its stream only
+// through stream-access.ts.
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -55,12 +56,21 @@ import {
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
 
-/** The longest that a new consumer delays delivery until its create request is answered. There may be no such request. */
+/**
+ * The longest that a new consumer delays delivery until its create request is answered. There may
+ * be no such request.
+ */
 const beginAtLatestMillis = 1000;
-/** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the inactive threshold. */
+/**
+ * Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to
+ * the inactive threshold.
+ */
 const graceMillis = 100;
 const graceRangeMillis = 900;
-/** After a migration, an unused consumer outlasts its inactive threshold for this long, so that its client can switch servers. */
+/**
+ * After a migration, an unused consumer outlasts its inactive threshold for this long, so that its
+ * client can switch servers.
+ */
 const maxSwitchMillis = 300_000;
 /** While the cluster has not confirmed the clock, a pause is checked at this interval. */
 const unconfirmedPauseMillis = 250;
@@ -150,7 +160,10 @@ export class Consumer implements StreamListener, CoreOwner {
 
   // --- lifecycle
 
-  /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
+  /**
+   * Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start
+   * position and persists it.
+   */
   start(copied?: CopiedPending): void {
     const core = this.#core;
     assert(!this.#isRunning && !core.hasEnded, "a consumer starts once");
@@ -216,8 +229,9 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * Calls `onDone` when the current state is durable. The response to a create or reset request waits for this. A new consumer
-   * starts delivering only after that response, because it reports the number of pending messages.
+   * Calls `onDone` when the current state is durable. The response to a create or reset request
+   * waits for this. A new consumer starts delivering only after that response, because it reports
+   * the number of pending messages.
    */
   whenDurable(onDone: (failure: string | null) => void): void {
     this.#core.stateStore.whenDurable((failure) => {
@@ -269,7 +283,8 @@ export class Consumer implements StreamListener, CoreOwner {
   /** Stops the consumer and persists its state. */
   stop(reason: StopReason = "none"): Promise<void> {
     const { sender, stateStore } = this.#core;
-    // Deferred deliveries are still sent if this server goes on to commit them, as when the stream is scaled down.
+    // Deferred deliveries are still sent if this server goes on to commit them, as when the stream
+    // is scaled down.
     const mayCommit = reason !== "shutdown" && stateStore.lease?.hasEnded === false;
     if (!mayCommit && reason === "leadership") {
       this.#ackFailover.passOn();
@@ -279,7 +294,10 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#end();
   }
 
-  /** Stops the consumer, ends waiting pull requests and sends the deletion advisory. The caller removes the files. */
+  /**
+   * Stops the consumer, ends waiting pull requests and sends the deletion advisory. The caller
+   * removes the files.
+   */
   delete(reason: DeleteReason): Promise<void> {
     const core = this.#core;
     if (this.#isRunning) {
@@ -327,7 +345,10 @@ export class Consumer implements StreamListener, CoreOwner {
 
   // --- API requests
 
-  /** The caller has filled in defaults, validated the configuration (consumer-config-check.ts and `mayBecome`) and stored it. */
+  /**
+   * The caller has filled in defaults, validated the configuration (consumer-config-check.ts and
+   * `mayBecome`) and stored it.
+   */
   update(config: ConsumerConfig): void {
     const core = this.#core;
     const old = core.config;
@@ -362,14 +383,19 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#push?.paceFor(reader);
   }
 
-  /** Returns the reason why the consumer cannot be updated to this configuration, or null if it can. */
+  /**
+   * Returns the reason why the consumer cannot be updated to this configuration, or null if it can.
+   */
   mayBecome(config: ConsumerConfig): ApiError | null {
     const mayDeliver = this.#push !== null && !this.#push.isBarred;
     const isBound = mayDeliver && this.#core.accountClient.hasInterest(this.config.deliverSubject);
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
-  /** Takes over the times of activity under the previous stream leader. `resetMillis` is when the consumer was last created or reset. */
+  /**
+   * Takes over the times of activity under the previous stream leader. `resetMillis` is when the
+   * consumer was last created or reset.
+   */
   inherit({ lastDelivered, lastAcknowledged }: ConsumerActivity, resetMillis: number): void {
     this.#noteReset(resetMillis);
     this.#core.lastDelivered ||= lastDelivered;
@@ -435,8 +461,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * Restarts delivery at this stream sequence, or after the ack floor if it is 0. `onDone` receives the new start sequence once
-   * the reset is durable, or the reason why it failed.
+   * Restarts delivery at this stream sequence, or after the ack floor if it is 0. `onDone` receives
+   * the new start sequence once the reset is durable, or the reason why it failed.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
     const core = this.#core;
@@ -456,7 +482,8 @@ export class Consumer implements StreamListener, CoreOwner {
     core.lastAcknowledged = 0;
     core.stateStore.writeSnapshot();
     this.#order?.start();
-    // A sourcing consumer also resets itself at startup, when the other consumers may not be listening yet.
+    // A sourcing consumer also resets itself at startup, when the other consumers may not be
+    // listening yet.
     if (start > firstNeeded && this.#hasBegun) {
       this.#releaseFrom(firstNeeded);
     }
@@ -539,8 +566,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * Serves waiting requests. The prioritized policy waits for the end of the turn, because a request with a higher priority may
-   * follow in the same read.
+   * Serves waiting requests. The prioritized policy waits for the end of the turn, because a
+   * request with a higher priority may follow in the same read.
    */
   #serve(): void {
     if (this.config.priorityPolicy === "prioritized") {
@@ -550,7 +577,10 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Delivers immediately, or defers delivery if consumers have used up their time budget for this turn. */
+  /**
+   * Delivers immediately, or defers delivery if consumers have used up their time budget for this
+   * turn.
+   */
   #pumpInTime(): void {
     if (this.#deps.turns.isSpent) {
       this.wantPump();
@@ -638,7 +668,10 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Whether a migration has moved this consumer, and its client may still be connected to the origin. */
+  /**
+   * Whether a migration has moved this consumer, and its client may still be connected to the
+   * origin.
+   */
   #awaitsSwitch(watchedSince: number): boolean {
     const { stream, clock } = this.#deps;
     if (isMigrationCopy(stream.config.metadata)) {
@@ -664,7 +697,8 @@ export class Consumer implements StreamListener, CoreOwner {
     const { clock } = this.#deps;
     // No advisory is due if only an unconfirmed clock has prolonged a pause that had ended.
     let wasAhead = false;
-    // Checked again when the timer fires, because long timers are capped and the wall clock may have been adjusted.
+    // Checked again when the timer fires, because long timers are capped and the wall clock may
+    // have been adjusted.
     const millisLeft = (): number => {
       const left = until === null || until <= 0n ? null : until - clock.wallNanos();
       const millis = left === null ? Number.NEGATIVE_INFINITY : Number(left) / nanosPerMilli;
@@ -707,7 +741,8 @@ export class Consumer implements StreamListener, CoreOwner {
       });
     } else {
       const { lastSequence } = store.state;
-      // A replicated stream cannot have lost messages that its consumers' state refers to, so the position is that of a reset.
+      // A replicated stream cannot have lost messages that its consumers' state refers to, so the
+      // position is that of a reset.
       const mayBeAhead = config.optStartSequence > 0n || core.stateStore.isReplicated;
       const isAhead = ledger.deliveredConsumer === 0 && mayBeAhead;
       if (ledger.nextInStream - 1 > lastSequence && !isAhead) {
@@ -744,7 +779,9 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#releaseFrom(core.ledger.floorStream + 1);
   }
 
-  /** On an interest stream, removes the messages at or after `from` that no consumer needs any more. */
+  /**
+   * On an interest stream, removes the messages at or after `from` that no consumer needs any more.
+   */
   #releaseFrom(from: number): void {
     const { stream } = this.#deps;
     if (stream.config.retention === "interest") {
@@ -758,8 +795,8 @@ function sortedPatterns(filter: SubjectFilter): string {
 }
 
 /**
- * Returns the start sequence for a reset, or the reason why the deliver policy forbids it. Sequence 0 means just after the ack
- * floor.
+ * Returns the start sequence for a reset, or the reason why the deliver policy forbids it. Sequence
+ * 0 means just after the ack floor.
  */
 function startOfReset(core: OwnedCore, sequence: bigint): number | string {
   if (sequence === 0n) {
@@ -782,7 +819,8 @@ function startOfReset(core: OwnedCore, sequence: bigint): number | string {
       return wanted < first ? "below start time" : wanted;
     }
     default:
-      // No other request could give such a consumer the position that it had at the origin of a migration.
+      // No other request could give such a consumer the position that it had at the origin of a
+      // migration.
       return isMigrationCopy(core.deps.stream.config.metadata) ? wanted : "not allowed";
   }
 }

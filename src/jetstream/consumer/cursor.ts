@@ -1,6 +1,6 @@
-// Tracks a consumer's position in its stream: the next message to deliver for the first time, and how many remain. The count is
-// computed once, in the background if that takes long, and then kept exact by adjusting it as messages are stored, removed and
-// delivered.
+// Tracks a consumer's position in its stream: the next message to deliver for the first time, and
+// how many remain. The count is computed once, in the background if that takes long, and then kept
+// exact by adjusting it as messages are stored, removed and delivered.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { countBelow } from "../../base/lists.ts";
@@ -49,13 +49,18 @@ export class Cursor implements Backlog {
   #next = 1;
   /** The number of remaining messages is this plus the stream's `storedFor` count. */
   #basis = 0;
-  /** The position is beyond the end of the stream, so messages stored before it must not be counted. */
+  /**
+   * The position is beyond the end of the stream, so messages stored before it must not be counted.
+   */
   #isAhead = false;
   /** `StoreIndex.unobservedChanges` at the start of the last count. */
   #unobservedChanges = 0;
   /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
-  /** A scan has failed in the background. The next read reports that, so that it is repeated after a delay. */
+  /**
+   * A scan has failed in the background. The next read reports that, so that it is repeated after a
+   * delay.
+   */
   #hasFailed = false;
   /** The count and the search for the next match, while they run in the background. */
   #counting: Scan | null = null;
@@ -74,17 +79,26 @@ export class Cursor implements Backlog {
     return this.#next;
   }
 
-  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
+  /**
+   * Up to this sequence, only the last message of each subject is delivered. 0 if that does not
+   * apply.
+   */
   get resume(): number {
     return this.#resume;
   }
 
-  /** Nothing may be delivered meanwhile, because each delivery reports the number of remaining messages. */
+  /**
+   * Nothing may be delivered meanwhile, because each delivery reports the number of remaining
+   * messages.
+   */
   get isCounting(): boolean {
     return this.#counting !== null;
   }
 
-  /** Calls back once `pending` is exact, or the count has failed or was stopped. That may be at once. */
+  /**
+   * Calls back once `pending` is exact, or the count has failed or was stopped. That may be at
+   * once.
+   */
   whenCounted(onCounted: (isStopped: boolean) => void): void {
     this.#catchUp();
     if (this.isCounting) {
@@ -95,7 +109,10 @@ export class Cursor implements Backlog {
     }
   }
 
-  /** Takes a step of the count, if one is under way. Returns false once `pending` is exact, or the count has failed. */
+  /**
+   * Takes a step of the count, if one is under way. Returns false once `pending` is exact, or the
+   * count has failed.
+   */
   advanceCount(): boolean {
     this.#catchUp();
     const counting = this.#counting;
@@ -111,9 +128,10 @@ export class Cursor implements Backlog {
   }
 
   /**
-   * Moves to the configured start position, and calls `onStart` with the first sequence that may be delivered. It is called again
-   * if the count shows a later one. The listener must be registered with the stream. Throws UnreadableError if the stream cannot be
-   * read now. With `asOfNanos`, "new" and "last" refer to the stream as it was at that time.
+   * Moves to the configured start position, and calls `onStart` with the first sequence that may be
+   * delivered. It is called again if the count shows a later one. The listener must be registered
+   * with the stream. Throws UnreadableError if the stream cannot be read now. With `asOfNanos`,
+   * "new" and "last" refer to the stream as it was at that time.
    */
   begin(
     config: ConsumerConfig,
@@ -209,7 +227,8 @@ export class Cursor implements Backlog {
     if (this.#next >= sequence) {
       return false;
     }
-    // A count that is under way follows all removals by itself, but the list of last messages does not.
+    // A count that is under way follows all removals by itself, but the list of last messages does
+    // not.
     return (
       this.#lasts !== null ||
       (!this.isCounting && this.#basis + this.#stream.storedFor(this.#listener) > 0)
@@ -229,7 +248,10 @@ export class Cursor implements Backlog {
     }
   }
 
-  /** Called at the end of a bulk removal. The count and the search continue, unless the store was emptied or is damaged. */
+  /**
+   * Called at the end of a bulk removal. The count and the search continue, unless the store was
+   * emptied or is damaged.
+   */
   purged(): void {
     const isExact = this.#unobservedChanges === this.#stream.store.index.unobservedChanges;
     const awaitsFirst = this.#skipRemoved() && !this.isCounting;
@@ -238,7 +260,10 @@ export class Cursor implements Backlog {
     }
   }
 
-  /** Moves up to the first message. Returns true instead if a lost message before that one may still be restored. */
+  /**
+   * Moves up to the first message. Returns true instead if a lost message before that one may still
+   * be restored.
+   */
   #skipRemoved(): boolean {
     const { store } = this.#stream;
     const awaitsFirst = isAwaited(store, this.#next, store.state.firstSequence);
@@ -266,7 +291,10 @@ export class Cursor implements Backlog {
     return yield* store.search.count(filter, lasts === null ? this.#next : this.#resume + 1);
   }
 
-  /** Whether every sequence of the stream has a message that matches and is alone on its subject. That saves a walk over the subjects. */
+  /**
+   * Whether every sequence of the stream has a message that matches and is alone on its subject.
+   * That saves a walk over the subjects.
+   */
   get #areAllLast(): boolean {
     const { state, index } = this.#stream.store;
     const count = state.lastSequence + 1 - state.firstSequence;
@@ -288,7 +316,10 @@ export class Cursor implements Backlog {
     }
   }
 
-  /** Recounts if the stream has reached a position that was ahead of it, or if the last count failed. */
+  /**
+   * Recounts if the stream has reached a position that was ahead of it, or if the last count
+   * failed.
+   */
   #catchUp(): void {
     const isReached = this.#isAhead && this.#next <= this.#stream.store.state.lastSequence;
     if (isReached || (this.#isUncounted && !this.#hasFailed)) {
@@ -296,12 +327,17 @@ export class Cursor implements Backlog {
     }
   }
 
-  /** Returns the number of messages that have not been delivered yet. `stored` is the stream's `storedFor` count. */
+  /**
+   * Returns the number of messages that have not been delivered yet. `stored` is the stream's
+   * `storedFor` count.
+   */
   pendingOf(stored: number): number {
     return Math.max(0, this.#basis + stored) + (this.order?.backlogged ?? 0);
   }
 
-  /** While the count is under way, this is an upper bound: the number of messages on all subjects. */
+  /**
+   * While the count is under way, this is an upper bound: the number of messages on all subjects.
+   */
   get pending(): number {
     const { index, state } = this.#stream.store;
     this.#catchUp();
@@ -318,7 +354,9 @@ export class Cursor implements Backlog {
     return this.order === null ? this.readInSequence(view) : this.order.read(view);
   }
 
-  /** Fills the view with the next visible message. "later" means that `onScanned` will be called. */
+  /**
+   * Fills the view with the next visible message. "later" means that `onScanned` will be called.
+   */
   readInSequence(view: MessageView): ReadResult | "later" {
     const stream = this.#stream;
     if (this.#isAhead || this.#isUncounted) {
@@ -356,7 +394,9 @@ export class Cursor implements Backlog {
     return result;
   }
 
-  /** Moves up to a cold record, so that the records before it are not needed again after the wait. */
+  /**
+   * Moves up to a cold record, so that the records before it are not needed again after the wait.
+   */
   #findNearby(from: number, view: MessageView): number | "unavailable" {
     const { store, visibleSequence } = this.#stream;
     view.isCold = false;
@@ -371,7 +411,8 @@ export class Cursor implements Backlog {
   #seek(from: number): void {
     const stream = this.#stream;
     const { store, scans } = stream;
-    // A search without an end might never catch up with the publishers. `earliestFor` covers their messages.
+    // A search without an end might never catch up with the publishers. `earliestFor` covers their
+    // messages.
     const upTo = store.state.lastSequence;
     const search = store.search.seekNext(this.#listener.filter, from, upTo);
     const scan = scans.run(
@@ -408,12 +449,18 @@ export class Cursor implements Backlog {
     this.#lasts?.remove(sequence);
   }
 
-  /** Whether `read` returns every matching message in sequence order, so that the ones after it may be sent without reading them. */
+  /**
+   * Whether `read` returns every matching message in sequence order, so that the ones after it may
+   * be sent without reading them.
+   */
   get isSequential(): boolean {
     return this.#lasts === null && this.order === null;
   }
 
-  /** Advances past `count` consecutive messages. Not while the last message of each subject is being listed. */
+  /**
+   * Advances past `count` consecutive messages. Not while the last message of each subject is being
+   * listed.
+   */
   takeRange(first: number, count: number): void {
     this.#next = first + count;
     this.#basis -= count;

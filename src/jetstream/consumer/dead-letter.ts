@@ -1,5 +1,5 @@
-// Builds a dead letter: the copy of a message that a consumer gave up on, with its original body and headers and added headers
-// that describe its origin.
+// Builds a dead letter: the copy of a message that a consumer gave up on, with its original body
+// and headers and added headers that describe its origin.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { goTime } from "../../formats/go-time.ts";
@@ -23,15 +23,23 @@ export interface DeadLetterOrigin {
 const serverPrefix = "Nats-";
 const letterPrefix = "Nats-Dead-Letter-";
 const roundHeader = `${letterPrefix}Round`;
-/** A message that has been dead-lettered this many times is assumed to be in a loop and is not dead-lettered again. */
+/**
+ * A message that has been dead-lettered this many times is assumed to be in a loop and is not
+ * dead-lettered again.
+ */
 const maxRounds = 8;
-/** Headers that a server acts on. They must not take effect again when the dead letter is stored. */
+/**
+ * Headers that a server acts on. They must not take effect again when the dead letter is stored.
+ */
 const actingHeaders: ReadonlySet<string> = new Set(
   natsHeaderNames.filter((name) => name.startsWith(serverPrefix)),
 );
 const lineEnd = "\r\n";
 
-/** Returns the origin headers followed by the message's own. Headers that a server would act on are renamed. */
+/**
+ * Returns the origin headers followed by the message's own. Headers that a server would act on are
+ * renamed.
+ */
 export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin): Uint8Array {
   const { headers: original, sequence } = message;
   const { stream, consumer, consumerCreatedNanos: created, description } = origin;
@@ -58,8 +66,9 @@ export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin
 }
 
 /**
- * Detects a dead letter loop. Republishing, sources, transforms and other consumers can route dead letters back to their origin.
- * All of these preserve headers, so each message carries a count of how often it has been dead-lettered.
+ * Detects a dead letter loop. Republishing, sources, transforms and other consumers can route dead
+ * letters back to their origin. All of these preserve headers, so each message carries a count of
+ * how often it has been dead-lettered.
  */
 export function isLooping(headers: Uint8Array): boolean {
   return roundsOf(headers) >= maxRounds;
@@ -71,13 +80,19 @@ function roundsOf(headers: Uint8Array): number {
   return Number.parseInt(text ?? "", 10) || 0;
 }
 
-/** Returns the common prefix of the message IDs of a consumer's dead letters. The original's sequence completes the ID. */
+/**
+ * Returns the common prefix of the message IDs of a consumer's dead letters. The original's
+ * sequence completes the ID.
+ */
 export function letterIdPrefix(stream: string, consumer: string, createdNanos: bigint): string {
   const names = `${stream}.${consumer}`;
   return `dead-letter.${names}.${createdNanos.toString(36)}.`;
 }
 
-/** Parses a publish acknowledgement. Returns null if the message was stored, and otherwise the reason why it was not. */
+/**
+ * Parses a publish acknowledgement. Returns null if the message was stored, and otherwise the
+ * reason why it was not.
+ */
 export function refusalIn(reply: Uint8Array): string | null {
   const parsed = parseJsonObject(utf8Text(reply));
   const fields = new Fields(parsed.ok ? parsed.value : {});

@@ -1,7 +1,8 @@
-// Publishes the messages that a consumer gives up on to its dead letter subject, and acknowledges each once its dead letter is
-// durable. Until then the consumer's delivery state lists the message in `ledger.exceeded`, so after a crash or a leader change
-// it is sent again with the same message ID and stored only once. A message that expires before its first delivery stays in the
-// stream until its dead letter is stored.
+// Publishes the messages that a consumer gives up on to its dead letter subject, and acknowledges
+// each once its dead letter is durable. Until then the consumer's delivery state lists the message
+// in `ledger.exceeded`, so after a crash or a leader change it is sent again with the same message
+// ID and stored only once. A message that expires before its first delivery stays in the stream
+// until its dead letter is stored.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
@@ -24,13 +25,17 @@ import {
   refusalIn,
 } from "./dead-letter.ts";
 
-/** The most dead letters in flight per consumer. After this many consecutive failures, sending pauses until the next retry. */
+/**
+ * The most dead letters in flight per consumer. After this many consecutive failures, sending
+ * pauses until the next retry.
+ */
 const maxInFlight = 64;
 /** The timeout for a publish acknowledgement. */
 const replyTimeoutMillis = 5000;
 /**
- * When #released grows beyond this, removed messages are pruned from it. A stream keeps at most this many expired messages
- * waiting for their dead letters (`maxProtected` in protected-messages.ts).
+ * When #released grows beyond this, removed messages are pruned from it. A stream keeps at most
+ * this many expired messages waiting for their dead letters (`maxProtected` in
+ * protected-messages.ts).
  */
 const maxRemembered = 1000;
 /** The interval at which a persistent failure is logged. */
@@ -44,7 +49,10 @@ interface Given {
   readonly description: string;
 }
 
-/** The most messages read. It is a few times the number of dead letters that a consumer can have in flight. */
+/**
+ * The most messages read. It is a few times the number of dead letters that a consumer can have in
+ * flight.
+ */
 const maxScanned = 256;
 const noMessage = 404;
 
@@ -52,7 +60,10 @@ interface LetterSearch {
   readonly accountClient: AccountClient;
   /** The dead letter subject. */
   readonly subject: string;
-  /** The prefix of the message IDs of the consumer's dead letters. The original's sequence follows it. */
+  /**
+   * The prefix of the message IDs of the consumer's dead letters. The original's sequence follows
+   * it.
+   */
   readonly idPrefix: string;
   /** Whether the consumer still considers the dead letter for this sequence not stored. */
   isWaiting(sequence: number): boolean;
@@ -64,7 +75,9 @@ export class DeadLetters implements RemovalGuard {
   readonly #core: ConsumerCore;
   readonly #retry = new Timer();
   readonly #view: MessageView = new MessageView();
-  /** A second view for inspecting messages, because #view may point to a message that is being sent. */
+  /**
+   * A second view for inspecting messages, because #view may point to a message that is being sent.
+   */
   readonly #passing: MessageView = new MessageView();
   /** The reason for each dead letter, which the ledger does not record. */
   readonly #reasons: Map<number, Given> = new Map();
@@ -81,7 +94,10 @@ export class DeadLetters implements RemovalGuard {
   readonly #keeping: Disposable | undefined;
   readonly #inFlight: Map<number, Disposable> = new Map();
   #subject: string;
-  /** The sequences whose dead letters were already stored before this consumer started. Null until that has been looked up. */
+  /**
+   * The sequences whose dead letters were already stored before this consumer started. Null until
+   * that has been looked up.
+   */
   #stored: Set<number> | null = null;
   #search: StoredLetters | null = null;
   #failuresInRow = 0;
@@ -102,13 +118,19 @@ export class DeadLetters implements RemovalGuard {
     this.#schedule();
   }
 
-  /** The number of dead letters that are not stored yet and the last error, or null if none is waiting. */
+  /**
+   * The number of dead letters that are not stored yet and the last error, or null if none is
+   * waiting.
+   */
   get status(): DeadLetterStatus | null {
     const waiting = this.#due.length + this.#failed.length + this.#inFlight.size;
     return waiting === 0 ? null : { waiting, problem: this.#problem };
   }
 
-  /** Sets the dead letter subject. A new subject triggers an immediate retry of the failed dead letters. */
+  /**
+   * Sets the dead letter subject. A new subject triggers an immediate retry of the failed dead
+   * letters.
+   */
   sendTo(subject: string): void {
     if (subject !== this.#subject) {
       this.#subject = subject;
@@ -128,7 +150,10 @@ export class DeadLetters implements RemovalGuard {
     this.#inFlight.clear();
   }
 
-  /** Queues a dead letter. If the message has been delivered, the ledger must already list it as exceeded. */
+  /**
+   * Queues a dead letter. If the message has been delivered, the ledger must already list it as
+   * exceeded.
+   */
   add(sequence: number, reason: DeadLetterReason, description = ""): void {
     this.#reasons.set(sequence, { reason, description });
     this.#due.push(sequence);
@@ -152,8 +177,8 @@ export class DeadLetters implements RemovalGuard {
       this.#core.unblock(sequence, "expired");
       return !this.#isLooping(sequence);
     }
-    // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of each subject. Messages in
-    // that range get no dead letter if they expire undelivered.
+    // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of
+    // each subject. Messages in that range get no dead letter if they expire undelivered.
     const isBacklogged = ledger.order?.backlogged.has(sequence) === true;
     const isPassed = !isBacklogged && (sequence < cursor.next || sequence <= cursor.resume);
     if (isPassed || this.#released.has(sequence)) {
@@ -169,7 +194,10 @@ export class DeadLetters implements RemovalGuard {
     return true;
   }
 
-  /** Defers sending to the end of the turn, because a delivery may be in progress and nothing else may be published during it. */
+  /**
+   * Defers sending to the end of the turn, because a delivery may be in progress and nothing else
+   * may be published during it.
+   */
   #schedule(): void {
     if (!this.#isScheduled) {
       this.#isScheduled = true;
@@ -185,7 +213,10 @@ export class DeadLetters implements RemovalGuard {
     turns.add("dead letters", stream.guarded(action));
   }
 
-  /** A dead letter is sent only once the decision to give up is durable, so that the message is never delivered after it. */
+  /**
+   * A dead letter is sent only once the decision to give up is durable, so that the message is
+   * never delivered after it.
+   */
   #sendDue(): void {
     const free = maxInFlight - this.#inFlight.size;
     if (this.#hasEnded || this.#failuresInRow >= maxInFlight || free <= 0) {
@@ -203,7 +234,8 @@ export class DeadLetters implements RemovalGuard {
     for (const sequence of taken) {
       this.#inFlight.set(sequence, noSubscription);
     }
-    // This also runs with nothing to send, to make the acknowledgements of stored dead letters durable.
+    // This also runs with nothing to send, to make the acknowledgements of stored dead letters
+    // durable.
     this.#core.stateStore.whenDurable((failure) => {
       if (taken.length > 0) {
         this.#atEndOfTurn(() => this.#sendAll(taken, failure));
@@ -212,7 +244,8 @@ export class DeadLetters implements RemovalGuard {
   }
 
   /**
-   * A stored configuration can have a reserved subject that was never validated. Dead letters wait until the subject is changed.
+   * A stored configuration can have a reserved subject that was never validated. Dead letters wait
+   * until the subject is changed.
    */
   #warnReservedSubject(): void {
     if (this.#problem !== reserved) {
@@ -315,7 +348,10 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** The dead letter stays in flight while its message is downloaded. Returns false if it is not being downloaded. */
+  /**
+   * The dead letter stays in flight while its message is downloaded. Returns false if it is not
+   * being downloaded.
+   */
   #awaitDownload(sequence: number): boolean {
     const download = this.#core.deps.stream.store.whenReadable(() =>
       this.#atEndOfTurn(() => this.#sendAll([sequence], null)),
@@ -336,7 +372,10 @@ export class DeadLetters implements RemovalGuard {
     return isEnded;
   }
 
-  /** Abandons the dead letter of a looping message. The message is left as it would be without a dead letter subject. */
+  /**
+   * Abandons the dead letter of a looping message. The message is left as it would be without a
+   * dead letter subject.
+   */
   #abandon(sequence: number): void {
     this.#warnLoop(sequence);
     this.#forget(sequence);
@@ -356,8 +395,8 @@ export class DeadLetters implements RemovalGuard {
   }
 
   /**
-   * Infers the reason for the message in #view when it was given up before a restart or leader change. The ledger does not record
-   * it.
+   * Infers the reason for the message in #view when it was given up before a restart or leader
+   * change. The ledger does not record it.
    */
   #likelyReason(deliveries: number): DeadLetterReason {
     const { config, deps, wallMillis } = this.#core;
@@ -459,9 +498,9 @@ export class DeadLetters implements RemovalGuard {
 }
 
 /**
- * Finds out which of a consumer's dead letters are already stored, by reading the newest messages of the dead letter stream.
- * Without this check, a server that was down for longer than that stream's duplicate window would store the dead letters that
- * were in flight again.
+ * Finds out which of a consumer's dead letters are already stored, by reading the newest messages
+ * of the dead letter stream. Without this check, a server that was down for longer than that
+ * stream's duplicate window would store the dead letters that were in flight again.
  */
 class StoredLetters implements Disposable {
   readonly #search: LetterSearch;
@@ -491,7 +530,10 @@ class StoredLetters implements Disposable {
     this.#request?.[Symbol.dispose]();
   }
 
-  /** Reads backwards from the last dead letter and stops at one that the consumer already knows is stored. */
+  /**
+   * Reads backwards from the last dead letter and stops at one that the consumer already knows is
+   * stored.
+   */
   #scan(stream: string, wanted: { readonly seq?: number; readonly last_by_subj?: string }): void {
     this.#call(`STREAM.MSG.GET.${stream}`, wanted, (response) => {
       const error = response.object("error");
@@ -516,7 +558,10 @@ class StoredLetters implements Disposable {
     });
   }
 
-  /** Returns the sequence of the original message, or 0 if the headers are not those of one of this consumer's dead letters. */
+  /**
+   * Returns the sequence of the original message, or 0 if the headers are not those of one of this
+   * consumer's dead letters.
+   */
   #letterOf(headers: string): number {
     const id = headerValue(Uint8Array.fromBase64(headers), "Nats-Msg-Id") ?? "";
     const { idPrefix } = this.#search;

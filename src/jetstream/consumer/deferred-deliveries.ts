@@ -1,5 +1,6 @@
-// Keeps copies of a replicated consumer's outgoing messages until the record of their delivery is committed. A replaced leader commits
-// nothing, so it never sends them, and a new leader knows of every one that was sent.
+// Keeps copies of a replicated consumer's outgoing messages until the record of their delivery is
+// committed. A replaced leader commits nothing, so it never sends them, and a new leader knows of
+// every one that was sent.
 
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import { textAt } from "../../base/text.ts";
@@ -9,7 +10,9 @@ import type { AccountClient } from "../client/account-client.ts";
 import type { Reporter, UnsentDelivery } from "../stream/receiver-state.ts";
 import type { PullRequest } from "./receive/pull-request.ts";
 
-/** While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more. */
+/**
+ * While this many bytes of a consumer's deliveries wait for their commit, it delivers nothing more.
+ */
 const maxDeferredBytes = 1024 * 1024;
 /** The most statuses that wait after the deliveries of one turn. Further ones are sent at once. */
 const maxDeferredStatuses = 4096;
@@ -45,7 +48,10 @@ export class DeferredDeliveries {
   /** The last group, until its turn ends. */
   #open: Group | null = null;
   #bytes = 0;
-  /** True while messages are being sent. A subscriber inside the server may call the consumer meanwhile. */
+  /**
+   * True while messages are being sent. A subscriber inside the server may call the consumer
+   * meanwhile.
+   */
   #isSending = false;
 
   constructor(accountClient: AccountClient, reporter: Reporter | undefined) {
@@ -66,7 +72,10 @@ export class DeferredDeliveries {
     return this.#isSending || this.#bytes >= maxDeferredBytes;
   }
 
-  /** `destination` is the message's `to` subject. Returns false, and keeps nothing, if it has no subscription interest. */
+  /**
+   * `destination` is the message's `to` subject. Returns false, and keeps nothing, if it has no
+   * subscription interest.
+   */
   add(
     message: OutgoingMessage,
     destination: string,
@@ -105,7 +114,10 @@ export class DeferredDeliveries {
     this.#open?.sizes.push(size);
   }
 
-  /** Keeps a status if it would otherwise overtake a message to the same subject. Returns whether it was kept. */
+  /**
+   * Keeps a status if it would otherwise overtake a message to the same subject. Returns whether it
+   * was kept.
+   */
   addStatus(status: OutgoingMessage): boolean {
     if (this.#groups.length === 0) {
       return false;
@@ -120,7 +132,10 @@ export class DeferredDeliveries {
     return true;
   }
 
-  /** Returns a function that sends the messages up to those of this turn, or null if this turn has added none. */
+  /**
+   * Returns a function that sends the messages up to those of this turn, or null if this turn has
+   * added none.
+   */
   endTurn(): (() => void) | null {
     const group = this.#open;
     this.#open = null;
@@ -140,8 +155,8 @@ export class DeferredDeliveries {
   }
 
   /**
-   * Drops all deliveries, and returns the pull request of each. The statuses that end pull requests are still sent,
-   * because their clients would otherwise wait for the rest of the batch.
+   * Drops all deliveries, and returns the pull request of each. The statuses that end pull requests
+   * are still sent, because their clients would otherwise wait for the rest of the batch.
    */
   discard(): readonly PullRequest[] {
     this.#open = null;

@@ -1,4 +1,5 @@
-// Delays the consumers' state writes that no client waits for, so that those of all consumers share a turn and its sync.
+// Delays the consumers' state writes that no client waits for, so that those of all consumers share
+// a turn and its sync.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { Timers } from "../../ports/timers.ts";

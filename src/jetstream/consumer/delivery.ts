@@ -1,9 +1,10 @@
-// Runs a consumer's delivery loop. It sends redeliveries first and then new messages to the subject that the receiver chooses,
-// until no message is left, no client is ready, or the limit for one turn is reached. This path allocates no object or string per
-// message.
+// Runs a consumer's delivery loop. It sends redeliveries first and then new messages to the subject
+// that the receiver chooses, until no message is left, no client is ready, or the limit for one
+// turn is reached. This path allocates no object or string per message.
 //
-// A replaced stream leader must not deliver a message whose acknowledgement the new leader has confirmed. Without a valid lease,
-// deliveries are therefore deferred until they are committed. With ordering per key they always are, so that no clock is trusted.
+// A replaced stream leader must not deliver a message whose acknowledgement the new leader has
+// confirmed. Without a valid lease, deliveries are therefore deferred until they are committed.
+// With ordering per key they always are, so that no clock is trusted.
 
 import { assert } from "../../base/assert.ts";
 import { readMessage } from "../store/message-reads.ts";
@@ -19,7 +20,10 @@ import type { Receiver } from "./receive/receiver.ts";
 /** The limits for one consumer in one turn, so that other consumers are not starved. */
 const maxMessagesPerTurn = 1024;
 const maxBytesPerTurn = 1024 * 1024;
-/** The number of stream messages, matching or not, that are scanned between checks of the turn's time budget. */
+/**
+ * The number of stream messages, matching or not, that are scanned between checks of the turn's
+ * time budget.
+ */
 const passedAtATime = 64;
 
 /** The results of a step that sent nothing. */
@@ -148,7 +152,8 @@ export class Delivery {
       return true;
     }
     if (lease.isLeaving) {
-      // A delivery could be committed by the next leader without having been sent, and would then wait for its ack wait.
+      // A delivery could be committed by the next leader without having been sent, and would then
+      // wait for its ack wait.
       this.#pumpAgain();
       return false;
     }
@@ -165,7 +170,10 @@ export class Delivery {
     return this.#awaitsDeferred;
   }
 
-  /** Whether a subscriber's connection has too much buffered output. Delivery then resumes when it has drained. */
+  /**
+   * Whether a subscriber's connection has too much buffered output. Delivery then resumes when it
+   * has drained.
+   */
   #mustWait(): boolean {
     this.#onWritable ??= (): void => {
       this.#isStalled = false;
@@ -192,7 +200,10 @@ export class Delivery {
     deps.stream.store.integrity?.whenRepaired(this.#onRepaired);
   }
 
-  /** Returns the `outcome` that ended the loop, or a value of 0 or more if it stopped for backpressure or the turn's limits. */
+  /**
+   * Returns the `outcome` that ended the loop, or a value of 0 or more if it stopped for
+   * backpressure or the turn's limits.
+   */
   #run(): number {
     const core = this.#core;
     const receiver = this.#receiver;
@@ -229,7 +240,10 @@ export class Delivery {
     return 0;
   }
 
-  /** Delivers one message, or a batch of up to `max`, and returns the size. Returns a negative `outcome` if nothing was sent. */
+  /**
+   * Delivers one message, or a batch of up to `max`, and returns the size. Returns a negative
+   * `outcome` if nothing was sent.
+   */
   #step(stored: number, max: number, now: number): number {
     const core = this.#core;
     const { ledger, cursor } = core;
@@ -276,7 +290,10 @@ export class Delivery {
     return size;
   }
 
-  /** Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message must be sent alone. */
+  /**
+   * Sends a batch that begins with the message in `view`. Returns its size, or 0 if that message
+   * must be sent alone.
+   */
   #sendBatch(max: number, pending: number, now: number): number {
     if (pending < 2 || this.#isDeferring || this.#failover.lostDeliveries !== null) {
       return 0;
@@ -323,7 +340,10 @@ export class Delivery {
     return size;
   }
 
-  /** Records a delivery. `index` is the pending entry of a redelivered message, or -1 for a first delivery. */
+  /**
+   * Records a delivery. `index` is the pending entry of a redelivered message, or -1 for a first
+   * delivery.
+   */
   #record(index: number, now: number): void {
     const core = this.#core;
     const { ledger } = core;
@@ -345,7 +365,10 @@ export class Delivery {
     core.owner.touch();
   }
 
-  /** The awake state is not cached here, because a filter change registers the listener again and resets it. */
+  /**
+   * The awake state is not cached here, because a filter change registers the listener again and
+   * resets it.
+   */
   #setAwake(isAwake: boolean): void {
     this.#core.deps.stream.setAwake(this.#core.owner, isAwake);
   }

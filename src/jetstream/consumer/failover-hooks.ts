@@ -1,5 +1,6 @@
-// Declares what a consumer needs from failover, so that its clients continue after a change of leader or a reconnection.
-// failover/pulls/consumer-failover.ts implements it, and docs/internals/handover.md explains the mechanism.
+// Declares what a consumer needs from failover, so that its clients continue after a change of
+// leader or a reconnection. failover/pulls/consumer-failover.ts implements it, and
+// docs/internals/handover.md explains the mechanism.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Inheritance, ReceiverState, Reportable } from "../stream/receiver-state.ts";
@@ -20,7 +21,10 @@ export interface WaitingPulls {
   /** A copy of the queue, in order. */
   readonly queued: readonly PullRequest[];
   readonly pin: PinnedClient | null;
-  /** Checks a request against the consumer's limits. Returns false if it was rejected or answered at once. */
+  /**
+   * Checks a request against the consumer's limits. Returns false if it was rejected or answered at
+   * once.
+   */
   admit(request: PullRequest, wanted: PullSpec, now: number): boolean;
   /** Rejects a request because too many others are waiting. */
   rejectAsFull(request: PullRequest): void;
@@ -32,8 +36,8 @@ export interface WaitingPulls {
 }
 
 /**
- * The receiver handles a "new" request from a client. Failover handles one that another server has sent in order to continue it, and
- * has either "resumed" or "dropped" it.
+ * The receiver handles a "new" request from a client. Failover handles one that another server has
+ * sent in order to continue it, and has either "resumed" or "dropped" it.
  */
 export type Arrival = "new" | "resumed" | "dropped";
 
@@ -62,25 +66,41 @@ export interface PullFailover {
   readonly reportables: readonly Reportable[];
   /** Continues from the state of the previous leader. */
   inherit(inheritance: Inheritance): void;
-  /** The leadership has ended. Closes these requests here, and sends them to the next leader unless that gets them otherwise. */
+  /**
+   * The leadership has ended. Closes these requests here, and sends them to the next leader unless
+   * that gets them otherwise.
+   */
   passOn(requests: Iterable<PullRequest>): void;
   /** Returns the state for an instance of the consumer that continues on this server. */
   detach(): readonly ReceiverState[];
   stop(): void;
 }
 
-/** Keeps requests out of the queue while their clients reconnect. It queues or closes each of them later. */
+/**
+ * Keeps requests out of the queue while their clients reconnect. It queues or closes each of them
+ * later.
+ */
 export interface PullParking {
   /** When a parked request last had a subscriber, which keeps the consumer active. */
   readonly subscribedAt: number;
-  /** Whether only a stopping server's standby subscription matches the request's inbox. The request is then parked instead of served. */
+  /**
+   * Whether only a stopping server's standby subscription matches the request's inbox. The request
+   * is then parked instead of served.
+   */
   isReconnecting(request: PullRequest, now: number): boolean;
-  /** When the receiver's timer must next visit a queued request. That is `request.due` or earlier. */
+  /**
+   * When the receiver's timer must next visit a queued request. That is `request.due` or earlier.
+   */
   nextCheckOf(request: PullRequest, now: number): number;
-  /** Whether the receiver's timer must park the request, instead of sending its heartbeat or status. */
+  /**
+   * Whether the receiver's timer must park the request, instead of sending its heartbeat or status.
+   */
   isDueForParking(request: PullRequest, now: number): boolean;
   park(request: PullRequest): void;
-  /** The request's reply subject has no subscriber. Parks the request if its client may return, and otherwise closes it. */
+  /**
+   * The request's reply subject has no subscriber. Parks the request if its client may return, and
+   * otherwise closes it.
+   */
   parkOrClose(request: PullRequest): void;
   remove(request: PullRequest): void;
   removeAll(): readonly PullRequest[];
@@ -94,11 +114,20 @@ export interface AckConfirmer {
 export interface AckFailover {
   /** Whether a server has sent the acknowledgement again after a leader's failure. */
   isRepeated(ack: PassingMessage): boolean;
-  /** Whether it is a repeated one that may be from before the consumer was created or reset. It must then be ignored. */
+  /**
+   * Whether it is a repeated one that may be from before the consumer was created or reset. It must
+   * then be ignored.
+   */
   isOutdated(ack: PassingMessage): boolean;
-  /** Keeps a `+ACK` for later if the previous leader may have made its delivery without replicating it. Returns whether it did. */
+  /**
+   * Keeps a `+ACK` for later if the previous leader may have made its delivery without replicating
+   * it. Returns whether it did.
+   */
   keepIfEarly(ack: PassingMessage, numbers: AckNumbers, confirmer: AckConfirmer): boolean;
-  /** Set while such acknowledgements wait for the consumer to reach their messages. Call `restore` before each delivery. */
+  /**
+   * Set while such acknowledgements wait for the consumer to reach their messages. Call `restore`
+   * before each delivery.
+   */
   readonly lostDeliveries: { restore(): void } | null;
 
   /** The ranges in `first.rows.acknowledged` are being acknowledged. */
@@ -113,8 +142,14 @@ export interface AckFailover {
   onConfirmed(reply: Uint8Array): void;
   /** Another server has sent a message without a reply subject to the consumer's pull subject. */
   onNotice(headers: Uint8Array): void;
-  /** The consumer was created or reset at this time. A new leader also calls this when it starts the consumer. */
+  /**
+   * The consumer was created or reset at this time. A new leader also calls this when it starts the
+   * consumer.
+   */
   onReset(millis: number): void;
-  /** The leadership has ended. Sends the next leader the unsent deliveries and the acknowledgements that it may lack. */
+  /**
+   * The leadership has ended. Sends the next leader the unsent deliveries and the acknowledgements
+   * that it may lack.
+   */
   passOn(): void;
 }

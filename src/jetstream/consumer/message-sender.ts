@@ -1,5 +1,6 @@
-// Builds and sends a consumer's outgoing messages and status messages. They refer to the stored bytes without copying them, and
-// the same objects are reused for every message. The caller chooses the destination.
+// Builds and sends a consumer's outgoing messages and status messages. They refer to the stored
+// bytes without copying them, and the same objects are reused for every message. The caller chooses
+// the destination.
 
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -11,7 +12,8 @@ import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/
 
 const none: Uint8Array = new Uint8Array(0);
 
-// All consumers in the process share these objects, because nothing else runs between prepare() and send().
+// All consumers in the process share these objects, because nothing else runs between prepare() and
+// send().
 const message: OutgoingMessage = new OutgoingMessage();
 const statusMessage: OutgoingMessage = new OutgoingMessage();
 const addedHeader: AddedHeader = new AddedHeader();
@@ -28,7 +30,10 @@ export class MessageSender {
     this.#names = names;
   }
 
-  /** Sets everything except the destination. Returns the total size of subject, reply subject, headers and body. */
+  /**
+   * Sets everything except the destination. Returns the total size of subject, reply subject,
+   * headers and body.
+   */
   prepare(
     view: MessageView,
     deliveries: number,
@@ -70,7 +75,10 @@ export class MessageSender {
     return this.#accountClient.deliver(message);
   }
 
-  /** Keeps the prepared message to send it later. `destination` is `to` as text. Returns 0 if it has no subscriber. */
+  /**
+   * Keeps the prepared message to send it later. `destination` is `to` as text. Returns 0 if it has
+   * no subscriber.
+   */
   defer(
     to: Uint8Array,
     destination: string,

@@ -1,4 +1,5 @@
-// Wraps `Timer` for a consumer's deadlines, so that they obey the stream's fence. Starting it again replaces the pending call.
+// Wraps `Timer` for a consumer's deadlines, so that they obey the stream's fence. Starting it again
+// replaces the pending call.
 
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -13,7 +14,10 @@ const suspendedMillis = 50;
 export interface Fence {
   /** The consumers are about to be stopped. They ignore messages and timers, and send nothing. */
   readonly isClosed: boolean;
-  /** The consumers are being handed over. They deliver nothing and their timers wait, so their reported state stays true. */
+  /**
+   * The consumers are being handed over. They deliver nothing and their timers wait, so their
+   * reported state stays true.
+   */
   readonly isSuspended: boolean;
 }
 
@@ -63,7 +67,10 @@ export class OneShotTimer {
     this.due = due;
   }
 
-  /** Waits for a deadline that may move. After `millis`, it waits again for as long as `millisLeft` returns a positive time. */
+  /**
+   * Waits for a deadline that may move. After `millis`, it waits again for as long as `millisLeft`
+   * returns a positive time.
+   */
   countDown(millis: number, millisLeft: () => number, action: () => void): void {
     this.after(millis, () => {
       const left = millisLeft();

@@ -1,5 +1,5 @@
-// Computes how long a delivery must wait to respect the rate limit and, with the "original" replay policy, the intervals at which
-// the messages were stored. The caller passes in the time.
+// Computes how long a delivery must wait to respect the rate limit and, with the "original" replay
+// policy, the intervals at which the messages were stored. The caller passes in the time.
 
 import { microsPerMilli, millisPerSecond } from "../../base/time-units.ts";
 

@@ -1,6 +1,6 @@
-// Carries out operators' cluster requests: step-downs, stream moves and peer removals. The meta leader changes the assignments,
-// and the Raft groups follow them. It also restores missing replicas when servers become available, and completes the removal of
-// leaving servers.
+// Carries out operators' cluster requests: step-downs, stream moves and peer removals. The meta
+// leader changes the assignments, and the Raft groups follow them. It also restores missing
+// replicas when servers become available, and completes the removal of leaving servers.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -18,7 +18,8 @@ import type { StreamPlacement } from "./stream-placement.ts";
 
 const tickMillis = 1000;
 /**
- * While nothing changes, all streams are checked once in this many passes, because servers may have connected or disconnected.
+ * While nothing changes, all streams are checked once in this many passes, because servers may have
+ * connected or disconnected.
  */
 const idleTicks = 10;
 /** The most streams whose missing replicas are assigned in one pass. */
@@ -26,7 +27,10 @@ const maxRepairsPerPass = 100;
 
 export interface ClusterAdministrationDeps extends ControlDeps {
   readonly placement: StreamPlacement;
-  /** Starts transferring the leadership of the stream's group. Returns false if no other member can lead. */
+  /**
+   * Starts transferring the leadership of the stream's group. Returns false if no other member can
+   * lead.
+   */
   readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
   /** `to` is null if the request did not say which server should lead the stream. */
   readonly onSteppedDown: (group: ReplicaGroup, to: ReplicaId | null) => void;
@@ -240,11 +244,13 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   /**
-   * Moves all replicas off these servers. Without a replacement a stream continues with fewer replicas, but its last one stays.
+   * Moves all replicas off these servers. Without a replacement a stream continues with fewer
+   * replicas, but its last one stays.
    */
   #evacuate(isLeft: (peer: PeerId) => boolean): void {
     const { state } = this.#deps.meta;
-    // Only evacuated servers are excluded. A server that leaves the cluster may rejoin and get replicas again.
+    // Only evacuated servers are excluded. A server that leaves the cluster may rejoin and get
+    // replicas again.
     const isEvacuated = (peer: PeerId): boolean =>
       isLeft(peer) && state?.servers.has(peer) === true && !state.leaving.has(peer);
     for (const known of this.#deps.streams().values()) {
@@ -279,8 +285,8 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   /**
-   * A running server is removed once it hosts no replica. A server that is down is removed at once, as nothing can be copied from
-   * it.
+   * A running server is removed once it hosts no replica. A server that is down is removed at once,
+   * as nothing can be copied from it.
    */
   #completeRemoval(peer: PeerId): void {
     const { meta, replicator, streams } = this.#deps;
@@ -326,7 +332,10 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return servers.find((one) => one.name === name && ["", one.cluster].includes(cluster));
   }
 
-  /** A server that lost its disk has several identities for a while. If any are down, all of those are meant. */
+  /**
+   * A server that lost its disk has several identities for a while. If any are down, all of those
+   * are meant.
+   */
   #members({ name, peer }: NamedServer): readonly PeerId[] {
     const { meta, replicator, hashOf } = this.#deps;
     const servers = [...(meta.state?.servers.values() ?? [])];

@@ -1,5 +1,6 @@
-// Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and server removals. A group's
-// leader publishes for it. Without a leader, the reachable voter with the lowest ID does.
+// Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and
+// server removals. A group's leader publishes for it. Without a leader, the reachable voter with
+// the lowest ID does.
 
 import { forEachInBatches } from "../../base/gradual.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
@@ -15,7 +16,10 @@ import type { ClusterView } from "./cluster-view.ts";
 const prefix = "$JS.EVENT.ADVISORY";
 const typePrefix = "io.nats.jetstream.advisory.v1";
 const checkMillis = 1000;
-/** The ticks without a leader after which the quorum counts as lost, and the number of checks before the advisory is repeated. */
+/**
+ * The ticks without a leader after which the quorum counts as lost, and the number of checks before
+ * the advisory is repeated.
+ */
 const lostTicks = 100;
 const repeatChecks = 13;
 /** The advisories about consumers that one step sends. */
@@ -52,7 +56,9 @@ export class ClusterAdvisories implements Disposable {
     this.#ticker[Symbol.dispose]();
   }
 
-  /** Announces a new meta leader, and any of these replicas that has just become its group's leader. */
+  /**
+   * Announces a new meta leader, and any of these replicas that has just become its group's leader.
+   */
   announceLeaders(replicas: Iterable<LocalReplica>): void {
     this.#announceMetaLeader();
     for (const { local, replicated } of replicas) {
@@ -172,7 +178,10 @@ export class ClusterAdvisories implements Disposable {
     this.#send(account, subject, "consumer_leader_elected", { stream, consumer, ...members });
   }
 
-  /** Publishes the advisory in the stream's account, and in the system account with the account's name added. */
+  /**
+   * Publishes the advisory in the stream's account, and in the system account with the account's
+   * name added.
+   */
   #send(account: string, subject: string, type: string, event: object): void {
     const { system, ofAccount } = this.#deps;
     ofAccount(account)?.send(`${prefix}.${subject}`, `${typePrefix}.${type}`, { ...event });

@@ -1,5 +1,5 @@
-// Declares what a clustered server gives its JetStream engine: transports to its peers, storage for Raft state, and the status of
-// its links. Also declares what the parts of that engine share.
+// Declares what a clustered server gives its JetStream engine: transports to its peers, storage for
+// Raft state, and the status of its links. Also declares what the parts of that engine share.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";

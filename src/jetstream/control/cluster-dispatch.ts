@@ -1,6 +1,8 @@
-// Gets each request executed by exactly one server of the cluster. The server that accepted a request owns it until it has a
-// result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
-// declines keeps nothing, so no request runs long after its client has received an error, and only an idempotent one can run twice.
+// Gets each request executed by exactly one server of the cluster. The server that accepted a
+// request owns it until it has a result: it offers the request to one server at a time, and to
+// another one only after that server has declined it. A server that declines keeps nothing, so no
+// request runs long after its client has received an error, and only an idempotent one can run
+// twice.
 
 import { assert } from "../../base/assert.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
@@ -31,16 +33,25 @@ import type { RequestRouting } from "./request-routing.ts";
 
 /** Followed by a peer id. Servers before 1.0 do not subscribe, which is how they are recognised. */
 const peerPrefix = "$MIDGE.API.PEER.";
-/** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
+/**
+ * Followed by a hash of domain and server name. Nothing is published here: the subscription is the
+ * advertisement.
+ */
 const ownerPrefix = "$MIDGE.API.OWNER.";
 /** A change that is committed is waited for longer: the stream may have to be copied first. */
 const confirmWaitMillis = 10_000;
-/** After this long without a response from a live server, the request or the response is taken to be lost. */
+/**
+ * After this long without a response from a live server, the request or the response is taken to be
+ * lost.
+ */
 const responseWaitMillis = 120_000;
 const minRetryMillis = 2;
 const maxRetryMillis = 50;
 const watchMillis = 50;
-/** A pass over many requests is followed by a longer pause, so that the server has time to serve them. */
+/**
+ * A pass over many requests is followed by a longer pause, so that the server has time to serve
+ * them.
+ */
 const pauseMillisPerRequest = 0.01;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
@@ -90,7 +101,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   /** Offered to another server, by attempt id. */
   readonly #offered: Map<string, { owned: Owned; peer: PeerId; isRedirected: boolean }> = new Map();
   readonly #running: Set<Running> = new Set();
-  /** The servers that have announced their stop while their subscription interest remains, with the time of that. */
+  /**
+   * The servers that have announced their stop while their subscription interest remains, with the
+   * time of that.
+   */
   readonly #stopped: Map<PeerId, number> = new Map();
   readonly #retryTimer = new Timer();
   readonly #watchTimer = new Timer();
@@ -114,7 +128,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#advertisement = systemClient.subscribe(subject, { deliver: () => undefined });
   }
 
-  /** Leaves further requests to other servers. The result says whether to keep waiting for the requests that this server has. */
+  /**
+   * Leaves further requests to other servers. The result says whether to keep waiting for the
+   * requests that this server has.
+   */
   retire(): () => boolean {
     this.#isRetiring = this.#advertisement !== null;
     this.#advertisement?.[Symbol.dispose]();
@@ -124,7 +141,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     return () => this.#requests + this.#running.size > 0 && clock.monotonicMillis() < endMillis;
   }
 
-  /** Fails the requests that this server still owns, and declines the offers that are on their way to it. */
+  /**
+   * Fails the requests that this server still owns, and declines the offers that are on their way
+   * to it.
+   */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     for (const peer of this.#running.size === 0 ? this.#deps.linked() : []) {
@@ -192,7 +212,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     }
   }
 
-  /** Before a request fails for lack of a leader, it is offered once to a replica that may give a better reason. */
+  /**
+   * Before a request fails for lack of a leader, it is offered once to a replica that may give a
+   * better reason.
+   */
   #takeSuspect(owned: Owned): PeerId | undefined {
     if (owned.hasBeenLate || !isOfStream(owned.request) || !this.#isLate(owned)) {
       return undefined;
@@ -302,7 +325,9 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     return this.#deps.systemClient.hasListener(peerPrefix + peer);
   }
 
-  /** The notice follows the server's last response, so it has executed none of the remaining offers. */
+  /**
+   * The notice follows the server's last response, so it has executed none of the remaining offers.
+   */
   #onStopped(stopped: PeerId): void {
     this.#stopped.set(stopped, this.#deps.clock.monotonicMillis());
     this.#watch();
@@ -313,7 +338,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     }
   }
 
-  /** A server whose route has closed in this turn takes no offers either, although it still counts as reachable. */
+  /**
+   * A server whose route has closed in this turn takes no offers either, although it still counts
+   * as reachable.
+   */
   #isLegacy(peer: PeerId): boolean {
     return !this.#isSubscribed(peer) && this.#deps.systemClient.hasListener(framesPrefix + peer);
   }
@@ -395,7 +423,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     }
   }
 
-  /** A server that failed may have executed the request, so only a read or an idempotent creation is sent again. */
+  /**
+   * A server that failed may have executed the request, so only a read or an idempotent creation is
+   * sent again.
+   */
   #checkOffers(): void {
     const { clock, routing } = this.#deps;
     for (const [id, { owned, peer }] of this.#offered) {
@@ -417,7 +448,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     return kind === "here" || kind === "peers";
   }
 
-  /** A stream drops its uncommitted work with its leadership. The catalog completes the meta leader's work by itself, unless the disk is stalled. */
+  /**
+   * A stream drops its uncommitted work with its leadership. The catalog completes the meta
+   * leader's work by itself, unless the disk is stalled.
+   */
   #checkRunning(): void {
     const now = this.#deps.clock.monotonicMillis();
     const { replicator, meta, self } = this.#deps;

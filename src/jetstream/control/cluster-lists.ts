@@ -1,5 +1,6 @@
-// Collects the infos for a page of a cluster's stream list. The meta leader requests them in batches from the servers that it takes
-// for the streams' leaders. A stream that no batch returns gets an ordinary info request, which finds its leader or waits for one.
+// Collects the infos for a page of a cluster's stream list. The meta leader requests them in
+// batches from the servers that it takes for the streams' leaders. A stream that no batch returns
+// gets an ordinary info request, which finds its leader or waits for one.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { Timer } from "../../base/timer.ts";
@@ -26,7 +27,10 @@ import type { RequestRouting } from "./request-routing.ts";
 const maxBatchStreams = 64;
 /** A batch of a stream list takes no more infos once it has this many characters. */
 const maxBatchLength = 256 * 1024;
-/** How long a batch of a stream list waits for a stream's writes to become durable, plus two round trips. */
+/**
+ * How long a batch of a stream list waits for a stream's writes to become durable, plus two round
+ * trips.
+ */
 const maxDurableWaitMillis = 250;
 
 export interface ClusterListsDeps extends ControlDeps {
@@ -68,7 +72,9 @@ export class ClusterLists {
     infos.endWithin(timers, infoTimeoutMillis);
   }
 
-  /** The stream's likeliest leader; null if there is none, or if it runs a release without batches. */
+  /**
+   * The stream's likeliest leader; null if there is none, or if it runs a release without batches.
+   */
   #batchingLeaderOf(account: string, stream: string): PeerId | null {
     const { meta, routing, replicator } = this.#deps;
     const destination = routing.locate({ scope: "show", account, stream }, false);
@@ -145,7 +151,10 @@ export class ClusterLists {
   }
 }
 
-/** Waits for the JSON text of each stream's info, and reports the texts once, in the order of the names. "" is a missing info. */
+/**
+ * Waits for the JSON text of each stream's info, and reports the texts once, in the order of the
+ * names. "" is a missing info.
+ */
 class PendingInfos {
   hasEnded = false;
   readonly #names: readonly string[];
@@ -190,7 +199,9 @@ function pageOfTexts(names: readonly string[], texts: readonly string[]): Stream
   };
 }
 
-/** A list omits the metadata that an info adds about the server, and the status of tiered storage. */
+/**
+ * A list omits the metadata that an info adds about the server, and the status of tiered storage.
+ */
 function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object {
   const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
   return {

@@ -1,5 +1,6 @@
-// Restores backups in a cluster. The meta leader restores one replica as a standalone server would, reports the stream to the meta
-// group, and then updates it to the requested placement and replica count. A failure at any point leaves nothing behind.
+// Restores backups in a cluster. The meta leader restores one replica as a standalone server would,
+// reports the stream to the meta group, and then updates it to the requested placement and replica
+// count. A failure at any point leaves nothing behind.
 
 import type { Result } from "../../base/result.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -15,7 +16,10 @@ import type { NearClusters } from "./stream-placement.ts";
 
 const replyTimeoutMillis = 5000;
 const retryMillis = 100;
-/** How often a restore retries while it waits for the name to be free, or for the meta group to learn of the stream. */
+/**
+ * How often a restore retries while it waits for the name to be free, or for the meta group to
+ * learn of the stream.
+ */
 const maxAttempts = 50;
 
 export interface ClusterRestoresDeps extends ControlDeps {
@@ -23,7 +27,10 @@ export interface ClusterRestoresDeps extends ControlDeps {
   readonly clusterFor: (config: StreamConfig, near: NearClusters) => Result<string, ApiError>;
   /** Whether this server has no stream of this name and no files left of one. */
   readonly isFree: (account: string, stream: string) => boolean;
-  /** Adds the restored stream to this server's replicas, from where it is reported to the meta leader. */
+  /**
+   * Adds the restored stream to this server's replicas, from where it is reported to the meta
+   * leader.
+   */
   readonly adopt: (account: AccountAssets, local: AccountStream) => void;
 }
 
@@ -106,7 +113,10 @@ export class ClusterRestores {
     account.restoreStream(wanted, onBegun, { tierReplicas: wanted.replicas, onEnd, complete });
   }
 
-  /** Goes through the API, because the meta leader may have changed. Deletes the stream if an update fails. */
+  /**
+   * Goes through the API, because the meta leader may have changed. Deletes the stream if an update
+   * fails.
+   */
   #update(
     account: string,
     configs: readonly StreamConfig[],

@@ -18,11 +18,15 @@ export interface DecodedStream extends StreamDescription {
   readonly placed: PlacedStream;
 }
 
-// The meta state replaces these keys instead of changing them, so a cached value is never out of date.
+// The meta state replaces these keys instead of changing them, so a cached value is never out of
+// date.
 const descriptionCache: WeakMap<Uint8Array, StreamDescription> = new WeakMap();
 const streamCache: WeakMap<PlacedStream, DecodedStream> = new WeakMap();
 
-/** Decodes a stream's stored configuration. Returns null if a later release wrote it and this one cannot read it. */
+/**
+ * Decodes a stream's stored configuration. Returns null if a later release wrote it and this one
+ * cannot read it.
+ */
 export function descriptionOf({ description }: MetaStream): StreamDescription | null {
   const cached = descriptionCache.get(description);
   if (cached !== undefined) {
@@ -52,8 +56,9 @@ export function decodedStream(placed: PlacedStream): DecodedStream | null {
 }
 
 /**
- * Indexes the streams of the meta state by name and by account. A change only marks its Raft group as stale, and the next lookup
- * indexes the stale groups again, so the cost of a change does not grow with the number of streams.
+ * Indexes the streams of the meta state by name and by account. A change only marks its Raft group
+ * as stale, and the next lookup indexes the stale groups again, so the cost of a change does not
+ * grow with the number of streams.
  */
 export class StreamIndex {
   /** Keyed by account and stream name, separated by a space. */
@@ -67,7 +72,10 @@ export class StreamIndex {
   /** The state that `noteChanges` was last called with. */
   #notedState: MetaState | null = null;
 
-  /** Call after each change of the meta state. Returns the changed groups, or null if the whole state was replaced. */
+  /**
+   * Call after each change of the meta state. Returns the changed groups, or null if the whole
+   * state was replaced.
+   */
   noteChanges(state: MetaState | null): Iterable<string> | null {
     const isReplaced = state !== this.#notedState;
     const changed = state?.changed ?? [];

@@ -1,6 +1,7 @@
-// Tracks each account's usage across the cluster. Every server periodically publishes the changes in its local usage, and adds
-// the other servers' usage to its own. Limits are enforced on these totals, so an account can exceed them by what it writes
-// between updates to streams that have no replica on this server.
+// Tracks each account's usage across the cluster. Every server periodically publishes the changes
+// in its local usage, and adds the other servers' usage to its own. Limits are enforced on these
+// totals, so an account can exceed them by what it writes between updates to streams that have no
+// replica on this server.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
@@ -75,7 +76,9 @@ export class ClusterUsage implements Disposable {
     this.#resources.dispose();
   }
 
-  /** The usage that the account information API reports. `streams` are all of the account's streams. */
+  /**
+   * The usage that the account information API reports. `streams` are all of the account's streams.
+   */
   of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
     const usage = sumOf([this.#here(account), ...this.#others(account.name)]);
     const { granted } = account.resources;
@@ -112,8 +115,9 @@ export class ClusterUsage implements Disposable {
   }
 
   /**
-   * Publishes the change at once, because a client that created a consumer may ask for the count next. The last update may already
-   * include the change, so the other servers have only an estimate until the next update, which must not omit this account.
+   * Publishes the change at once, because a client that created a consumer may ask for the count
+   * next. The last update may already include the change, so the other servers have only an
+   * estimate until the next update, which must not omit this account.
    */
   consumersChanged(account: string, replicas: number, consumers: number): void {
     const { self, systemClient } = this.#deps;
@@ -250,7 +254,10 @@ export class ClusterUsage implements Disposable {
   }
 }
 
-/** A server that is down keeps its data, but the next leaders of its replicated streams count their consumers. */
+/**
+ * A server that is down keeps its data, but the next leaders of its replicated streams count their
+ * consumers.
+ */
 function usageWhileDown(usage: Usage): Usage {
   return Object.fromEntries(
     Object.entries(usage).map(([replicas, tier]) => [

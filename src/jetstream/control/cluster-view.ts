@@ -1,5 +1,6 @@
-// Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
-// Only a leader knows the lag; a follower knows only which peers are reachable.
+// Reports the cluster as this server sees it, for API replies and monitoring: each group's leader
+// and the lag of its replicas. Only a leader knows the lag; a follower knows only which peers are
+// reachable.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
@@ -73,7 +74,8 @@ export class ClusterView implements ClusterStatus {
       return null;
     }
     const { state } = this.#deps.meta;
-    // A new replica has not learned the members, so it assumes those from before the change that added it.
+    // A new replica has not learned the members, so it assumes those from before the change that
+    // added it.
     const origin = state?.streams.get(group.name)?.origin;
     const voters =
       group.members.voters.length > 0 ? group.members.voters : (origin?.replicas ?? []);
@@ -329,7 +331,8 @@ export class ClusterView implements ClusterStatus {
   #memberOf(group: ReplicaGroup, id: ReplicaId): object {
     const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
     const isHere = id === group.id;
-    // Operators stop a server once the others are current, so a replica that cannot replace it yet is not reported as current.
+    // Operators stop a server once the others are current, so a replica that cannot replace it yet
+    // is not reported as current.
     const isPending = group.isJoining(id) && !this.#isObserver(group, id);
     const lag = isHere ? 0 : (group.followers?.lagOf(id) ?? 0);
     // The heartbeats of its server say nothing about a replica that takes no data.
@@ -346,7 +349,10 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  /** Whether this meta group member is a leaf node: no server of its cluster is a voter, so it is not waiting to become one. */
+  /**
+   * Whether this meta group member is a leaf node: no server of its cluster is a voter, so it is
+   * not waiting to become one.
+   */
   #isObserver(group: ReplicaGroup, id: ReplicaId): boolean {
     const { meta } = this.#deps;
     const cluster = this.clusterOf(id);
@@ -435,7 +441,10 @@ export class ClusterView implements ClusterStatus {
     return problem === null || emptyStores === null ? problem : `${problem}: ${emptyStores}`;
   }
 
-  /** Names the servers whose empty stores may be why there is no meta leader; null if there are none. */
+  /**
+   * Names the servers whose empty stores may be why there is no meta leader; null if there are
+   * none.
+   */
   get #emptyStores(): string | null {
     const { meta, serverName } = this.#deps;
     const isJoining = meta.group?.leader === "" && meta.group.members.voters.length === 0;

@@ -1,4 +1,5 @@
-// Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
+// Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the
+// stream catalog and request dispatch.
 
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import { peerOf } from "../../replication/replica-id.ts";
@@ -38,7 +39,10 @@ import { StreamPlacement } from "./stream-placement.ts";
 import { type Leadership, UnfitLeader } from "./unfit-leader.ts";
 
 const maintenanceMillis = 1000;
-/** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
+/**
+ * A server that is alone in its cluster waits at most this long to become the meta leader before it
+ * reports ready.
+ */
 const readyMillis = 2000;
 
 export interface EngineClusterDeps extends ClusterBasis {
@@ -263,7 +267,9 @@ export class EngineCluster {
     return this.#replicas.unassigned.failures;
   }
 
-  /** Returns the stored streams that run without a Raft log. The caller recovers and adopts them. */
+  /**
+   * Returns the stored streams that run without a Raft log. The caller recovers and adopts them.
+   */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return this.#markers.found(this.#stored.repair(found));
   }
@@ -281,7 +287,10 @@ export class EngineCluster {
     this.#service.replicator.fitness.isDiskFull = true;
   }
 
-  /** Called every second while the disk has failed for lack of space. Returns whether JetStream may restart now. */
+  /**
+   * Called every second while the disk has failed for lack of space. Returns whether JetStream may
+   * restart now.
+   */
   mayRestart(hasSpace: boolean): boolean {
     const { replicator } = this.#service;
     const { restarts } = replicator.fitness;
@@ -398,7 +407,10 @@ export class EngineCluster {
     this.#scheduleReconcile();
   }
 
-  /** Without its journal, this server would not learn that an unreplicated stream was deleted. JetStream restarts when there is space. */
+  /**
+   * Without its journal, this server would not learn that an unreplicated stream was deleted.
+   * JetStream restarts when there is space.
+   */
   #stopUncontrolledStreams(): void {
     const { replicator, meta } = this.#service;
     const error = meta.group?.error ?? null;
@@ -415,7 +427,10 @@ export class EngineCluster {
     }
   }
 
-  /** Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form two separate clusters. */
+  /**
+   * Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form
+   * two separate clusters.
+   */
   #logMissingServers(): void {
     const { storage, unanswered } = this.#deps;
     const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
@@ -442,13 +457,19 @@ export class EngineCluster {
     onReady?.();
   }
 
-  /** Transfers this server's leaderships where possible, and accepts none from the balancer any more. It may be called again. */
+  /**
+   * Transfers this server's leaderships where possible, and accepts none from the balancer any
+   * more. It may be called again.
+   */
   async handOver(): Promise<void> {
     this.#timedServices.dispose();
     await this.#transfer.all(() => this.#replicas.replicated(), this.#service.meta.group);
   }
 
-  /** Call after `handOver`, when the API accepts no more requests. Nothing more is written once the promise resolves. */
+  /**
+   * Call after `handOver`, when the API accepts no more requests. Nothing more is written once the
+   * promise resolves.
+   */
   async stop(): Promise<void> {
     const all = (): readonly LocalReplica[] => [...this.#replicas.replicated()];
     const kept = new Set(
@@ -490,7 +511,9 @@ export class EngineCluster {
     this.#scheduleReconcile();
   }
 
-  /** Defers the work to the end of the turn, so that it never runs inside a Raft group's callback. */
+  /**
+   * Defers the work to the end of the turn, so that it never runs inside a Raft group's callback.
+   */
   #scheduleReconcile(): void {
     if (!this.#isReconcileDue) {
       this.#isReconcileDue = true;

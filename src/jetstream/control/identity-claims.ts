@@ -1,5 +1,6 @@
-// Finds another running server with this server's peer ID through its subscription in the system account, and decides which of the two
-// stops. Routes and gateways refuse such a copy before it joins (links/peer-identities.ts), but leaf nodes need not share any link.
+// Finds another running server with this server's peer ID through its subscription in the system
+// account, and decides which of the two stops. Routes and gateways refuse such a copy before it
+// joins (links/peer-identities.ts), but leaf nodes need not share any link.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import { type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -28,7 +29,10 @@ export class IdentityClaims implements Disposable {
   readonly #deps: IdentityClaimsDeps;
   readonly #subject: string;
   readonly #resources: DisposableStack = new DisposableStack();
-  /** The claim made to each rival, by its subject. It never changes, so that both servers compare the same two claims. */
+  /**
+   * The claim made to each rival, by its subject. It never changes, so that both servers compare
+   * the same two claims.
+   */
   readonly #made: Map<string, Claim> = new Map();
 
   constructor(deps: IdentityClaimsDeps) {

@@ -1,6 +1,7 @@
-// Spreads stream leaderships over the servers of a cluster. Each server measures the traffic of its streams and publishes its load.
-// The most loaded server that can improve the balance transfers a few leaderships, and then waits for the new loads.
-// No transfer may make a stream slower (leader-distance.ts).
+// Spreads stream leaderships over the servers of a cluster. Each server measures the traffic of its
+// streams and publishes its load. The most loaded server that can improve the balance transfers a
+// few leaderships, and then waits for the new loads. No transfer may make a stream slower
+// (leader-distance.ts).
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -21,12 +22,14 @@ const minChange = 0.02;
 /** The share of the newest sample in a stream's rate, which thus covers about 20 seconds. */
 const smoothing = 0.1;
 /**
- * A stream becomes busy at the first rate, in operations per second, and idle again below the second. Only busy streams count
- * towards the load, and move to balance it.
+ * A stream becomes busy at the first rate, in operations per second, and idle again below the
+ * second. Only busy streams count towards the load, and move to balance it.
  */
 const busyRate = 10;
 const idleRate = 2;
-/** A server with fewer operations per second than this has no load worth the pause of a transfer. */
+/**
+ * A server with fewer operations per second than this has no load worth the pause of a transfer.
+ */
 const minLoad = 1000;
 /** A server accepts leaderships once it has been current, and a suitable leader, for this long. */
 const settleMillis = 10_000;
@@ -34,7 +37,10 @@ const settleMillis = 10_000;
 const confirmRounds = 3;
 /** The time after transfers until all servers have published their new loads. */
 const pauseMillis = 3000;
-/** One step transfers this share of the server's leaderships, but at least the first and at most the second number. */
+/**
+ * One step transfers this share of the server's leaderships, but at least the first and at most the
+ * second number.
+ */
 const shareOfStep = 0.1;
 const minMovesPerStep = 4;
 const maxMovesPerStep = 32;
@@ -44,13 +50,19 @@ const movedPinMillis = 300_000;
 const longPinMillis = 3_600_000;
 const maxPinsPerReport = 1000;
 
-/** A reason not to balance a stream. Of two pins for one stream, the one from the later Raft term applies. */
+/**
+ * A reason not to balance a stream. Of two pins for one stream, the one from the later Raft term
+ * applies.
+ */
 interface Pin {
   readonly group: string;
   readonly term: number;
   /** The pin applies while this server leads; "" means any server. */
   readonly leader: PeerId | "";
-  /** An operator chose the leader. The pin does not expire, and the leadership returns there after a failover. */
+  /**
+   * An operator chose the leader. The pin does not expire, and the leadership returns there after a
+   * failover.
+   */
   readonly isChosen: boolean;
   /** In a report, the remaining time. Otherwise, the time of expiry on the monotonic clock. */
   readonly millis: number;
@@ -65,7 +77,9 @@ interface Report {
   readonly peer: PeerId;
   /** Changes with each start of the server. */
   readonly serverId: string;
-  /** The sum of the rates of the busy streams that the server leads, including unreplicated ones. */
+  /**
+   * The sum of the rates of the busy streams that the server leads, including unreplicated ones.
+   */
   readonly load: number;
   /** The number of idle replicated streams that it leads. Releases before 1.3 balance these too. */
   readonly idle: number;
@@ -97,17 +111,29 @@ const reportCodec = record<Report>({
   distances: appendedList(record<Distance>({ peer: text(), millis: number })),
 });
 
-/** What this server has observed of one stream. Followers measure too, so a new leader knows the stream's weight at once. */
+/**
+ * What this server has observed of one stream. Followers measure too, so a new leader knows the
+ * stream's weight at once.
+ */
 interface Meter {
-  /** Stored messages plus applied Raft entries, which stand for deliveries and acknowledgements. Null while catching up. */
+  /**
+   * Stored messages plus applied Raft entries, which stand for deliveries and acknowledgements.
+   * Null while catching up.
+   */
   operations: number | null;
   /** Operations per second; null before the first sample. */
   rate: number | null;
   isBusy: boolean;
-  /** The applied index in this round and the one before. A transferee must have reached the earlier one. */
+  /**
+   * The applied index in this round and the one before. A transferee must have reached the earlier
+   * one.
+   */
   applied: number;
   appliedBefore: number;
-  /** The last transfer from here. If the leadership comes back, or never left, it is not offered to the same process again soon. */
+  /**
+   * The last transfer from here. If the leadership comes back, or never left, it is not offered to
+   * the same process again soon.
+   */
   offered: { readonly serverId: string; readonly until: number } | null;
 }
 
@@ -166,7 +192,10 @@ export class LeaderBalancer implements Disposable {
     this.#acceptsFrom = this.#now + settleMillis;
   }
 
-  /** An operator has made this server step down. `to` is null if the request left the choice to the group. */
+  /**
+   * An operator has made this server step down. `to` is null if the request left the choice to the
+   * group.
+   */
   steppedDown({ name, term }: ReplicaGroup, to: ReplicaId | null): void {
     const leader = to === null ? "" : peerOf(to);
     const millis = this.#now + longPinMillis;
@@ -411,7 +440,10 @@ export class LeaderBalancer implements Disposable {
 
   // --- reports
 
-  /** Also forgets the pins that have expired or whose stream was deleted, and the reports of removed servers. */
+  /**
+   * Also forgets the pins that have expired or whose stream was deleted, and the reports of removed
+   * servers.
+   */
   #currentPins(): readonly Pin[] {
     const { state } = this.#deps.meta;
     for (const { group, isChosen, millis } of this.#pins.values()) {

@@ -1,5 +1,6 @@
-// Works out from the round trips between servers how a leadership transfer would change a stream's latency. A publish costs the round
-// trip from its client to the leader, and the one from the leader to a quorum. The clients' locations are unknown.
+// Works out from the round trips between servers how a leadership transfer would change a stream's
+// latency. A publish costs the round trip from its client to the leader, and the one from the
+// leader to a quorum. The clients' locations are unknown.
 
 import type { PeerId } from "../../replication/replica-id.ts";
 
@@ -12,8 +13,9 @@ const delayDecay = 0.95;
 export type RoundTrip = (from: PeerId, to: PeerId) => number;
 
 /**
- * Estimates the part of this server's round trips that a busy CPU cannot explain. Load only adds to a round trip, so the shortest one
- * ever measured counts. A server that has been busy since its start has no good sample, but its timers are late.
+ * Estimates the part of this server's round trips that a busy CPU cannot explain. Load only adds to
+ * a round trip, so the shortest one ever measured counts. A server that has been busy since its
+ * start has no good sample, but its timers are late.
  */
 export class LeastDistances {
   readonly #shortest: Map<PeerId, number> = new Map();
@@ -47,7 +49,10 @@ export class LeastDistances {
   }
 }
 
-/** "slower" if that is true for a client in any place. Otherwise "faster" if commits become faster even by the leader's least distances. */
+/**
+ * "slower" if that is true for a client in any place. Otherwise "faster" if commits become faster
+ * even by the leader's least distances.
+ */
 export function transferEffect(
   voters: readonly PeerId[],
   leader: PeerId,

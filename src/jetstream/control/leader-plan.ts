@@ -1,15 +1,19 @@
-// Decides which of its stream leaderships a server should transfer, so that the servers of a cluster carry similar loads.
+// Decides which of its stream leaderships a server should transfer, so that the servers of a
+// cluster carry similar loads.
 
 import type { PeerId } from "../../replication/replica-id.ts";
 
 /** Two servers are balanced if their loads differ by at most this share of the higher one. */
 const tolerance = 0.1;
 /**
- * A stream moves only if its weight is at most this share of the difference. The difference then shrinks by enough that a small
- * change in traffic cannot justify moving the stream back.
+ * A stream moves only if its weight is at most this share of the difference. The difference then
+ * shrinks by enough that a small change in traffic cannot justify moving the stream back.
  */
 const maxShareOfGap = 2 / 3;
-/** Streams that together weigh less than this share of their server's load stay, because moving them would not relieve it. */
+/**
+ * Streams that together weigh less than this share of their server's load stay, because moving them
+ * would not relieve it.
+ */
 const minRelief = 0.05;
 
 export interface MovableLeadership {
@@ -23,7 +27,10 @@ export interface LeaderMove<T> {
   readonly to: PeerId;
 }
 
-/** Returns at most `maxMoves` transfers. `load` is this server's, and includes the weights of `movable`. */
+/**
+ * Returns at most `maxMoves` transfers. `load` is this server's, and includes the weights of
+ * `movable`.
+ */
 export function planLeaderMoves<T extends MovableLeadership>(
   load: number,
   movable: readonly T[],
@@ -48,7 +55,10 @@ export function planLeaderMoves<T extends MovableLeadership>(
   return moves;
 }
 
-/** Chooses the least loaded server that can take a stream, and the heaviest stream that does not overshoot. */
+/**
+ * Chooses the least loaded server that can take a stream, and the heaviest stream that does not
+ * overshoot.
+ */
 function nextMove<T extends MovableLeadership>(
   own: number,
   heaviestFirst: ReadonlySet<T>,

@@ -1,5 +1,5 @@
-// Implements the stream catalog of a standalone server: every stream is on this server, and its account's files are the only
-// record of it.
+// Implements the stream catalog of a standalone server: every stream is on this server, and its
+// account's files are the only record of it.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";

@@ -1,6 +1,7 @@
-// Implements the stream catalog of a cluster, which is kept in the meta group's log. The meta leader validates a change against
-// the applied state and its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to
-// reply with. Changes to one stream run serially.
+// Implements the stream catalog of a cluster, which is kept in the meta group's log. The meta
+// leader validates a change against the applied state and its own proposals in flight, proposes it,
+// and after the commit asks the stream's leader for the info to reply with. Changes to one stream
+// run serially.
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -57,12 +58,18 @@ import { namesWithSubject } from "./local-catalog.ts";
 import type { RequestRouting } from "./request-routing.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
-/** A change that waits for a stream without a quorum delays the next change to that stream for this long. */
+/**
+ * A change that waits for a stream without a quorum delays the next change to that stream for this
+ * long.
+ */
 const maxBlockedChangeMillis = 2000;
 /** How long a create waits for servers that are connected and about to join the meta group. */
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
-/** How long consumers cannot be created while an update with new consumer limits is on its way, plus four round trips. */
+/**
+ * How long consumers cannot be created while an update with new consumer limits is on its way, plus
+ * four round trips.
+ */
 const consumerBlockMillis = 1000;
 
 export interface MetaCatalogDeps extends ControlDeps {
@@ -84,7 +91,10 @@ type Form = "create" | "update";
 
 /** How long a wait lasts on a server that is not the meta leader. */
 const followerWaitMillis = 4000;
-/** A follower that hangs delays a reply by at most `appliedCheckMillis * maxAppliedChecks` and a round trip. */
+/**
+ * A follower that hangs delays a reply by at most `appliedCheckMillis * maxAppliedChecks` and a
+ * round trip.
+ */
 const appliedCheckMillis = 2;
 const maxAppliedChecks = 250;
 
@@ -101,7 +111,10 @@ export class MetaCatalog implements StreamCatalog {
   readonly #deps: MetaCatalogDeps;
   readonly #queue: KeyedQueue = new KeyedQueue();
   readonly #waits: MetaWaits;
-  /** Streams led here whose consumers were checked against new limits, with the configuration that they had then. */
+  /**
+   * Streams led here whose consumers were checked against new limits, with the configuration that
+   * they had then.
+   */
   readonly #checked: WeakMap<ApiStream, { config: StreamConfig; untilMillis: number }> =
     new WeakMap();
 
@@ -311,7 +324,10 @@ export class MetaCatalog implements StreamCatalog {
       : validateUpdate(scope, known.config, config, isPedantic, leaderError);
   }
 
-  /** The account's streams, including those that are proposed or being restored. Null if it has no JetStream. */
+  /**
+   * The account's streams, including those that are proposed or being restored. Null if it has no
+   * JetStream.
+   */
   #scopeOf(name: string): ValidationScope | null {
     const { account, placement, restores, streamsOf } = this.#deps;
     const assets = account(name);
@@ -481,8 +497,8 @@ function changeResultOf(result: DispatchResult): ChangeResult<string> {
 }
 
 /**
- * Waits for things to happen in the meta group: for a proposal to be committed or discarded, and for the applied state to meet a
- * condition. Every wait ends.
+ * Waits for things to happen in the meta group: for a proposal to be committed or discarded, and
+ * for the applied state to meet a condition. Every wait ends.
  */
 class MetaWaits {
   readonly #meta: MetaGroup;

@@ -1,5 +1,6 @@
-// Lets every server of a cluster know the remote bytes of the tiered streams that it has no replica of. Leaders report them by
-// stream, so a stream counts once after a change of leader, and not at all after its deletion.
+// Lets every server of a cluster know the remote bytes of the tiered streams that it has no replica
+// of. Leaders report them by stream, so a stream counts once after a change of leader, and not at
+// all after its deletion.
 
 import { Fields, isJsonObject } from "../../formats/json-fields.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
@@ -35,7 +36,10 @@ export class RemoteReports {
     }
   }
 
-  /** Updates the totals, and returns the reports to publish: those that have changed, or all of this server's if `isWhole`. */
+  /**
+   * Updates the totals, and returns the reports to publish: those that have changed, or all of this
+   * server's if `isWhole`.
+   */
   exchange(isWhole: boolean): readonly RemoteReport[] {
     const due: RemoteReport[] = [];
     const elsewhere = this.#latest.size === 0 ? noSums : this.#sumElsewhere();
@@ -60,7 +64,9 @@ export class RemoteReports {
     return due;
   }
 
-  /** Sums the streams without a local replica by account, and forgets those that no longer exist. */
+  /**
+   * Sums the streams without a local replica by account, and forgets those that no longer exist.
+   */
   #sumElsewhere(): ReadonlyMap<string, number> {
     const sums = new Map<string, number>();
     for (const [key, { account, stream, bytes }] of this.#latest) {

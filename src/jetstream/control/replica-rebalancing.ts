@@ -1,5 +1,6 @@
-// Plans and starts the moves that give every server of a cluster its share of the stream replicas, for example after a server was
-// added. It runs on the meta leader. `midge rebalance` requests the plan and then starts its moves a few at a time.
+// Plans and starts the moves that give every server of a cluster its share of the stream replicas,
+// for example after a server was added. It runs on the meta leader. `midge rebalance` requests the
+// plan and then starts its moves a few at a time.
 
 import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import type { Rebalancing, ReplicaMove } from "../api/cluster-admin.ts";
@@ -10,7 +11,10 @@ import type { DecodedStream } from "./cluster-streams.ts";
 import type { ClusterUsage } from "./cluster-usage.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
-/** Keeps the reply below the default `max_payload`. The command requests another plan when it has carried out a full one. */
+/**
+ * Keeps the reply below the default `max_payload`. The command requests another plan when it has
+ * carried out a full one.
+ */
 const maxPlannedMoves = 1000;
 /** A move must leave this share of the destination's storage limit unused. */
 const minFreeShare = 0.1;
@@ -26,7 +30,10 @@ export class ReplicaRebalancing implements Rebalancing {
     this.#usage = usage;
   }
 
-  /** Replicated and unreplicated streams are counted separately. A plan moves at most one replica of each stream. */
+  /**
+   * Replicated and unreplicated streams are counted separately. A plan moves at most one replica of
+   * each stream.
+   */
   plan(): readonly ReplicaMove[] {
     const loads = new ServerLoads(this.#deps.meta.state?.loads);
     const moves: ReplicaMove[] = [];

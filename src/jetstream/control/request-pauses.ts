@@ -1,5 +1,6 @@
-// Pauses the API requests of a stream that is about to stop on this server, and waits for those that are running. A request that the stop
-// interrupted would have an unknown outcome. The owners of paused requests offer them again (cluster-dispatch.ts).
+// Pauses the API requests of a stream that is about to stop on this server, and waits for those
+// that are running. A request that the stop interrupted would have an unknown outcome. The owners
+// of paused requests offer them again (cluster-dispatch.ts).
 
 import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
@@ -65,7 +66,10 @@ export class RequestPauses {
     return !this.#running.has(key) || this.#pauses.get(key)?.onDrained === null;
   }
 
-  /** Replaces an earlier pause, and lasts while `isWanted`. Calls `onDrained`, at once if possible, unless the pause ends first. */
+  /**
+   * Replaces an earlier pause, and lasts while `isWanted`. Calls `onDrained`, at once if possible,
+   * unless the pause ends first.
+   */
   pause(stream: StreamLocation, isWanted: () => boolean, onDrained: () => void): void {
     const key = keyOf(stream);
     const pause = { isWanted, onDrained, sinceMillis: this.#clock.monotonicMillis() };

@@ -1,5 +1,6 @@
-// Decides which server should execute a request, from what this server knows now: the stream's leader for requests about one
-// stream, and the meta leader for all others. The knowledge may be stale; the chosen server checks again and may decline.
+// Decides which server should execute a request, from what this server knows now: the stream's
+// leader for requests about one stream, and the meta leader for all others. The knowledge may be
+// stale; the chosen server checks again and may decline.
 
 import { haltReason } from "../../base/input-guard.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -12,12 +13,17 @@ import type { ControlDeps } from "./cluster-deps.ts";
 export type Destination =
   /** `epoch` identifies the leadership under which the request runs. */
   | { readonly kind: "here"; readonly epoch: string }
-  /** The likeliest server is first. `isProbe`: there is no reason to believe that any of them leads. */
+  /**
+   * The likeliest server is first. `isProbe`: there is no reason to believe that any of them leads.
+   */
   | { readonly kind: "peers"; readonly peers: readonly PeerId[]; readonly isProbe: boolean }
   | { readonly kind: "wait" | "unavailable" | "offline" };
 
 export interface RequestRoutingDeps extends ControlDeps {
-  /** Whether the stream's replica here is being opened, promoted or demoted, or is starting its consumers. */
+  /**
+   * Whether the stream's replica here is being opened, promoted or demoted, or is starting its
+   * consumers.
+   */
   readonly isInTransition: (account: string, stream: string) => boolean;
 }
 
@@ -30,7 +36,10 @@ export class RequestRouting {
     this.#deps = deps;
   }
 
-  /** A leader that was frozen may have a successor. The outcome of a change that it began now would be unknown. */
+  /**
+   * A leader that was frozen may have a successor. The outcome of a change that it began now would
+   * be unknown.
+   */
   mustCatchUp(request: RoutedRequest): boolean {
     return !request.isReadOnly && this.#deps.replicator.process.hasJustResumed;
   }
@@ -65,7 +74,8 @@ export class RequestRouting {
     if (placed !== undefined && meta.isDeletionPending(placed.stream.group)) {
       return this.#leaderOf(meta.group, isLate);
     }
-    // A server that has not joined its cluster yet still serves the streams that it had when it was standalone.
+    // A server that has not joined its cluster yet still serves the streams that it had when it was
+    // standalone.
     if ((isOfStream || meta.group === null) && isLocalUnreplicated(account, stream)) {
       return { kind: "here", epoch: "" };
     }
@@ -79,8 +89,8 @@ export class RequestRouting {
     if (destination.kind !== "wait" || this.#followsMeta) {
       return destination;
     }
-    // This server is still joining, or its journal has failed. Others may know the leader, or have the stream from
-    // before the cluster was formed.
+    // This server is still joining, or its journal has failed. Others may know the leader, or have
+    // the stream from before the cluster was formed.
     return {
       kind: "peers",
       peers: linked().filter((peer) => this.isReachable(peer)),
@@ -89,8 +99,8 @@ export class RequestRouting {
   }
 
   /**
-   * The other replicas' servers, if the stream has no leader although its local replica works and a quorum of its servers is up. Those
-   * replicas may be halted, and only they know the reason.
+   * The other replicas' servers, if the stream has no leader although its local replica works and a
+   * quorum of its servers is up. Those replicas may be halted, and only they know the reason.
    */
   suspectsOf({ account, stream }: RoutedRequest): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
@@ -161,7 +171,8 @@ export class RequestRouting {
 
   #leaderOf(group: ReplicaGroup | null, isLate: boolean): Destination {
     if (group?.isServed && group.leader === group.id) {
-      // What is proposed during a leadership transfer may be lost, so the request waits for the next leader.
+      // What is proposed during a leadership transfer may be lost, so the request waits for the
+      // next leader.
       const isTransferring = group.refusal === "transferring";
       return isTransferring
         ? { kind: "wait" }

@@ -1,4 +1,5 @@
-// Creates, updates and moves streams on the meta leader: it chooses the servers and proposes the assignments to the meta group.
+// Creates, updates and moves streams on the meta leader: it chooses the servers and proposes the
+// assignments to the meta group.
 
 import { newToken } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -27,15 +28,24 @@ export interface Relocation {
   readonly excluded: readonly PeerId[];
   /** Tags required in addition to the configured ones, for this relocation only. */
   readonly tags?: readonly string[];
-  /** The loads to assume instead of the current ones. The choice is then made without randomness, so that a plan is repeatable. */
+  /**
+   * The loads to assume instead of the current ones. The choice is then made without randomness, so
+   * that a plan is repeatable.
+   */
   readonly loads?: ServerLoads;
-  /** The fewest replicas to accept if there are not enough servers. Defaults to the configured number. */
+  /**
+   * The fewest replicas to accept if there are not enough servers. Defaults to the configured
+   * number.
+   */
   readonly min?: number;
   /** For a new stream: a minority of its replicas may be on servers that are offline. */
   readonly acceptsOffline?: boolean;
 }
 
-/** Candidate clusters for a new stream whose placement names none, the nearest to the requester first. */
+/**
+ * Candidate clusters for a new stream whose placement names none, the nearest to the requester
+ * first.
+ */
 export type NearClusters = readonly string[];
 
 /** A new or changed stream that this server has proposed as meta leader. */
@@ -87,8 +97,9 @@ export class StreamPlacement {
   }
 
   /**
-   * Proposes a new stream with a validated configuration. Null means that it will be created, unless this server loses the meta
-   * leadership. While servers are still joining (`isGathering`), only the nearest cluster is considered.
+   * Proposes a new stream with a validated configuration. Null means that it will be created,
+   * unless this server loses the meta leadership. While servers are still joining (`isGathering`),
+   * only the nearest cluster is considered.
    */
   place(
     account: string,
@@ -116,7 +127,10 @@ export class StreamPlacement {
     return this.#propose(stream, config, initialMembers.value);
   }
 
-  /** Like `place`, for updating an existing stream. A new replica count or placement adds or removes replicas. */
+  /**
+   * Like `place`, for updating an existing stream. A new replica count or placement adds or removes
+   * replicas.
+   */
   change(known: DecodedStream, config: StreamConfig): ApiError | null {
     const staying = this.#fitting(known, config);
     if (!this.#hasCapacity(known, config, staying.slice(0, config.replicas))) {
@@ -174,7 +188,10 @@ export class StreamPlacement {
     return apiErrors.clusterNoPeers(refusal);
   }
 
-  /** Adds replicas to a stream that has too few. An imported stream returns to its former servers, or else to servers with space for it. */
+  /**
+   * Adds replicas to a stream that has too few. An imported stream returns to its former servers,
+   * or else to servers with space for it.
+   */
   replenish(known: DecodedStream): void {
     const { meta, formerPlacement } = this.#deps;
     const { stream, replicas, avoided } = known.placed;
@@ -206,7 +223,10 @@ export class StreamPlacement {
     }
   }
 
-  /** Adds the former servers of an imported stream. It was in two clusters if nats-server was moving it, and then stays in one. */
+  /**
+   * Adds the former servers of an imported stream. It was in two clusters if nats-server was moving
+   * it, and then stays in one.
+   */
   #withFormer(staying: readonly PeerId[], former: FormerPlacement | undefined): readonly PeerId[] {
     const { state } = this.#deps.meta;
     if (former === undefined || state === null) {
@@ -221,13 +241,19 @@ export class StreamPlacement {
     return [...new Set([...staying, ...near.map(({ peer }) => peer)])];
   }
 
-  /** Returns the replicas that `relocate` would assign, without proposing them; null if it would fail. */
+  /**
+   * Returns the replicas that `relocate` would assign, without proposing them; null if it would
+   * fail.
+   */
   preview({ placed, config }: DecodedStream, request: Relocation): readonly ReplicaId[] | null {
     const chosen = this.#choose(placed.stream.group, config, request, [this.#clusterOf(placed)]);
     return chosen.ok ? chosen.value : null;
   }
 
-  /** The stream's current servers that satisfy the new placement: the leader first, then reachable servers, then the rest. */
+  /**
+   * The stream's current servers that satisfy the new placement: the leader first, then reachable
+   * servers, then the rest.
+   */
   #fitting({ placed }: DecodedStream, config: StreamConfig): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
     const leader = replicator.group(placed.stream.group)?.leader;
@@ -244,7 +270,10 @@ export class StreamPlacement {
     return [...servers].some((server) => server.cluster === cluster);
   }
 
-  /** Keeps only clusters with JetStream servers. The requester may be in a cluster without any, or on a leaf node. */
+  /**
+   * Keeps only clusters with JetStream servers. The requester may be in a cluster without any, or
+   * on a leaf node.
+   */
   #clustersNear(near: NearClusters): NearClusters {
     const known = near.filter((cluster) => this.#hasServers(cluster));
     return known.length > 0 ? known : [this.#deps.clusterName()];
@@ -301,7 +330,10 @@ export class StreamPlacement {
   }
 }
 
-/** A server that has lost its disk is listed twice for a while, and its former identity never returns. */
+/**
+ * A server that has lost its disk is listed twice for a while, and its former identity never
+ * returns.
+ */
 function withUniqueNames({ servers }: MetaState): readonly PeerId[] {
   const byName = Map.groupBy(servers.values(), ({ name }) => name);
   return [...byName.values()]
@@ -334,7 +366,10 @@ function availableOn(server: MetaServer, loads: ServerLoads, isInMemory: boolean
     : server.fileBytes - reservedFileBytes;
 }
 
-/** Whether the server satisfies the stream's placement. An unknown server is down, and keeps its replica. */
+/**
+ * Whether the server satisfies the stream's placement. An unknown server is down, and keeps its
+ * replica.
+ */
 function mayKeep(server: MetaServer | undefined, { placement }: StreamConfig): boolean {
   if (server === undefined || placement === null) {
     return true;

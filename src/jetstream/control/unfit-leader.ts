@@ -1,5 +1,6 @@
-// Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that of the meta group. A stream is handed
-// over as in any planned change. If a stalled disk keeps that from finishing, the leader resigns, which clients see as a crash.
+// Gives up the leaderships of a server while it is unfit (replication/fitness.ts), including that
+// of the meta group. A stream is handed over as in any planned change. If a stalled disk keeps that
+// from finishing, the leader resigns, which clients see as a crash.
 
 import { backoffMillis } from "../../base/backoff.ts";
 import { Timer } from "../../base/timer.ts";
@@ -13,9 +14,15 @@ import type { Replicator } from "../../replication/replicator.ts";
 const busyPassMillis = 50;
 const idlePassMillis = 500;
 const maxHandoversPerPass = 64;
-/** A leader resigns once committed entries have waited this long for its stalled disk during a handover. */
+/**
+ * A leader resigns once committed entries have waited this long for its stalled disk during a
+ * handover.
+ */
 const maxBlockedMillis = 500;
-/** A handover that has failed, or whose leadership has come back, is repeated after this long. The time doubles unless the disk is stalled. */
+/**
+ * A handover that has failed, or whose leadership has come back, is repeated after this long. The
+ * time doubles unless the disk is stalled.
+ */
 const minRetryMillis = 2500;
 const maxRetryMillis = 300_000;
 
@@ -110,7 +117,10 @@ function setBypass(group: ReplicaGroup, bypassesDisk: boolean): void {
   }
 }
 
-/** The voter that would be a better leader. Leaving a bad disk helps only if better ones form a quorum. */
+/**
+ * The voter that would be a better leader. Leaving a bad disk helps only if better ones form a
+ * quorum.
+ */
 function successorOf(group: ReplicaGroup): ReplicaId | null {
   const { paths, members, followers } = group;
   const own = paths.handicapOf(group.id);

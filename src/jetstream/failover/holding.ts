@@ -1,5 +1,6 @@
-// The part of failover that each server has once, and the place to begin reading (docs/internals/holding.md). It connects the server's two
-// roles: the leader of some streams (hold/led-streams.ts), and the entry server for its clients' messages (hold/known-stream.ts).
+// The part of failover that each server has once, and the place to begin reading
+// (docs/internals/holding.md). It connects the server's two roles: the leader of some streams
+// (hold/led-streams.ts), and the entry server for its clients' messages (hold/known-stream.ts).
 
 import type { Account } from "../../accounts/account.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -39,7 +40,10 @@ export interface LocalStream extends ConfiguredStream {
     readonly isListening: boolean;
     /** Called when the stream starts or stops listening, and when its configuration changes. */
     onChanged: (() => void) | null;
-    /** Whether the messages from a connection are dropped, because they were meant for a former leader. */
+    /**
+     * Whether the messages from a connection are dropped, because they were meant for a former
+     * leader.
+     */
     isStale: ReturnType<HoldingDeps["pingRoutes"]> | null;
   };
 }
@@ -93,7 +97,9 @@ export class Holding implements Disposable {
     return this.#deps.holds.bytes;
   }
 
-  /** Whether a stream of any server replies to publishes on this subject. It searches all streams. */
+  /**
+   * Whether a stream of any server replies to publishes on this subject. It searches all streams.
+   */
   acknowledges(account: string, subject: string): boolean {
     const wanted = { account, subjects: [subject] };
     return this.known.values().some(({ stream }) => stream.acknowledges && overlap(stream, wanted));
@@ -113,8 +119,8 @@ export class Holding implements Disposable {
   // --- for the streams of this server
 
   /**
-   * Notifies the entry servers whenever the stream starts or stops serving here. `beforeServing` runs before they release their messages.
-   * `failover` is null for a stream without a Raft group.
+   * Notifies the entry servers whenever the stream starts or stops serving here. `beforeServing`
+   * runs before they release their messages. `failover` is null for a stream without a Raft group.
    */
   attach(stream: LocalStream, failover: ReplicaFailover | null, beforeServing: () => void): void {
     const { ingest, publishing } = stream;
@@ -147,7 +153,10 @@ export class Holding implements Disposable {
     }
   }
 
-  /** Has the entry servers hold. Calls `onDone` when the stream has received its last message, and never if it stops or resumes first. */
+  /**
+   * Has the entry servers hold. Calls `onDone` when the stream has received its last message, and
+   * never if it stops or resumes first.
+   */
   handOver(stream: StreamName, onDone: (outcome: HoldOutcome) => void): void {
     this.#led.handOver(stream, onDone);
   }
@@ -157,12 +166,18 @@ export class Holding implements Disposable {
     this.#led.resume(stream);
   }
 
-  /** Whether no client would notice a handover of one of the account's streams, even without the help of a hub. */
+  /**
+   * Whether no client would notice a handover of one of the account's streams, even without the
+   * help of a hub.
+   */
   hidesHandovers(account: string): boolean {
     return this.#deps.isSupported() && !this.#deps.clientOf(account)?.isFedByHub;
   }
 
-  /** Whether the stream's last leader is still linked, and has not handed it over. All servers notice one whose links have closed. */
+  /**
+   * Whether the stream's last leader is still linked, and has not handed it over. All servers
+   * notice one whose links have closed.
+   */
   #hasSilentLeader(stream: StreamName): boolean {
     const known = this.known.get(idOf(stream));
     if (known === undefined || known.state === "handover") {
@@ -174,8 +189,9 @@ export class Holding implements Disposable {
   }
 
   /**
-   * Has the entry servers hold, so that no publish overtakes those that they will repeat. After "suspect", it calls back only if none of
-   * them would lose a publish in an election. A hub cannot tell that.
+   * Has the entry servers hold, so that no publish overtakes those that they will repeat. After
+   * "suspect", it calls back only if none of them would lose a publish in an election. A hub cannot
+   * tell that.
    */
   replace(kind: "suspect" | "takeover", stream: StreamName, onHeld: () => void): void {
     const { notices, rounds, hubLinksOf, maxRoundTripMillis } = this.#deps;
@@ -201,7 +217,10 @@ export class Holding implements Disposable {
     }
   }
 
-  /** With `isReelected`, no other server can have stored what this one has received since it stepped down. */
+  /**
+   * With `isReelected`, no other server can have stored what this one has received since it stepped
+   * down.
+   */
   #onServing(stream: HeldStream, isReelected: boolean): void {
     const strays = this.#deps.holds.get("mesh", idOf(stream))?.takeStrays() ?? [];
     if (isReelected && strays.length > 0) {
@@ -216,8 +235,8 @@ export class Holding implements Disposable {
   }
 
   /**
-   * Holds the messages of all servers for a stream that is about to stop and to start again on this server. Disposing of the result
-   * before it serves again refuses them.
+   * Holds the messages of all servers for a stream that is about to stop and to start again on this
+   * server. Disposing of the result before it serves again refuses them.
    */
   reopen(local: ConfiguredStream): Disposable {
     const stream = heldStreamOf(local);
@@ -257,7 +276,10 @@ export class Holding implements Disposable {
     }
   }
 
-  /** Call this when one of the routes to the server closes, before any further input is read, and when the server falls silent. */
+  /**
+   * Call this when one of the routes to the server closes, before any further input is read, and
+   * when the server falls silent.
+   */
   onServerLost(server: string, cause: FailureCause, scope: Scope = "mesh"): void {
     this.#deps.rounds.onLost(server);
     if (scope === "mesh" && !this.#resources.disposed) {
@@ -300,7 +322,10 @@ export class Holding implements Disposable {
     }
   }
 
-  /** The link to a hub begins to move to another server, or has arrived there. `streams` are the account's streams on this server. */
+  /**
+   * The link to a hub begins to move to another server, or has arrived there. `streams` are the
+   * account's streams on this server.
+   */
   onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly LocalStream[]): void {
     const serving = streams.filter(({ ingest }) => ingest.isListening);
     this.#led.onLinkMove(link, hasArrived, serving.map(heldStreamOf));
@@ -311,7 +336,10 @@ export class Holding implements Disposable {
     return this.#leaves.mayClose(link);
   }
 
-  /** Repeats the unanswered direct gets that the failed link in this slot has carried since it was opened. */
+  /**
+   * Repeats the unanswered direct gets that the failed link in this slot has carried since it was
+   * opened.
+   */
   repeatGets(account: string, slot: number, openedMillis: number): void {
     this.#lostGets.linkLost(account, slot, openedMillis);
   }

@@ -1,15 +1,22 @@
-// Pauses a stream's leader after its process was frozen, because it may have been replaced meanwhile. Until a quorum confirms the
-// leadership, its consumers wait, since a successor may have answered their pull requests. Its rejections of publishes wait too.
+// Pauses a stream's leader after its process was frozen, because it may have been replaced
+// meanwhile. Until a quorum confirms the leadership, its consumers wait, since a successor may have
+// answered their pull requests. Its rejections of publishes wait too.
 
 import { FreezeDetector, missedReplacement } from "../../base/freeze-detector.ts";
 import type { Lease } from "../../replication/lease.ts";
 import { unconfirmedLeaderSeconds } from "./timing.ts";
 
-/** The rejected publishes of one stream whose errors wait for a quorum after the leader was frozen. Further ones get no response. */
+/**
+ * The rejected publishes of one stream whose errors wait for a quorum after the leader was frozen.
+ * Further ones get no response.
+ */
 const maxWaitingRejections = 65_536;
 const never: number = Number.POSITIVE_INFINITY;
 
-/** A leader is "unconfirmed" after a freeze, and "confirming" once it has work to do and has asked the quorum. */
+/**
+ * A leader is "unconfirmed" after a freeze, and "confirming" once it has work to do and has asked
+ * the quorum.
+ */
 type State = "confirmed" | "unconfirmed" | "confirming";
 
 export class LeaderPause {
@@ -27,7 +34,10 @@ export class LeaderPause {
     this.#freezes = new FreezeDetector(missedReplacement, lease.nowMillis);
   }
 
-  /** When the freeze began, or infinity for a confirmed leader. The first call after a freeze asks the quorum, so an idle stream sends nothing. */
+  /**
+   * When the freeze began, or infinity for a confirmed leader. The first call after a freeze asks
+   * the quorum, so an idle stream sends nothing.
+   */
   since(): number {
     const now = this.#lease.nowMillis;
     this.#pauseIfFrozen(now);

@@ -1,5 +1,6 @@
-// The part of failover that runs in a leader's publish path. It records a receipt for each stored publish, and uses the receipts of a
-// failed leader to decide whether a repeated publish is stored already (docs/internals/repeated-publishes.md).
+// The part of failover that runs in a leader's publish path. It records a receipt for each stored
+// publish, and uses the receipts of a failed leader to decide whether a repeated publish is stored
+// already (docs/internals/repeated-publishes.md).
 
 import type { ReplyRows } from "../../base/answers.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -20,7 +21,10 @@ export type { Receipts } from "./publishes/receipts.ts";
 /** The result of `resolveRepeated` for a publish that may be stored now. */
 const notStored = 0;
 
-/** Notes in the draft where a run has entered the cluster, and reports a run that its entry server could not repeat. */
+/**
+ * Notes in the draft where a run has entered the cluster, and reports a run that its entry server
+ * could not repeat.
+ */
 export function identifySender(
   receipts: Receipts,
   client: Pick<AccountClient, "sourceOf" | "routePeerOf" | "serverId">,
@@ -37,7 +41,10 @@ export function identifySender(
   }
 }
 
-/** Call this when a run has its sequences. `rows` has the reply subjects from `firstRow` on; a run of one can do without. */
+/**
+ * Call this when a run has its sequences. `rows` has the reply subjects from `firstRow` on; a run
+ * of one can do without.
+ */
 export function recordReceipts(
   receipts: Receipts,
   draft: MessageDraft,
@@ -56,9 +63,10 @@ export function recordReceipts(
 }
 
 /**
- * Removes the header of a repeated publish. Returns the sequence at which the publish is stored, or 0 if it may be stored now. It is
- * "unsafe" if the receipts do not tell, if the matching one may belong to another publish, or if a later publish has overtaken it. It is
- * "dropped" if the response is up to another server.
+ * Removes the header of a repeated publish. Returns the sequence at which the publish is stored, or
+ * 0 if it may be stored now. It is "unsafe" if the receipts do not tell, if the matching one may
+ * belong to another publish, or if a later publish has overtaken it. It is "dropped" if the
+ * response is up to another server.
  */
 export function resolveRepeated(
   draft: MessageDraft,
@@ -79,7 +87,8 @@ export function resolveRepeated(
   const { predecessor } = receipts;
   const isMissing =
     header.term === predecessor.term && header.lowestSequence > predecessor.lastSequence;
-  // The former leader acknowledges a stored one. Two PubAcks on a shared reply subject would count for two publishes.
+  // The former leader acknowledges a stored one. Two PubAcks on a shared reply subject would count
+  // for two publishes.
   return isMissing ? notStored : "dropped";
 }
 
@@ -98,7 +107,8 @@ function resolveByReceipt(
     const isOvertaken = receipts.find(header.lastReceipt, lowest) !== notStored;
     return isOvertaken ? "unsafe" : notStored;
   }
-  // Another sender does not prove that it is another publish, because a gateway may have taken the original to another server.
+  // Another sender does not prove that it is another publish, because a gateway may have taken the
+  // original to another server.
   const hasSameSender =
     draft.sender !== unknownSender && receipts.senderAt(sequence) === draft.sender;
   return hasSameSender && sequence > header.uniqueAfter ? sequence : "unsafe";

@@ -1,5 +1,6 @@
-// The part of failover that each replica of a stream owns (docs/internals/repeated-publishes.md). As a follower it collects receipts and
-// decides how long to wait for a silent leader. As a new leader it has the entry servers hold, and as a former one it sends late replies.
+// The part of failover that each replica of a stream owns (docs/internals/repeated-publishes.md).
+// As a follower it collects receipts and decides how long to wait for a silent leader. As a new
+// leader it has the entry servers hold, and as a former one it sends late replies.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
@@ -18,7 +19,10 @@ import { uncommittedPublishes } from "./publishes/uncommitted-publishes.ts";
 export interface EntryServers {
   /** Calls back only if all of them could repeat what they have sent to the silent leader. */
   suspectLeader(onAgreed: () => void): void;
-  /** Calls back when they hold, or at the time limit. With `wasReplaced`, this replica has served before another leader. */
+  /**
+   * Calls back when they hold, or at the time limit. With `wasReplaced`, this replica has served
+   * before another leader.
+   */
   takeOver(wasReplaced: boolean, onHeld: () => void): void;
 }
 
@@ -32,9 +36,14 @@ export class ReplicaFailover {
   readonly receipts: Receipts;
   /** Set by `Holding.attach`. */
   entryServers: EntryServers = noEntryServers;
-  /** Whether the log shows that no other server has led the stream since this one last served it. */
+  /**
+   * Whether the log shows that no other server has led the stream since this one last served it.
+   */
   isReelected = false;
-  /** The publishes of this server's clients that the successor may lack. Set only while `stepDown` stops the stream. */
+  /**
+   * The publishes of this server's clients that the successor may lack. Set only while `stepDown`
+   * stops the stream.
+   */
   uncommitted: Iterable<UncommittedPublish> | null = null;
   readonly #replica: Replica;
   readonly #lateReplies: LateReplies = new LateReplies();
@@ -104,11 +113,15 @@ export class ReplicaFailover {
     }
   }
 
-  /** Keeps the uncommitted work of the leadership in `term`. `Holding` takes its publishes when it sees the stream stop. */
+  /**
+   * Keeps the uncommitted work of the leadership in `term`. `Holding` takes its publishes when it
+   * sees the stream stop.
+   */
   stepDown(term: number, abandoned: AbandonedWork, stopStream: () => void): void {
     const { stream, group } = this.#replica;
     this.#lateReplies.keep(term, abandoned);
-    // After a later term has begun, this server may have routed its last publishes to the successor too.
+    // After a later term has begun, this server may have routed its last publishes to the successor
+    // too.
     const currentTerm = group?.term === term ? term : null;
     this.uncommitted = uncommittedPublishes(stream, this.receipts, abandoned, currentTerm);
     stopStream();

@@ -1,5 +1,6 @@
-// Defines every timing of JetStream's failover, and asserts the order that they must have. A value that depends on another is computed
-// from it, and an independent one is a plain number. docs/internals/timeouts.md explains how to change one.
+// Defines every timing of JetStream's failover, and asserts the order that they must have. A value
+// that depends on another is computed from it, and an independent one is a plain number.
+// docs/internals/timeouts.md explains how to change one.
 
 import { assert } from "../../base/assert.ts";
 import { electionFreezeMillis, leaderFreezeMillis } from "../../base/freeze-detector.ts";
@@ -8,15 +9,27 @@ import { electionGraceMillis, silentPeerMillis } from "../../replication/peer-ti
 
 // --- base values, in addition to the imported ones
 
-/** The default request timeout of most clients. This is a fact about them: a later response is of no use. */
+/**
+ * The default request timeout of most clients. This is a fact about them: a later response is of no
+ * use.
+ */
 const clientTimeoutMillis = 5000;
-/** How long a publish, pull request, read or API request waits for a stream without a leader, before it is refused. */
+/**
+ * How long a publish, pull request, read or API request waits for a stream without a leader, before
+ * it is refused.
+ */
 export const maxHoldMillis = 4000;
-/** The time from a leader's last frame until a nearby successor serves, at the latest: the grace, an election and a takeover. */
+/**
+ * The time from a leader's last frame until a nearby successor serves, at the latest: the grace, an
+ * election and a takeover.
+ */
 export const slowestFailoverMillis: number = electionGraceMillis + 700;
 /** The most that the distance between servers adds to the time limits of a failover. */
 export const maxTravelMillis = 3000;
-/** Two for the last requests and frames of the dead leader, three for the election, and three for the takeover. */
+/**
+ * Two for the last requests and frames of the dead leader, three for the election, and three for
+ * the takeover.
+ */
 const failoverRoundTrips = 8;
 
 /** The time that a failover takes longer because of the distance between the servers. */
@@ -28,40 +41,79 @@ export function failoverTravelMillis(roundTripMillis: number): number {
 
 /** A hold counts its time in ticks of this length. */
 export const holdTickMillis = 100;
-/** After `maxHoldMillis`, a publish still waits this long for a returning server. The Go client retries "no responders" for as long. */
+/**
+ * After `maxHoldMillis`, a publish still waits this long for a returning server. The Go client
+ * retries "no responders" for as long.
+ */
 export const maxLateHoldMillis = 500;
-/** Replaces `maxHoldMillis` while nothing has failed. The next leader may be slow to start, and a late message is better than a lost one. */
+/**
+ * Replaces `maxHoldMillis` while nothing has failed. The next leader may be slow to start, and a
+ * late message is better than a lost one.
+ */
 export const maxPlannedHoldMillis = 15_000;
-/** How long messages are held for a stream that is reopened to scale it, which may have to copy its messages first. */
+/**
+ * How long messages are held for a stream that is reopened to scale it, which may have to copy its
+ * messages first.
+ */
 export const maxReopenMillis = 30_000;
-/** A server that holds messages asks for the stream's leader at this interval, in case a notice was lost. */
+/**
+ * A server that holds messages asks for the stream's leader at this interval, in case a notice was
+ * lost.
+ */
 export const leaderQueryMillis = 500;
 /** The meta state of a server may lag behind the notice of a new stream by this much. */
 export const metaLagMillis = 1000;
-/** A server that cannot tell whether a stream still exists forgets it after this long without a leader. */
+/**
+ * A server that cannot tell whether a stream still exists forgets it after this long without a
+ * leader.
+ */
 export const maxLeaderlessMillis = 60_000;
-/** A leader checks at this interval whether a server that cannot hold messages has connected or left. */
+/**
+ * A leader checks at this interval whether a server that cannot hold messages has connected or
+ * left.
+ */
 export const holdSupportCheckMillis = 1000;
-/** A leader checks at this interval whether a new link to a hub has its subscription interest, which its notices must follow. */
+/**
+ * A leader checks at this interval whether a new link to a hub has its subscription interest, which
+ * its notices must follow.
+ */
 export const hubInterestPollMillis = 20;
 
 // --- a leader hands its stream over
 
-/** A leader that was just elected gets this long to start its stream, whose messages cannot be held for a handover before. */
+/**
+ * A leader that was just elected gets this long to start its stream, whose messages cannot be held
+ * for a handover before.
+ */
 export const maxLeaderStartMillis = 500;
 /** A stream that is handed over or scaled waits this long for its running API requests. */
 export const maxApiDrainMillis = 2000;
-/** New API requests are paused for this long at the start and at the end of `maxApiDrainMillis`. In between, they run. */
+/**
+ * New API requests are paused for this long at the start and at the end of `maxApiDrainMillis`. In
+ * between, they run.
+ */
 export const maxApiPauseMillis = 500;
 /** A handover checks at this interval whether the running API requests have finished. */
 export const apiDrainPollMillis = 4;
-/** A server waits this long and two round trips for others to confirm that they hold a stream's messages. */
+/**
+ * A server waits this long and two round trips for others to confirm that they hold a stream's
+ * messages.
+ */
 export const maxHoldConfirmMillis = 1000;
-/** Older servers do not hold. This is the time for publishes that they forwarded before the leader withdrew its subscription interest. */
+/**
+ * Older servers do not hold. This is the time for publishes that they forwarded before the leader
+ * withdrew its subscription interest.
+ */
 export const olderPeerDrainMillis = 60;
-/** A handover is abandoned if the stream still has work in progress after its messages were held for this long and eight round trips. */
+/**
+ * A handover is abandoned if the stream still has work in progress after its messages were held for
+ * this long and eight round trips.
+ */
 export const maxHandoverPrepareMillis = 2000;
-/** A handover checks at this interval whether all consumers have started, and their deferred deliveries are committed and sent. */
+/**
+ * A handover checks at this interval whether all consumers have started, and their deferred
+ * deliveries are committed and sent.
+ */
 export const unsentPollMillis = 5;
 /** A leadership transfer that has not completed after this long and four round trips has failed. */
 export const maxTransferMillis = 1500;
@@ -69,15 +121,30 @@ export const maxTransferMillis = 1500;
 export const handoverPollMillis = 10;
 /** The pause before an abandoned handover is attempted again. */
 export const handoverRetryMillis = 1000;
-/** If the leadership returns to a poorly placed server, that server keeps it this long, because the others may be no better placed. */
+/**
+ * If the leadership returns to a poorly placed server, that server keeps it this long, because the
+ * others may be no better placed.
+ */
 export const returnedLeadershipMillis = 30_000;
-/** A replica keeps the open batches that a departing leader has sent for this long, in case it becomes the successor. */
+/**
+ * A replica keeps the open batches that a departing leader has sent for this long, in case it
+ * becomes the successor.
+ */
 export const carriedBatchMillis = 10_000;
-/** After a handover, a former leader waits this long for the successor that takes its continued reply subjects. */
+/**
+ * After a handover, a former leader waits this long for the successor that takes its continued
+ * reply subjects.
+ */
 export const maxContinuedWaitMillis = 1000;
-/** A replica that is to be removed serves direct gets for this long and three round trips as a follower, until a new leader has subscribed. */
+/**
+ * A replica that is to be removed serves direct gets for this long and three round trips as a
+ * follower, until a new leader has subscribed.
+ */
 export const leavingReplicaMillis = 200;
-/** A removed replica that has withdrawn its subscription interest serves the gets that were on their way for this long. */
+/**
+ * A removed replica that has withdrawn its subscription interest serves the gets that were on their
+ * way for this long.
+ */
 export const lastGetsMillis = 100;
 
 // --- a server stops
@@ -88,113 +155,217 @@ export const maxStopHandoverMillis = 3000;
 export const maxStopHoldMillis: number = maxHoldMillis + maxLateHoldMillis;
 /** How long a stopping server waits for the API requests that it owns or executes. */
 export const maxStopApiMillis = 1000;
-/** A server that has announced its stop is offered no API requests for this long, unless its subscription interest ends earlier. */
+/**
+ * A server that has announced its stop is offered no API requests for this long, unless its
+ * subscription interest ends earlier.
+ */
 export const stoppedServerMillis = 1000;
 
 // --- a leader fails and is replaced
 
 /** The longest time that an entry server needs to detect a silent leader in its own cluster. */
 export const maxDetectionMillis = 3000;
-/** An entry server that has received input from the leader within this time objects to a follower that suspects the leader. */
+/**
+ * An entry server that has received input from the leader within this time objects to a follower
+ * that suspects the leader.
+ */
 export const recentlyHeardMillis = 500;
 /** A new leader waits this long and two round trips for the entry servers to hold. */
 export const minTakeoverMillis = 300;
-/** A new leader waits no longer than this for the entry servers to hold, however far away they are. */
+/**
+ * A new leader waits no longer than this for the entry servers to hold, however far away they are.
+ */
 export const maxTakeoverMillis = 500;
-/** A publish that cannot be repeated gives its stream an election grace for this long. Seconds without a new message do not count. */
+/**
+ * A publish that cannot be repeated gives its stream an election grace for this long. Seconds
+ * without a new message do not count.
+ */
 export const maxGraceSeconds = 600;
 /** A server that still leads this many seconds after a freeze needs no confirmation by a quorum. */
 export const unconfirmedLeaderSeconds = 4;
 
 // --- publishes, acknowledgements and direct gets are repeated
 
-/** After a failure, an entry server waits this long for responses that are on their way, and for the notice that the leader left in good order. */
+/**
+ * After a failure, an entry server waits this long for responses that are on their way, and for the
+ * notice that the leader left in good order.
+ */
 export const lateResponseMillis = 200;
 
-/** Messages are repeated from this long before the failure was detected, which is at the takeover at the latest. */
+/**
+ * Messages are repeated from this long before the failure was detected, which is at the takeover at
+ * the latest.
+ */
 export function repeatWindowMillis(roundTripMillis: number): number {
   return slowestFailoverMillis + failoverTravelMillis(roundTripMillis);
 }
 
 /** How long a replica keeps a receipt, by which it recognizes a repeated publish. */
 export const maxReceiptMillis = 10_000;
-/** The shortest time between two samples of a stream's last sequence, which translate the age of a publish into a sequence. */
+/**
+ * The shortest time between two samples of a stream's last sequence, which translate the age of a
+ * publish into a sequence.
+ */
 export const sequenceSampleMillis = 50;
-/** A failed leader's rejections of repeated publishes are dropped for this long, by when the successor has responded. */
+/**
+ * A failed leader's rejections of repeated publishes are dropped for this long, by when the
+ * successor has responded.
+ */
 export const mutedRejectionMillis = 10_000;
-/** A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server waits up to as long for a quorum. */
+/**
+ * A former leader keeps the replies for its uncommitted entries this long. A leader of nats-server
+ * waits up to as long for a quorum.
+ */
 export const maxLateReplyMillis = 20_000;
-/** Replaces `maxLateReplyMillis` in an object store, whose uploads then get an error at the same time as the held ones. */
+/**
+ * Replaces `maxLateReplyMillis` in an object store, whose uploads then get an error at the same
+ * time as the held ones.
+ */
 export const maxLateErrorMillis: number = maxHoldMillis;
-/** An acknowledgement is in a log entry after this long, so a lease from then on shows that it is committed. */
+/**
+ * An acknowledgement is in a log entry after this long, so a lease from then on shows that it is
+ * committed.
+ */
 export const ackLoggedMillis = 100;
-/** A former leader repeats the acknowledgements of this period. Older ones are committed or of no use. */
+/**
+ * A former leader repeats the acknowledgements of this period. Older ones are committed or of no
+ * use.
+ */
 export const recentAckMillis = 10_000;
-/** The age of a repeated acknowledgement leaves out its way to the leader, for which this much is allowed. */
+/**
+ * The age of a repeated acknowledgement leaves out its way to the leader, for which this much is
+ * allowed.
+ */
 export const ackTransitMillis = 500;
-/** For this long, a new leader accepts acknowledgements of deliveries that the failed leader did not replicate. */
+/**
+ * For this long, a new leader accepts acknowledgements of deliveries that the failed leader did not
+ * replicate.
+ */
 export const lostDeliveryMillis = 5000;
-/** After a server has failed, a batched direct get ends if it has had no response for this long and a round trip. */
+/**
+ * After a server has failed, a batched direct get ends if it has had no response for this long and
+ * a round trip.
+ */
 export const maxGetBatchPauseMillis = 500;
-/** On a slow link, responses queue up. Direct gets are repeated only once none of them has been answered for this long. */
+/**
+ * On a slow link, responses queue up. Direct gets are repeated only once none of them has been
+ * answered for this long.
+ */
 export const getsQuietMillis = 150;
 
 // --- pull requests move to the next leader
 
-/** After a burst, a busy leader sends its followers one report of its pull requests in this time. */
+/**
+ * After a burst, a busy leader sends its followers one report of its pull requests in this time.
+ */
 export const pullReportIntervalMillis = 5;
 /** The time in which a forwarded pull request reaches the leader, and the followers get a copy. */
 export const pullCopiedMillis = 1500;
-/** An entry server remembers a pull request for this long after it has ended, because the leader may have failed before that. */
+/**
+ * An entry server remembers a pull request for this long after it has ended, because the leader may
+ * have failed before that.
+ */
 export const pullMemoryMillis = 5000;
-/** A new leader waits this long, and two round trips, for the next part of another replica's copy of the pull requests. */
+/**
+ * A new leader waits this long, and two round trips, for the next part of another replica's copy of
+ * the pull requests.
+ */
 export const maxCopyPartMillis = 300;
 /** A new leader waits this long for all parts of the copies of the pull requests together. */
 export const maxCopyMillis = 2000;
-/** After a failure, entry servers get this long and two round trips to repeat acknowledgements and to resume their pull requests. */
+/**
+ * After a failure, entry servers get this long and two round trips to repeat acknowledgements and
+ * to resume their pull requests.
+ */
 export const minPullSettleMillis = 400;
-/** An entry server in another cluster needs this much longer to correct a copy. Its tally would lack the deliveries that are under way. */
+/**
+ * An entry server in another cluster needs this much longer to correct a copy. Its tally would lack
+ * the deliveries that are under way.
+ */
 export const farPullSettleMillis = 1000;
 /** The pull requests that one server resumes arrive within this time. */
 export const resumeBurstMillis = 20;
-/** A resumed pull request that takes longer than this to arrive, beyond the settling time, makes its tally seem younger than it is. */
+/**
+ * A resumed pull request that takes longer than this to arrive, beyond the settling time, makes its
+ * tally seem younger than it is.
+ */
 export const maxResumeDelayMillis = 1000;
-/** A new leader sends the status of an inherited pull request that expired up to this long ago. Its client has given up after that. */
+/**
+ * A new leader sends the status of an inherited pull request that expired up to this long ago. Its
+ * client has given up after that.
+ */
 export const maxLateStatusMillis = 5000;
-/** A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java clients stop reading after a second. */
+/**
+ * A `no_wait` pull request that has waited this long for a leader gets no messages. The Go and Java
+ * clients stop reading after a second.
+ */
 export const maxNoWaitMillis = 700;
-/** A pull request with less time left is not written to disk, because it expires before a crashed cluster is back. */
+/**
+ * A pull request with less time left is not written to disk, because it expires before a crashed
+ * cluster is back.
+ */
 export const minCheckpointedPullMillis = 5000;
-/** A replica forgets an announced consumer after this long without a new leader. Its client has replaced the consumer by then. */
+/**
+ * A replica forgets an announced consumer after this long without a new leader. Its client has
+ * replaced the consumer by then.
+ */
 export const maxAnnouncementSeconds = 30;
-/** After a failure, a consumer counts as active for this long. nats-server's later election gives its clients as much time to return. */
+/**
+ * After a failure, a consumer counts as active for this long. nats-server's later election gives
+ * its clients as much time to return.
+ */
 export const failoverActiveMillis = 9000;
 
 // --- pull requests wait for their client or for a leader
 
-/** After a server is lost, a pull request without a subscriber is parked this long for its client or leaf node to reconnect. */
+/**
+ * After a server is lost, a pull request without a subscriber is parked this long for its client or
+ * leaf node to reconnect.
+ */
 export const maxReconnectMillis = 15_000;
 /** A pull request whose subscriber did not receive a message is parked for at least this long. */
 export const minParkedMillis = 50;
 /** The first interval at which a consumer looks for the subscribers of its parked pull requests. */
 export const minParkedPollMillis = 20;
-/** The longest interval at which a consumer looks for the subscribers of its parked pull requests. */
+/**
+ * The longest interval at which a consumer looks for the subscribers of its parked pull requests.
+ */
 export const maxParkedPollMillis = 320;
 /** A busy consumer checks at this interval whether a server is disconnecting its clients. */
 export const standbyCheckMillis = 1;
-/** A consumer checks at this interval whether a pull request that came through a service import has lost its entry server. */
+/**
+ * A consumer checks at this interval whether a pull request that came through a service import has
+ * lost its entry server.
+ */
 export const importCheckMillis = 1000;
-/** How long a former leader waits for a successor to take its pull requests. No pull request is parked for longer either. */
+/**
+ * How long a former leader waits for a successor to take its pull requests. No pull request is
+ * parked for longer either.
+ */
 export const maxOrphanMillis = 600_000;
-/** The first interval at which a former leader looks for the successor that takes its pull requests. */
+/**
+ * The first interval at which a former leader looks for the successor that takes its pull requests.
+ */
 export const minOrphanPollMillis = 20;
-/** The longest interval at which a former leader looks for the successor that takes its pull requests. */
+/**
+ * The longest interval at which a former leader looks for the successor that takes its pull
+ * requests.
+ */
 export const maxOrphanPollMillis = 640;
-/** The time in which a server that was frozen restores its routes, and learns where the subscribers are. */
+/**
+ * The time in which a server that was frozen restores its routes, and learns where the subscribers
+ * are.
+ */
 export const interestRestoredMillis = 2000;
-/** Another server of a domain gets the pull requests of a silent one after this long. If that one returns, they are served twice. */
+/**
+ * Another server of a domain gets the pull requests of a silent one after this long. If that one
+ * returns, they are served twice.
+ */
 export const unconfirmedPullMillis = 4000;
-/** After an outage, a former leader's subscription interest is replaced within this time. It may drop pull requests until then. */
+/**
+ * After an outage, a former leader's subscription interest is replaced within this time. It may
+ * drop pull requests until then.
+ */
 export const staleInterestMillis = 2000;
 /** The interval at which a server reviews the pull requests that a link has not confirmed. */
 export const unconfirmedPullPollMillis = 50;
@@ -203,7 +374,10 @@ export const unconfirmedPullPollMillis = 50;
 
 /** A read that has waited this long for a read index is refused. */
 export const maxReadWaitMillis: number = maxHoldMillis;
-/** A read waits this much longer while a quorum responds, because a frozen leader may have an election grace. */
+/**
+ * A read waits this much longer while a quorum responds, because a frozen leader may have an
+ * election grace.
+ */
 export const maxExtraReadWaitMillis: number = Math.max(
   0,
   slowestFailoverMillis - maxReadWaitMillis,
@@ -212,15 +386,27 @@ export const maxExtraReadWaitMillis: number = Math.max(
 export const readRetryMillis = 100;
 /** How long an API request waits for a leader. */
 export const apiLeaderWaitMillis: number = maxHoldMillis;
-/** Replaces `apiLeaderWaitMillis` for a stream with a silent server: the time for an election grace and an election. */
+/**
+ * Replaces `apiLeaderWaitMillis` for a stream with a silent server: the time for an election grace
+ * and an election.
+ */
 export const apiElectionWaitMillis: number = electionGraceMillis + 500;
-/** An API request that cannot be repeated waits this long for a silent server. If that returns as a follower, it declines the request. */
+/**
+ * An API request that cannot be repeated waits this long for a silent server. If that returns as a
+ * follower, it declines the request.
+ */
 export const apiSilentWaitMillis = 2750;
-/** The time that a running API request has to finish after its server lost the leadership, plus four round trips for an election. */
+/**
+ * The time that a running API request has to finish after its server lost the leadership, plus four
+ * round trips for an election.
+ */
 export const apiFormerLeaderMillis = 500;
 /** An election among working replicas takes fewer Raft ticks than this. */
 export const slowElectionTicks = 30;
-/** After this many Raft ticks without a leader, and without a quorum to elect one, API requests fail without waiting. */
+/**
+ * After this many Raft ticks without a leader, and without a quorum to elect one, API requests fail
+ * without waiting.
+ */
 export const apiGiveUpTicks = 40;
 
 // --- the required order. The unit test adds the relations to values that this file cannot import.

@@ -1,12 +1,14 @@
-// Implements the protocol by which new servers form a meta group exactly once. One server proposes a group. Each initial member
-// either starts its replica of that group or permanently declares the group void. A group that at least half of its initial
-// members have voided can never elect a leader, and only then may another be proposed. This is a pure state machine: it has no
-// clock, disk or network.
+// Implements the protocol by which new servers form a meta group exactly once. One server proposes
+// a group. Each initial member either starts its replica of that group or permanently declares the
+// group void. A group that at least half of its initial members have voided can never elect a
+// leader, and only then may another be proposed. This is a pure state machine: it has no clock,
+// disk or network.
 
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 
 /**
- * After this many ticks without progress, a server that promised asks the others to void the group unless they have started it.
+ * After this many ticks without progress, a server that promised asks the others to void the group
+ * unless they have started it.
  */
 const promiseTimeoutTicks = 20;
 const askTicks = 5;
@@ -66,7 +68,10 @@ export type BootstrapAction =
   | { readonly kind: "join"; readonly group: string }
   /** The group was voided, so this server's replica of it should be removed. */
   | { readonly kind: "abandon"; readonly group: FoundGroup }
-  /** Two established groups exist. They are never merged, so an operator has to resolve the conflict. */
+  /**
+   * Two established groups exist. They are never merged, so an operator has to resolve the
+   * conflict.
+   */
   | { readonly kind: "conflict"; readonly groups: readonly string[] };
 
 export interface BootstrapDeps {
@@ -76,7 +81,9 @@ export interface BootstrapDeps {
   readonly replica: ReplicaId;
   /** Returns a group name that has never been used. */
   newId(): string;
-  /** Whether this server is the only member of its group and no other server depends on the group. */
+  /**
+   * Whether this server is the only member of its group and no other server depends on the group.
+   */
   isAlone(): boolean;
 }
 
@@ -106,8 +113,8 @@ export class MetaBootstrap {
   }
 
   /**
-   * Ends the bootstrap, because the group has a leader and this server is a member. This applies even if this server voided the
-   * group, unless it is the only member.
+   * Ends the bootstrap, because the group has a leader and this server is a member. This applies
+   * even if this server voided the group, unless it is the only member.
    */
   settled(group: string, hasOthers: boolean): void {
     if (this.group === "" && (hasOthers || !this.#saved.voided.includes(group))) {
@@ -134,7 +141,10 @@ export class MetaBootstrap {
     }
   }
 
-  /** Proposes a group if all other servers are reachable and have made no promise, and this server has the lowest peer ID. */
+  /**
+   * Proposes a group if all other servers are reachable and have made no promise, and this server
+   * has the lowest peer ID.
+   */
   proposeIfFirst(others: readonly PeerId[] | null): void {
     const isFirst = (peer: PeerId): boolean =>
       this.#self < peer && this.#announced.get(peer)?.isFree === true;
@@ -186,7 +196,10 @@ export class MetaBootstrap {
     return actions;
   }
 
-  /** Two groups are never merged, but a server that is alone in its group can abandon it and join the other. */
+  /**
+   * Two groups are never merged, but a server that is alone in its group can abandon it and join
+   * the other.
+   */
   #compare({ group, isAlone }: Announced): void {
     const own = this.group;
     const isOther = own !== "" && group !== "" && own !== group;
@@ -205,7 +218,8 @@ export class MetaBootstrap {
     for (const peer of others) {
       this.#send(peer, { kind: "ask" });
     }
-    // A single-member group joins a larger one on its own. If all groups have a single member, the lowest name wins.
+    // A single-member group joins a larger one on its own. If all groups have a single member, the
+    // lowest name wins.
     const known = announced.filter((one) => one !== undefined && one.group !== "");
     const firm = new Set(known.filter((one) => !one?.isAlone).map((one) => one?.group ?? ""));
     const [group = known.map((one) => one?.group ?? "").sort()[0]] = firm;
@@ -256,8 +270,8 @@ export class MetaBootstrap {
   }
 
   /**
-   * The proposer has started the group. A server that voided it is no longer an initial member, and joins it as a new server
-   * would.
+   * The proposer has started the group. A server that voided it is no longer an initial member, and
+   * joins it as a new server would.
    */
   #takeGroup(group: FoundGroup): void {
     const { promised, begun, voided } = this.#saved;
@@ -277,7 +291,10 @@ export class MetaBootstrap {
     this.#broadcast(group, { kind: "found", group });
   }
 
-  /** Repeats the messages of an unfinished bootstrap. Until a leader is elected, any server may have missed them. */
+  /**
+   * Repeats the messages of an unfinished bootstrap. Until a leader is elected, any server may have
+   * missed them.
+   */
   #pursue(bootstrap: Bootstrap): void {
     const { begun, voided } = this.#saved;
     if (begun !== null) {
@@ -305,7 +322,9 @@ export class MetaBootstrap {
     this.#void(bootstrap);
   }
 
-  /** Notifies all initial members, so that they all learn at the same time that the group is dead. */
+  /**
+   * Notifies all initial members, so that they all learn at the same time that the group is dead.
+   */
   #void(bootstrap: Bootstrap): void {
     const { id } = bootstrap;
     const { voided } = this.#saved;

@@ -1,5 +1,6 @@
-// Describes which objects of tiered storage a server can read. The server advertises its bucket and the IDs of its JetStream keys as
-// tags of its record in the meta group, which older releases store and ignore.
+// Describes which objects of tiered storage a server can read. The server advertises its bucket and
+// the IDs of its JetStream keys as tags of its record in the meta group, which older releases store
+// and ignore.
 
 import type { MetaServer } from "./meta-entry.ts";
 
@@ -16,7 +17,10 @@ export function bucketTags({ url, keyIds }: BucketAccess): readonly string[] {
   return [`${bucketPrefix}${url}`, `${keysPrefix}${keyIds.join(",")}`];
 }
 
-/** Returns null for a server that is unknown, has no bucket, or is of a release without tiered storage. */
+/**
+ * Returns null for a server that is unknown, has no bucket, or is of a release without tiered
+ * storage.
+ */
 export function bucketAccessOf(server: Pick<MetaServer, "tags"> | undefined): BucketAccess | null {
   const suffixOf = (prefix: string): string | undefined =>
     server?.tags.findLast((tag) => tag.startsWith(prefix))?.slice(prefix.length);
@@ -25,8 +29,8 @@ export function bucketAccessOf(server: Pick<MetaServer, "tags"> | undefined): Bu
 }
 
 /**
- * Returns what keeps two servers from sharing objects, or null. During a rolling key rotation, the key of one server is the previous
- * key of the other.
+ * Returns what keeps two servers from sharing objects, or null. During a rolling key rotation, the
+ * key of one server is the previous key of the other.
  */
 export function accessMismatch(
   one: BucketAccess | null,

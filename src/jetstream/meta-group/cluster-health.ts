@@ -1,5 +1,6 @@
-// Decides when /healthz may report a clustered server as healthy. The rule is that the next server can then be taken down safely: this
-// server is a caught-up voter of the meta group and of each of its stream groups, and no former identity of it is still counted.
+// Decides when /healthz may report a clustered server as healthy. The rule is that the next server
+// can then be taken down safely: this server is a caught-up voter of the meta group and of each of
+// its stream groups, and no former identity of it is still counted.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -47,7 +48,10 @@ export function metaProblem(deps: ClusterHealthDeps): string | null {
   return null;
 }
 
-/** The streams with a replica on this server that could not yet tolerate the loss of another replica. */
+/**
+ * The streams with a replica on this server that could not yet tolerate the loss of another
+ * replica.
+ */
 export function* unreadyStreams(deps: ClusterHealthDeps): Gradual<readonly UnreadyStream[]> {
   const own = ownPeers(deps);
   const found: UnreadyStream[] = [];
@@ -88,7 +92,10 @@ function streamProblem(
     : "stream catching up";
 }
 
-/** This server's peer ID and its former ones. A former identity need not have timed out yet; being inactive is enough. */
+/**
+ * This server's peer ID and its former ones. A former identity need not have timed out yet; being
+ * inactive is enough.
+ */
 function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly PeerId[] {
   const ownName = meta.state?.servers.get(replicator.peer)?.name ?? serverName;
   const former = [...(meta.state?.servers.values() ?? [])]
@@ -97,7 +104,10 @@ function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly
   return [replicator.peer, ...former];
 }
 
-/** Whether this replica is the server's only voter, both in the committed membership and in the latest one. */
+/**
+ * Whether this replica is the server's only voter, both in the committed membership and in the
+ * latest one.
+ */
 function isSettledVoter({ id, log, committed }: ReplicaGroup, own: readonly PeerId[]): boolean {
   const isFormer = (other: ReplicaId): boolean => other !== id && own.includes(peerOf(other));
   return [log.membersAt(committed), log.members].every(

@@ -1,5 +1,5 @@
-// Runs the clustering of one server: it takes part in the meta group and keeps the replicas that the meta group assigns to it.
-// The streams themselves are behind the ReplicaHost interface.
+// Runs the clustering of one server: it takes part in the meta group and keeps the replicas that
+// the meta group assigns to it. The streams themselves are behind the ReplicaHost interface.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import { cachedPeerOf } from "../../replication/replica-id.ts";
@@ -10,9 +10,15 @@ import type { MetaGroupDeps } from "./meta-group-deps.ts";
 import { PlacedReplicas, type ReconcileScope, type ReplicaHost } from "./placed-replicas.ts";
 
 const tickMillis = 200;
-/** The tick interval is multiplied by this, to one second, while the meta group has a leader and this server is current. */
+/**
+ * The tick interval is multiplied by this, to one second, while the meta group has a leader and
+ * this server is current.
+ */
 const restTicks = 5;
-/** Assignments are checked when they change, and also at this interval so that group leaders continue unfinished changes. */
+/**
+ * Assignments are checked when they change, and also at this interval so that group leaders
+ * continue unfinished changes.
+ */
 const reconcileTicks = 5;
 /** At this interval all assignments are checked, not only the new and unfinished ones. */
 const allTicks = 15;
@@ -44,7 +50,10 @@ export class ClusterService {
   #dueScope: ReconcileScope = "all";
   #wasCurrent = false;
 
-  /** Throws ServerError if the server's stored Raft state cannot be read. Unreadable state is never treated as empty. */
+  /**
+   * Throws ServerError if the server's stored Raft state cannot be read. Unreadable state is never
+   * treated as empty.
+   */
   constructor(deps: ClusterServiceDeps) {
     const { storage, directory, frames, host } = deps;
     this.#deps = deps;
@@ -127,7 +136,9 @@ export class ClusterService {
     }
   }
 
-  /** Assignments are carried out, and stored streams served, only once the meta state is current. */
+  /**
+   * Assignments are carried out, and stored streams served, only once the meta state is current.
+   */
   #noticeCurrent(): void {
     const wasCurrent = this.#wasCurrent;
     this.#wasCurrent = this.meta.isCurrent;
@@ -137,7 +148,10 @@ export class ClusterService {
     }
   }
 
-  /** Schedules a check of the assignments for the end of the turn, so that it never runs inside a Raft group's callback. */
+  /**
+   * Schedules a check of the assignments for the end of the turn, so that it never runs inside a
+   * Raft group's callback.
+   */
   scheduleReconcile(): void {
     this.#schedule("changed");
   }

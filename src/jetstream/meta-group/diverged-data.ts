@@ -1,5 +1,5 @@
-// Names the directories in which a server keeps the data of diverged replicas, and lists those that this process has filled. The
-// server never deletes them.
+// Names the directories in which a server keeps the data of diverged replicas, and lists those that
+// this process has filled. The server never deletes them.
 
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { AsideUsage } from "./aside-usage.ts";

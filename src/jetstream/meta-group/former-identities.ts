@@ -1,5 +1,6 @@
-// Handles servers that lost their disk. Such a server returns under its old name with a new peer id, so the cluster still lists a
-// former identity that will never respond. The new identity inherits the former one's replicas and its vote.
+// Handles servers that lost their disk. Such a server returns under its old name with a new peer
+// id, so the cluster still lists a former identity that will never respond. The new identity
+// inherits the former one's replicas and its vote.
 
 import type { IntegerSource } from "../../base/ids.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -38,7 +39,10 @@ export function formerIdentities(
   return former;
 }
 
-/** The next step in retiring a former identity: first its stream replicas, then its meta group membership, then its server record. */
+/**
+ * The next step in retiring a former identity: first its stream replicas, then its meta group
+ * membership, then its server record.
+ */
 export function retire(
   [former, successor]: readonly [PeerId, PeerId],
   state: MetaState,
@@ -73,7 +77,10 @@ export function retire(
     : counted.flatMap((placed) => releaseUnreplicated(placed, former, successor));
 }
 
-/** A stream whose only replica was lost has no leader that could release it. It continues on the successor with whatever is stored there. */
+/**
+ * A stream whose only replica was lost has no leader that could release it. It continues on the
+ * successor with whatever is stored there.
+ */
 function releaseUnreplicated(
   { stream, replicas, leaving, placement }: PlacedStream,
   former: PeerId,
@@ -91,7 +98,10 @@ interface Announcement<T> {
   readonly tick: number;
 }
 
-/** Recognises dead members of the meta group from the announcements of joining servers, which works without a meta leader. */
+/**
+ * Recognises dead members of the meta group from the announcements of joining servers, which works
+ * without a meta leader.
+ */
 export class Announcements {
   readonly #names: Map<PeerId, Announcement<string>> = new Map();
   readonly #replicas: Map<PeerId, Announcement<ReplicaId>> = new Map();

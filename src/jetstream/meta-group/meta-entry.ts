@@ -1,5 +1,6 @@
-// Defines and encodes the entries of the meta group's log: which servers and streams exist, and where the replicas are assigned.
-// A replica's data is erased only by an entry that names the replica, and the meta state lists it until the erasure is confirmed.
+// Defines and encodes the entries of the meta group's log: which servers and streams exist, and
+// where the replicas are assigned. A replica's data is erased only by an entry that names the
+// replica, and the meta state lists it until the erasure is confirmed.
 
 import { equalBytes } from "../../base/bytes.ts";
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
@@ -29,7 +30,10 @@ export interface MetaServer {
 }
 
 export interface MetaStream {
-  /** The name of the stream's Raft group. It is never reused, not even for a stream of the same name. */
+  /**
+   * The name of the stream's Raft group. It is never reused, not even for a stream of the same
+   * name.
+   */
   readonly group: string;
   readonly account: string;
   readonly name: string;
@@ -47,28 +51,39 @@ export type MetaEntry =
   | { readonly kind: "server"; readonly server: MetaServer }
   /** A server identity is permanently retired. */
   | { readonly kind: "serverGone"; readonly peer: PeerId }
-  /** An operator is removing the server from the cluster; its replicas are moved to other servers. */
+  /**
+   * An operator is removing the server from the cluster; its replicas are moved to other servers.
+   */
   | { readonly kind: "serverLeaving"; readonly peer: PeerId }
   /** The server has been removed. It returns only if it asks to join again. */
   | { readonly kind: "serverLeft"; readonly peer: PeerId }
   /** A stream was created, or its configuration was updated. */
   | { readonly kind: "stream"; readonly stream: MetaStream }
   | { readonly kind: "streamGone"; readonly group: string }
-  /** Registers an unreplicated stream that a server already had, for example from before it joined the cluster. */
+  /**
+   * Registers an unreplicated stream that a server already had, for example from before it joined
+   * the cluster.
+   */
   | { readonly kind: "brought"; readonly stream: MetaStream }
   /** Assigns a stream's replicas. */
   | {
       readonly kind: "replicas";
       readonly group: string;
       readonly replicas: readonly ReplicaId[];
-      /** Servers that must not get a replica, even though the stream has too few. The list applies until it has them all. */
+      /**
+       * Servers that must not get a replica, even though the stream has too few. The list applies
+       * until it has them all.
+       */
       readonly avoided: readonly PeerId[];
       /** The time of the assignment, by the meta leader's clock. */
       readonly atMillis?: number;
     }
   /** The group's members match this placement, so the move is complete. */
   | { readonly kind: "settled"; readonly group: string; readonly placement: number }
-  /** The replica has left its group, and its data may be erased. Ignored unless `placement` is the latest one. */
+  /**
+   * The replica has left its group, and its data may be erased. Ignored unless `placement` is the
+   * latest one.
+   */
   | {
       readonly kind: "release";
       readonly group: string;
@@ -77,7 +92,10 @@ export type MetaEntry =
     }
   /** The replica's data has been erased. */
   | { readonly kind: "erased"; readonly replica: ReplicaId }
-  /** The stream's only replica is empty, and a server that has its messages takes over without copying anything. */
+  /**
+   * The stream's only replica is empty, and a server that has its messages takes over without
+   * copying anything.
+   */
   | {
       readonly kind: "reclaimed";
       readonly group: string;

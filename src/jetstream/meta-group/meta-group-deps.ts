@@ -21,7 +21,10 @@ export interface MetaGroupDeps {
   readonly messages: PeerTransport;
   /** All other known servers of the cluster, or null while any of them is unreachable. */
   readonly others: () => readonly PeerId[] | null;
-  /** Whether servers of the named cluster may vote. Other servers stay learners, but can still host stream replicas. */
+  /**
+   * Whether servers of the named cluster may vote. Other servers stay learners, but can still host
+   * stream replicas.
+   */
   readonly isVotingCluster: (cluster: string) => boolean;
   /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;

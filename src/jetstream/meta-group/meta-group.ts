@@ -1,5 +1,6 @@
-// Runs this server's replica of the meta group and reports local events to the meta leader. The server bootstraps the group
-// with its peers, joins an existing group, or resumes the group that it already belongs to.
+// Runs this server's replica of the meta group and reports local events to the meta leader. The
+// server bootstraps the group with its peers, joins an existing group, or resumes the group that it
+// already belongs to.
 
 import { newToken } from "../../base/ids.ts";
 import { containedError } from "../../base/input-guard.ts";
@@ -39,7 +40,10 @@ const groupNameLength = 12;
 const repeatTicks = 5;
 /** The server tries to join one group for this many ticks before it may try another. */
 const joinTicks = 50;
-/** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
+/**
+ * A follower's state counts as current after it has had a leader, and has been caught up, for this
+ * many ticks.
+ */
 const currentTicks = 2;
 
 /** The prefix of meta group names. No other group has it. */
@@ -65,14 +69,20 @@ export class MetaGroup {
   #reportedGroup = "";
   #leaderTicks = 0;
   #openedTick = 0;
-  /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
+  /**
+   * This server did not belong to the group before this run, so it has no outdated state to mistake
+   * for the current one.
+   */
   #isNewMember = false;
   #hasAskedForVote = false;
   /** Every peer that has connected since this server started. */
   readonly #peers: Set<PeerId> = new Set();
   readonly currency: StateCurrency;
   readonly divergedData: DivergedData;
-  /** This process has set aside a meta state, whose replicas may have messages that the present ones lack. */
+  /**
+   * This process has set aside a meta state, whose replicas may have messages that the present ones
+   * lack.
+   */
   wasRebuilt = false;
 
   /** Throws DiskError. */
@@ -143,24 +153,35 @@ export class MetaGroup {
     return this.#bootstrap.group;
   }
 
-  /** Like `presentGroup`, but also "" for a single-member group, which the server abandons when it meets another group. */
+  /**
+   * Like `presentGroup`, but also "" for a single-member group, which the server abandons when it
+   * meets another group.
+   */
   get lastingGroup(): string {
     // Gateways connect right after a restart, before the only voter has elected itself.
     return this.#isOnlyMember ? "" : this.#bootstrap.group;
   }
 
-  /** Whether the state includes what was committed before this server started, not only what it had stored. */
+  /**
+   * Whether the state includes what was committed before this server started, not only what it had
+   * stored.
+   */
   get isCurrent(): boolean {
     return this.#replica?.hasBeenLeader === true || this.#leaderTicks >= currentTicks;
   }
 
-  /** Whether the bootstrap is over, the state is current, the leader is known and no caller waits for it. */
+  /**
+   * Whether the bootstrap is over, the state is current, the leader is known and no caller waits
+   * for it.
+   */
   get isSettled(): boolean {
     const hasLeader = this.#bootstrap.group !== "" && this.#group?.leader !== "";
     return this.isCurrent && hasLeader && !this.currency.isAwaited;
   }
 
-  /** Whether this server never gets a vote, because it is a leaf node of the meta leader's cluster. */
+  /**
+   * Whether this server never gets a vote, because it is a leaf node of the meta leader's cluster.
+   */
   get isObserver(): boolean {
     const group = this.#group;
     const leader = group === null ? undefined : this.state?.servers.get(peerOf(group.leader));
@@ -197,7 +218,8 @@ export class MetaGroup {
   }
 
   /**
-   * Lowers the quorum at an operator's request, after most servers are permanently lost. A string is the reason for a refusal.
+   * Lowers the quorum at an operator's request, after most servers are permanently lost. A string
+   * is the reason for a refusal.
    */
   rescue(quorum: number): RescuedQuorum | string {
     return this.#rescue.begin(this.#group, quorum);
@@ -215,7 +237,9 @@ export class MetaGroup {
     return this.#replica?.isDurable === true;
   }
 
-  /** Proposes an entry. Returns false if this server is not the leader or the proposal is refused. */
+  /**
+   * Proposes an entry. Returns false if this server is not the leader or the proposal is refused.
+   */
   propose(entry: MetaEntry): boolean {
     const atMillis = this.#deps.storage.clock.wallMillis();
     const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
@@ -224,7 +248,10 @@ export class MetaGroup {
     );
   }
 
-  /** Sends an entry to the meta leader. It may be lost, so the caller repeats it until the state reflects it. */
+  /**
+   * Sends an entry to the meta leader. It may be lost, so the caller repeats it until the state
+   * reflects it.
+   */
   report(entry: MetaEntry): void {
     const group = this.#group;
     if (this.isLeading && entry.kind === "server") {
@@ -256,7 +283,8 @@ export class MetaGroup {
     const isJoining = this.#bootstrap.group === "" || this.#leaderTicks < currentTicks;
     if (isJoining && group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#bootstrap.settled(group.name, this.isOfOthers);
-      // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
+      // While changes keep arriving, a follower's log always ends with entries that are not
+      // committed yet.
       const hasAll = group.hasCaughtUp || (group.isWhole && group.applied === group.log.lastIndex);
       this.#leaderTicks += hasAll ? 1 : 0;
     }
@@ -267,7 +295,10 @@ export class MetaGroup {
     this.#work();
   }
 
-  /** Called after entries were applied or leadership changed: takes the steps that would otherwise wait for a tick. */
+  /**
+   * Called after entries were applied or leadership changed: takes the steps that would otherwise
+   * wait for a tick.
+   */
   advance(): void {
     const group = this.#group;
     const isRegistered = this.state?.servers.has(this.#peer) === true;
@@ -305,8 +336,8 @@ export class MetaGroup {
   // --- bootstrap
 
   /**
-   * A group of one whose snapshot is damaged has no peer to fetch it from. It is bootstrapped again, and learns the streams from
-   * the disk.
+   * A group of one whose snapshot is damaged has no peer to fetch it from. It is bootstrapped
+   * again, and learns the streams from the disk.
    */
   #unlessUnrecoverable(saved: SavedBootstrap): SavedBootstrap {
     const { replicator, storage, directory, listener, sealer } = this.#deps;
@@ -363,7 +394,10 @@ export class MetaGroup {
     }
   }
 
-  /** Sets aside a meta state that contradicts the leader, and opens the same replica empty. After a failure, a later tick tries again. */
+  /**
+   * Sets aside a meta state that contradicts the leader, and opens the same replica empty. After a
+   * failure, a later tick tries again.
+   */
   #rebuild(group: ReplicaGroup): void {
     const { replicator, storage, listener } = this.#deps;
     const { name } = group;
@@ -444,7 +478,10 @@ export class MetaGroup {
     }
   }
 
-  /** A server that asked to join a group may already have been added to it, so it waits before it tries another. */
+  /**
+   * A server that asked to join a group may already have been added to it, so it waits before it
+   * tries another.
+   */
   get #mayLeave(): boolean {
     const { voided } = this.#saved;
     const isGivenUp = this.#group === null || voided.includes(this.#group.name);
@@ -524,7 +561,10 @@ export class MetaGroup {
     }
   }
 
-  /** Other servers have started the group too, so the proposer campaigns without waiting for an election timeout. */
+  /**
+   * Other servers have started the group too, so the proposer campaigns without waiting for an
+   * election timeout.
+   */
   #lead({ id, peers }: FoundGroup): void {
     const group = this.#group;
     if (peers[0] === this.#peer && group?.name === id && group.leader.length === 0) {
@@ -532,7 +572,10 @@ export class MetaGroup {
     }
   }
 
-  /** A server that has promised nothing joins an existing group at once, without waiting for the other servers. */
+  /**
+   * A server that has promised nothing joins an existing group at once, without waiting for the
+   * other servers.
+   */
   #onGroupDiscovered(group: string, isAlone: boolean): void {
     const own = this.#bootstrap.group;
     const { promised, begun } = this.#saved;
@@ -546,7 +589,10 @@ export class MetaGroup {
     }
   }
 
-  /** Whether this server leads a group of one and has no replicated stream, so that no other server depends on the group. */
+  /**
+   * Whether this server leads a group of one and has no replicated stream, so that no other server
+   * depends on the group.
+   */
   get #isAlone(): boolean {
     return this.isLeading && this.#isOnlyMember;
   }
@@ -585,13 +631,19 @@ export class MetaGroup {
     this.introduce();
   }
 
-  /** After a restart the snapshot may predate a server's record, and the log is not applied until there is a leader. */
+  /**
+   * After a restart the snapshot may predate a server's record, and the log is not applied until
+   * there is a leader.
+   */
   nameOf(peer: PeerId): string | undefined {
     const applied = this.state?.servers.get(peer)?.name;
     return applied ?? (this.isCurrent ? undefined : this.history()?.serverNames.get(peer));
   }
 
-  /** Reports this server's record to the meta leader if the meta state lacks it or has an outdated one. */
+  /**
+   * Reports this server's record to the meta leader if the meta state lacks it or has an outdated
+   * one.
+   */
   introduce(): void {
     this.#membership.introduce();
   }
@@ -602,8 +654,8 @@ export function isMetaGroup(name: string): boolean {
 }
 
 /**
- * Reads which meta group this server belongs to. The journal is a second source, used when the bootstrap file (`founding`) is
- * damaged or missing. Throws DiskError.
+ * Reads which meta group this server belongs to. The journal is a second source, used when the
+ * bootstrap file (`founding`) is damaged or missing. Throws DiskError.
  */
 function savedBootstrap(
   { storage, directory, replicator }: MetaGroupDeps,

@@ -1,5 +1,6 @@
-// Manages the members of the meta group. A joining server is a learner until it has caught up, and then a voter until it leaves.
-// Leaf nodes stay learners, so that the quorum never depends on leaf node connections.
+// Manages the members of the meta group. A joining server is a learner until it has caught up, and
+// then a voter until it leaves. Leaf nodes stay learners, so that the quorum never depends on leaf
+// node connections.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
@@ -22,8 +23,9 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
 }
 
 /**
- * Makes one caught-up learner a voter. The same membership change removes the voters that the learner's server had before it lost its
- * data, so that a server never has two votes and a dead identity never raises the quorum.
+ * Makes one caught-up learner a voter. The same membership change removes the voters that the
+ * learner's server had before it lost its data, so that a server never has two votes and a dead
+ * identity never raises the quorum.
  */
 export function promote(
   group: ReplicaGroup,
@@ -57,7 +59,10 @@ export function isMember({ members }: ReplicaGroup, id: ReplicaId): boolean {
   );
 }
 
-/** Whether a server may report this entry, about itself or a group that it leads. All other entries come from the meta leader. */
+/**
+ * Whether a server may report this entry, about itself or a group that it leads. All other entries
+ * come from the meta leader.
+ */
 export function mayReport(from: PeerId, entry: MetaEntry): boolean {
   switch (entry.kind) {
     case "server":
@@ -94,8 +99,9 @@ export function dropLeft(group: ReplicaGroup, hasLeft: (peer: PeerId) => boolean
 }
 
 /**
- * Tracks replica assignments that the meta leader has proposed but not yet applied. A server has at most one replica of a group.
- * An assignment made without regard to a pending one could name a second replica on that server, which would never be created.
+ * Tracks replica assignments that the meta leader has proposed but not yet applied. A server has at
+ * most one replica of a group. An assignment made without regard to a pending one could name a
+ * second replica on that server, which would never be created.
  */
 export class PendingChanges {
   #pending: { readonly index: number; readonly term: number; readonly change: PendingChange }[] =

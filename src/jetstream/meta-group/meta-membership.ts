@@ -1,5 +1,6 @@
-// Keeps the members of the meta group, and their server records, in step with the servers of the cluster. Each server asks to join
-// and reports its record. The meta leader admits, promotes, renames and retires them.
+// Keeps the members of the meta group, and their server records, in step with the servers of the
+// cluster. Each server asks to join and reports its record. The meta leader admits, promotes,
+// renames and retires them.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
@@ -112,8 +113,9 @@ export class MetaMembership {
   }
 
   /**
-   * Another server has been a voter of this group. If this server leads the group alone and has no record of any other server, its
-   * store is a copy from before the cluster grew. Admitting that voter would replace the cluster's state with the copy's.
+   * Another server has been a voter of this group. If this server leads the group alone and has no
+   * record of any other server, its store is a copy from before the cluster grew. Admitting that
+   * voter would replace the cluster's state with the copy's.
    */
   #onOtherVoter(group: ReplicaGroup): void {
     const { state } = this.#meta;
@@ -151,7 +153,10 @@ export class MetaMembership {
     this.#joining.clear();
   }
 
-  /** Whether every registered server is running and has exactly one vote, and none is joining or leaving. */
+  /**
+   * Whether every registered server is running and has exactly one vote, and none is joining or
+   * leaving.
+   */
   #isSteady({ members, log }: ReplicaGroup): boolean {
     const { state } = this.#meta;
     const { voters, leaving, learners } = members;
@@ -181,7 +186,10 @@ export class MetaMembership {
     this.#updateMembers(group);
   }
 
-  /** A server that returned while it was being removed may not know that it is no longer a member. This prompts it to rejoin. */
+  /**
+   * A server that returned while it was being removed may not know that it is no longer a member.
+   * This prompts it to rejoin.
+   */
   #promptToRejoin(group: ReplicaGroup): void {
     for (const server of this.#meta.state?.servers.values() ?? []) {
       if (!group.peers.some((id) => peerOf(id) === server.peer) && server.peer !== this.#peer) {
@@ -212,7 +220,10 @@ export class MetaMembership {
     }
   }
 
-  /** Tells the group which voters are dead, and from which members it must hear before it may vote while recovering. */
+  /**
+   * Tells the group which voters are dead, and from which members it must hear before it may vote
+   * while recovering.
+   */
   reviewVoters(group: ReplicaGroup, isRepeatDue: boolean): void {
     const { replicator, others } = this.#deps;
     if (isRepeatDue && !this.#isSteady(group)) {
@@ -224,7 +235,8 @@ export class MetaMembership {
     if (group.isRecovering) {
       const { voters, leaving } = group.members;
       const living = [...voters, ...leaving].filter((id) => !group.log.deadMembers.includes(id));
-      // The truncated log may lack membership changes, so it must at least list every server that is known now.
+      // The truncated log may lack membership changes, so it must at least list every server that
+      // is known now.
       const isListed = (peer: PeerId): boolean => group.peers.some((id) => peerOf(id) === peer);
       const complete = others()?.every(isListed) === true ? living : null;
       group.electorate = this.#deps.rescue.isActive
@@ -258,7 +270,10 @@ export class MetaMembership {
     return { peer: this.#peer, ...this.#deps.describeServer() };
   }
 
-  /** Reports this server's record to the meta leader if the meta state lacks it or has an outdated one. */
+  /**
+   * Reports this server's record to the meta leader if the meta state lacks it or has an outdated
+   * one.
+   */
   introduce(): void {
     const known = this.#meta.state?.servers.get(this.#peer);
     const server = this.#self;

@@ -1,5 +1,5 @@
-// Encodes the messages that servers exchange about the meta group: bootstrap messages, join requests and reports to the leader.
-// Received bytes are untrusted and are validated.
+// Encodes the messages that servers exchange about the meta group: bootstrap messages, join
+// requests and reports to the leader. Received bytes are untrusted and are validated.
 
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 import {

@@ -1,5 +1,5 @@
-// Keeps this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
-// is rebuilt from the log or fetched from a peer.
+// Keeps this server's replica of the meta state and writes it to a snapshot file from time to time.
+// If the file is unreadable, the state is rebuilt from the log or fetched from a peer.
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -58,15 +58,22 @@ export class MetaReplica implements ReplicatedState {
   readonly #listener: MetaListener;
   readonly #snapshots: MetaSnapshots;
   #index = 0;
-  /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
+  /**
+   * The last index that the log delivered. After a restart it is below `#index` until the replay
+   * reaches the snapshot.
+   */
   #replayedIndex = 0;
   #isSaving = false;
-  /** True while the state is that of a received snapshot, and the log is not yet compacted to it. */
+  /**
+   * True while the state is that of a received snapshot, and the log is not yet compacted to it.
+   */
   #isInstalling = false;
   readonly #disk: LogDeps["disk"];
   readonly #directory: string;
   readonly #checksum: LogDeps["checksum"];
-  /** When the state was last saved and how long that took; null if this process has not saved it. */
+  /**
+   * When the state was last saved and how long that took; null if this process has not saved it.
+   */
   saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
   readonly #clock: LogDeps["clock"];
 
@@ -85,8 +92,8 @@ export class MetaReplica implements ReplicatedState {
   }
 
   /**
-   * Whether the whole current state would survive a restart. Replicas are erased only then: a server that forgot the reason would
-   * recreate the replica without the votes that it had cast.
+   * Whether the whole current state would survive a restart. Replicas are erased only then: a
+   * server that forgot the reason would recreate the replica without the votes that it had cast.
    */
   get isDurable(): boolean {
     return this.durableIndex >= this.#index;
@@ -162,7 +169,8 @@ export class MetaReplica implements ReplicatedState {
 
   lead(): void {
     if (this.#index > this.#replayedIndex) {
-      // No surviving log reaches the snapshot, as on a single server with a truncated journal. New entries reuse the lost indexes.
+      // No surviving log reaches the snapshot, as on a single server with a truncated journal. New
+      // entries reuse the lost indexes.
       this.#index = this.#replayedIndex;
       this.durableIndex = 0;
       this.makeDurable();
@@ -250,9 +258,10 @@ export class MetaReplica implements ReplicatedState {
 }
 
 /**
- * Reconstructs which servers and streams this server has ever heard of, from its meta snapshot and the log after it. The log need
- * not be committed, so the result serves only to identify things, never as an assignment. It is available before there is a meta
- * leader. `entries` are those that `applied` does not contain yet.
+ * Reconstructs which servers and streams this server has ever heard of, from its meta snapshot and
+ * the log after it. The log need not be committed, so the result serves only to identify things,
+ * never as an assignment. It is available before there is a meta leader. `entries` are those that
+ * `applied` does not contain yet.
  */
 export function metaHistory(applied: MetaState, entries: readonly CommittedEntry[]): MetaHistory {
   const state = MetaState.decode(applied.encode()) ?? new MetaState();

@@ -1,5 +1,6 @@
-// Sends and receives snapshots of the meta state in pieces. The state can only be decoded whole, so both ends keep their pieces after a
-// break, and the next transfer continues the same snapshot even if the state has changed since.
+// Sends and receives snapshots of the meta state in pieces. The state can only be decoded whole, so
+// both ends keep their pieces after a break, and the next transfer continues the same snapshot even
+// if the state has changed since.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { SnapshotPoint, SnapshotSource } from "../../replication/replicated-state.ts";
@@ -29,7 +30,10 @@ export class MetaSnapshots {
     this.#checksum = checksum;
   }
 
-  /** The log may have overtaken the received pieces. They stay, because their continuation may be on its way. */
+  /**
+   * The log may have overtaken the received pieces. They stay, because their continuation may be on
+   * its way.
+   */
   applied(index: number): void {
     this.#mayResume = false;
     this.#kept = this.#kept.filter(

@@ -1,5 +1,5 @@
-// Keeps the meta group's state: servers, streams, and replicas that are assigned, leaving or waiting to be erased. Applying an
-// entry never fails, and applying it twice changes nothing.
+// Keeps the meta group's state: servers, streams, and replicas that are assigned, leaving or
+// waiting to be erased. Applying an entry never fails, and applying it twice changes nothing.
 
 import { unreachable } from "../../base/assert.ts";
 import type { IntegerSource } from "../../base/ids.ts";
@@ -18,7 +18,10 @@ export interface PlacedStream {
   readonly stream: MetaStream;
   /** The assigned replicas. */
   readonly replicas: readonly ReplicaId[];
-  /** Replicas that are no longer assigned but may still be needed. They stay until the group has removed them. */
+  /**
+   * Replicas that are no longer assigned but may still be needed. They stay until the group has
+   * removed them.
+   */
   readonly leaving: readonly ReplicaId[];
   /** A counter that increases with every change to the assignment. */
   readonly placement: number;
@@ -55,7 +58,9 @@ export class MetaState {
   readonly leaving: Set<PeerId> = new Set();
   /** Servers that have been removed, and may rejoin. */
   readonly left: Set<PeerId> = new Set();
-  /** The groups of streams that have changed. PlacedReplicas clears the set when it has seen them. */
+  /**
+   * The groups of streams that have changed. PlacedReplicas clears the set when it has seen them.
+   */
   readonly changed: Set<string> = new Set();
   readonly loads: ServerLoads = new ServerLoads();
   /** Group names, keyed by account and stream name. */
@@ -127,8 +132,8 @@ export class MetaState {
   }
 
   /**
-   * Returns the replica IDs for placing a stream on these servers. A server has at most one replica of a group, so an existing
-   * replica is reused, whether it is assigned or leaving.
+   * Returns the replica IDs for placing a stream on these servers. A server has at most one replica
+   * of a group, so an existing replica is reused, whether it is assigned or leaving.
    */
   replicasAt(group: string, peers: readonly PeerId[], draw: IntegerSource): readonly ReplicaId[] {
     const known = this.streams.get(group);
@@ -148,7 +153,9 @@ export class MetaState {
     });
   }
 
-  /** Returns null if the bytes are unreadable, which the caller must never treat as an empty state. */
+  /**
+   * Returns null if the bytes are unreadable, which the caller must never treat as an empty state.
+   */
   static decode(encoded: Uint8Array): MetaState | null {
     const snapshot = decode(snapshotCodec, encoded);
     if (snapshot === null) {
@@ -194,7 +201,8 @@ export class MetaState {
   }
 
   /**
-   * If two streams are created concurrently under one name, the first wins. A stream deleted in the meantime is not recreated.
+   * If two streams are created concurrently under one name, the first wins. A stream deleted in the
+   * meantime is not recreated.
    */
   #stream(stream: MetaStream): void {
     const known = this.streams.get(stream.group);
@@ -232,11 +240,15 @@ export class MetaState {
     }
   }
 
-  /** A replica that is being erased is never assigned again, even by an entry proposed before the erasure. */
+  /**
+   * A replica that is being erased is never assigned again, even by an entry proposed before the
+   * erasure.
+   */
   #replicas({ group, replicas: wanted, avoided, atMillis = 0 }: MovedReplicas): void {
     const known = this.streams.get(group);
     const replicas = wanted.filter((replica) => !this.erasing.has(replica));
-    // If no requested replica remains, the assignment is unchanged, because a stream always has at least one replica.
+    // If no requested replica remains, the assignment is unchanged, because a stream always has at
+    // least one replica.
     if (known !== undefined && replicas.length > 0) {
       const all = [...known.leaving, ...known.replicas];
       const leaving = all.filter((replica) => !replicas.includes(replica));
@@ -339,7 +351,10 @@ const snapshotCodec = record({
   left: list(text<PeerId>()),
 });
 
-/** The replicas of one stream, assigned or leaving, that this server should have. Absence from the list is not an instruction to erase. */
+/**
+ * The replicas of one stream, assigned or leaving, that this server should have. Absence from the
+ * list is not an instruction to erase.
+ */
 export function assignmentsIn(
   { stream, replicas, leaving }: PlacedStream,
   peer: PeerId,

@@ -1,5 +1,6 @@
-// Carries out the meta group's assignments on this server. It creates or resumes assigned replicas, erases released ones, and
-// changes the membership of the groups that this server leads, one step at a time.
+// Carries out the meta group's assignments on this server. It creates or resumes assigned replicas,
+// erases released ones, and changes the membership of the groups that this server leads, one step
+// at a time.
 
 import { assert } from "../../base/assert.ts";
 import { TimeSlice } from "../../base/scheduler.ts";
@@ -25,31 +26,35 @@ const maxLagEntries = 50;
 /** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
   /**
-   * Called repeatedly for a replica that is assigned as its stream's only one. Returns true if it runs without a Raft group, so
-   * that any existing group can be removed; false if it keeps its group or needs one.
+   * Called repeatedly for a replica that is assigned as its stream's only one. Returns true if it
+   * runs without a Raft group, so that any existing group can be removed; false if it keeps its
+   * group or needs one.
    */
   serve(replica: ReplicaId, stream: MetaStream, hasGroup: boolean): boolean;
   /** Whether the replica runs without a Raft group and matches its assignment. */
   isSettled(replica: ReplicaId, stream: MetaStream): boolean;
   /**
-   * The replica leads a group of one. Calls `onReady` once it has applied everything and no longer needs the group, which may be
-   * never.
+   * The replica leads a group of one. Calls `onReady` once it has applied everything and no longer
+   * needs the group, which may be never.
    */
   separate(replica: ReplicaId, onReady: () => void): void;
-  /** The replica leads its group and is about to remove itself. Calls `onReady`, at once or later, when that may happen. */
+  /**
+   * The replica leads its group and is about to remove itself. Calls `onReady`, at once or later,
+   * when that may happen.
+   */
   prepareToLeave?(replica: ReplicaId, onReady: () => void): void;
   /** Whether the stream is being opened, or converted to or from an unreplicated one. */
   isInTransition(account: string, stream: string): boolean;
   /**
-   * Opens the replica's stored state, which is empty for a new replica and complete for a stream that was unreplicated. Returns
-   * null if that is not possible yet; the caller retries.
+   * Opens the replica's stored state, which is empty for a new replica and complete for a stream
+   * that was unreplicated. Returns null if that is not possible yet; the caller retries.
    */
   open(replica: ReplicaId, stream: MetaStream): ReplicatedState | null;
   /** Gives the replica its Raft group, before the group delivers any event to it. */
   placed(group: ReplicaGroup): void;
   /**
-   * Erases a replica that is no longer a member. Calls `onDone` when no data is left, even if there was none.
-   * `isDeleted` is true if the whole stream was deleted.
+   * Erases a replica that is no longer a member. Calls `onDone` when no data is left, even if there
+   * was none. `isDeleted` is true if the whole stream was deleted.
    */
   erase(replica: ReplicaId, onDone: () => void, isDeleted: boolean): void;
 }
@@ -95,8 +100,8 @@ export class PlacedReplicas {
   }
 
   /**
-   * Carries out all assignments, the changed and unfinished ones, or the rest of the current pass. Returns false if the turn's time is up
-   * before the pass has ended.
+   * Carries out all assignments, the changed and unfinished ones, or the rest of the current pass.
+   * Returns false if the turn's time is up before the pass has ended.
    */
   reconcile(scope: ReconcileScope): boolean {
     const { replicator, meta } = this.#deps;
@@ -156,7 +161,10 @@ export class PlacedReplicas {
     );
   }
 
-  /** Tells the group which members are dead, and from which it must hear before it may vote while recovering. */
+  /**
+   * Tells the group which members are dead, and from which it must hear before it may vote while
+   * recovering.
+   */
   #reviewMembers(group: ReplicaGroup, { replicas, leaving }: PlacedStream, state: MetaState): void {
     const isDead = (id: ReplicaId): boolean =>
       this.#former.has(peerOf(id)) ||
@@ -185,7 +193,8 @@ export class PlacedReplicas {
     }
     this.#reviewMembers(group, placed, state);
     if (isOnly(placed) && group.peers.length > 0 && meta.currency.isCurrentFor(group)) {
-      // A restored log can list members that the meta group has released or never assigned. They will not respond.
+      // A restored log can list members that the meta group has released or never assigned. They
+      // will not respond.
       group.lowerQuorum(1);
     } else if (hasLost || group.log.loweredQuorum > 0) {
       // Members on servers that were removed from the cluster must not block the remaining members.
@@ -195,7 +204,8 @@ export class PlacedReplicas {
       return group.leader.length > 0;
     }
     if (!isOnly(placed) && host.isInTransition(placed.stream.account, placed.stream.name)) {
-      // A scale-down is about to discard this log. A member that was added now would keep entries that the next log contradicts.
+      // A scale-down is about to discard this log. A member that was added now would keep entries
+      // that the next log contradicts.
       return false;
     }
     const isDone = this.#lead(group, placed);
@@ -230,7 +240,10 @@ export class PlacedReplicas {
     return null;
   }
 
-  /** Erases only once the meta state is durable. A server that forgot the reason would recreate the replica without its votes. */
+  /**
+   * Erases only once the meta state is durable. A server that forgot the reason would recreate the
+   * replica without its votes.
+   */
   #erase(state: MetaState): void {
     const { replicator, meta } = this.#deps;
     for (const replica of this.#erased.keys()) {
@@ -252,7 +265,10 @@ export class PlacedReplicas {
     }
   }
 
-  /** Leaves the group first, then erases the data. After a restart between the two, only data is left and is erased again. */
+  /**
+   * Leaves the group first, then erases the data. After a restart between the two, only data is
+   * left and is erased again.
+   */
   #eraseOne(replica: ReplicaId, group: string): void {
     const { replicator, host, meta } = this.#deps;
     const onErased = (): void => {
@@ -269,7 +285,10 @@ export class PlacedReplicas {
     }
   }
 
-  /** If the stream still exists, its messages may be erased later, and that erasure would not reach this server's journal. */
+  /**
+   * If the stream still exists, its messages may be erased later, and that erasure would not reach
+   * this server's journal.
+   */
   #leave(group: string, onGone: () => void): void {
     const { replicator, meta } = this.#deps;
     replicator.remove(group, onGone);
@@ -321,7 +340,8 @@ export class PlacedReplicas {
         opened,
       );
     }
-    // A state at index 1 is that of an unreplicated stream which is being scaled up. A later state belongs to the lost log.
+    // A state at index 1 is that of an unreplicated stream which is being scaled up. A later state
+    // belongs to the lost log.
     const origin =
       opened.durableIndex === 1
         ? { initialMembers: [replica], index: 1 }
@@ -329,7 +349,10 @@ export class PlacedReplicas {
     return replicator.beginRecovering(group, replica, opened, origin);
   }
 
-  /** The journal lists another replica of the group than the assigned one, so the assigned one may have voted and forgotten it. */
+  /**
+   * The journal lists another replica of the group than the assigned one, so the assigned one may
+   * have voted and forgotten it.
+   */
   #replace(replica: ReplicaId, { stream, replicas }: PlacedStream): void {
     const { replicator, meta } = this.#deps;
     if (replicas.includes(replica)) {
@@ -354,7 +377,10 @@ export class PlacedReplicas {
     return isReady;
   }
 
-  /** Takes the next membership step as the group's leader. Returns false until the assignment is known to be complete. */
+  /**
+   * Takes the next membership step as the group's leader. Returns false until the assignment is
+   * known to be complete.
+   */
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
     const hasCaughtUp = (id: ReplicaId): boolean =>
@@ -380,13 +406,19 @@ function isOnly({ replicas, leaving }: PlacedStream): boolean {
   return replicas.length === 1 && leaving.length === 0;
 }
 
-/** A stream that began with one replica and has been scaled up has its group. That replica must not bootstrap another one. */
+/**
+ * A stream that began with one replica and has been scaled up has its group. That replica must not
+ * bootstrap another one.
+ */
 function asJoining(assignment: ReplicaAssignment, placed: PlacedStream): ReplicaAssignment {
   const hasGrown = assignment.initialMembers.length === 1 && isFullyReplicated(placed);
   return hasGrown ? { ...assignment, initialMembers: [] } : assignment;
 }
 
-/** An unreplicated stream is passing from a server's former identity to its new one. There is no group to join. */
+/**
+ * An unreplicated stream is passing from a server's former identity to its new one. There is no
+ * group to join.
+ */
 function isInherited({ replicas, leaving }: PlacedStream, { servers }: MetaState): boolean {
   const [only] = replicas;
   if (only === undefined || replicas.length > 1 || leaving.length === 0) {
@@ -396,7 +428,10 @@ function isInherited({ replicas, leaving }: PlacedStream, { servers }: MetaState
   return leaving.every((id) => peerOf(id) !== peerOf(only) && nameOf(id) === nameOf(only));
 }
 
-/** Whether this replica is the only member, and no former member is left that could still take part in the group. */
+/**
+ * Whether this replica is the only member, and no former member is left that could still take part
+ * in the group.
+ */
 function isSoleMember(
   { name, id, members, committed, log }: ReplicaGroup,
   state: MetaState,
@@ -407,9 +442,10 @@ function isSoleMember(
 }
 
 /**
- * Computes the next membership change that takes a Raft group towards its assigned members. Every step leaves the group able to
- * reach a quorum. The leader applies one step, waits for its result and then asks for the next. `hasCaughtUp` says whether a
- * replica is reachable and has nearly the whole log.
+ * Computes the next membership change that takes a Raft group towards its assigned members. Every
+ * step leaves the group able to reach a quorum. The leader applies one step, waits for its result
+ * and then asks for the next. `hasCaughtUp` says whether a replica is reachable and has nearly the
+ * whole log.
  */
 function nextMembership(
   { voters, learners, leaving }: Members,

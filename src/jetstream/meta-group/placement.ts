@@ -1,5 +1,6 @@
-// Chooses the servers for a stream's replicas: eligible servers with enough space, least loaded first. Ties are broken at random,
-// so that streams placed at the same time do not all go to one server.
+// Chooses the servers for a stream's replicas: eligible servers with enough space, least loaded
+// first. Ties are broken at random, so that streams placed at the same time do not all go to one
+// server.
 
 import type { IntegerSource } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -9,7 +10,10 @@ import type { MetaServer } from "./meta-entry.ts";
 
 /** Servers with this tag get no replicas. */
 const excludingTag = "!jetstream";
-/** A server with less than this share of the space of the largest eligible one is chosen last for an unreplicated stream. */
+/**
+ * A server with less than this share of the space of the largest eligible one is chosen last for an
+ * unreplicated stream.
+ */
 const minShareOfSpace = 0.1;
 
 export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags"> {
@@ -27,7 +31,10 @@ export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags">
 
 /** Placement rules for all streams, from the meta leader's configuration. */
 export interface PlacementRules {
-  /** No two replicas of a stream are on servers that share a tag with this prefix; "" disables the rule. */
+  /**
+   * No two replicas of a stream are on servers that share a tag with this prefix; "" disables the
+   * rule.
+   */
   readonly uniqueTag: string;
   /** The most replicated streams that one server may have; 0 means no limit. */
   readonly maxReplicatedStreams: number;
@@ -46,7 +53,10 @@ export interface PlacementRequest extends PlacementRules {
   /** Servers that keep their replica. */
   readonly staying: readonly PeerId[];
   readonly excluded: readonly PeerId[];
-  /** Offline servers that may be chosen if too few others are eligible, as long as a quorum of the replicas is online. */
+  /**
+   * Offline servers that may be chosen if too few others are eligible, as long as a quorum of the
+   * replicas is online.
+   */
   readonly awaited?: readonly PeerId[];
 }
 
@@ -90,8 +100,8 @@ function textOf(why: Rejections): string {
 }
 
 /**
- * Returns the staying servers followed by the newly chosen ones, of which the best leader is first. A refusal is the text of the API
- * error.
+ * Returns the staying servers followed by the newly chosen ones, of which the best leader is first.
+ * A refusal is the text of the API error.
  */
 export function choosePeers(
   candidates: readonly Candidate[],
@@ -238,7 +248,10 @@ class UniqueTags {
     this.#prefix = prefix;
   }
 
-  /** Returns false if the candidate has no tag with the prefix, or another server has already taken its tag. */
+  /**
+   * Returns false if the candidate has no tag with the prefix, or another server has already taken
+   * its tag.
+   */
   take({ tags }: Candidate): boolean {
     if (this.#prefix === "") {
       return true;

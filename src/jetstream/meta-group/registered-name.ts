@@ -1,5 +1,6 @@
-// Chooses the name under which the meta group records a server. A peer that has the name of a silent one inherits its replicas, so a
-// member whose volume has moved to another server takes that server's name only when the name's former store is accounted for.
+// Chooses the name under which the meta group records a server. A peer that has the name of a
+// silent one inherits its replicas, so a member whose volume has moved to another server takes that
+// server's name only when the name's former store is accounted for.
 
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { MetaServer } from "./meta-entry.ts";
@@ -11,7 +12,10 @@ export interface ServerNames {
   readonly running: (peer: PeerId) => string | undefined;
 }
 
-/** Follows the stores that have displaced each other, beginning at the server `wanted`, on which `peer` runs. */
+/**
+ * Follows the stores that have displaced each other, beginning at the server `wanted`, on which
+ * `peer` runs.
+ */
 export function nameToRegister(
   peer: PeerId,
   wanted: string,

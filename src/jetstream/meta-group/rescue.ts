@@ -1,6 +1,6 @@
-// Lowers the quorum of a group that has permanently lost most of its members. All surviving members must then agree, so that the
-// one with the most complete log becomes the leader. An operator has to request this, because a server cannot tell a dead peer
-// from an unreachable one.
+// Lowers the quorum of a group that has permanently lost most of its members. All surviving members
+// must then agree, so that the one with the most complete log becomes the leader. An operator has
+// to request this, because a server cannot tell a dead peer from an unreachable one.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";

@@ -1,4 +1,5 @@
-// Keeps running totals of the replicas that are assigned to each server, so that placing a stream need not visit all others.
+// Keeps running totals of the replicas that are assigned to each server, so that placing a stream
+// need not visit all others.
 
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { MetaStream } from "./meta-entry.ts";
@@ -7,7 +8,10 @@ export interface ServerLoad {
   readonly streams: number;
   /** How many of `streams` are replicated. */
   readonly replicated: number;
-  /** How many replicated streams list the server first. A new stream's first replica becomes its leader. */
+  /**
+   * How many replicated streams list the server first. A new stream's first replica becomes its
+   * leader.
+   */
   readonly leaders: number;
   readonly reservedMemoryBytes: number;
   readonly reservedFileBytes: number;

@@ -1,4 +1,5 @@
-// Uses read index requests to prove that this server's meta state includes everything that was committed before some moment.
+// Uses read index requests to prove that this server's meta state includes everything that was
+// committed before some moment.
 
 import type { Timers } from "../../ports/timers.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -7,13 +8,19 @@ export class StateCurrency {
   readonly #timers: Timers;
   readonly #group: () => ReplicaGroup | null;
   readonly #onProven: () => void;
-  /** The callers of `whenUpToDate` that the open read index request covers, and the index once it is known. */
+  /**
+   * The callers of `whenUpToDate` that the open read index request covers, and the index once it is
+   * known.
+   */
   #read: { readonly waiting: readonly (() => void)[]; index: number } | null = null;
   #nextRead: (() => void)[] = [];
   /** For each stream group, the last term that `isCurrentFor` was called with, and the result. */
   #checkedTerms: WeakMap<object, { term: number; isCurrent: boolean }> = new WeakMap();
 
-  /** `group` returns the local replica of the meta group. `onProven` is called when a check that returned false becomes true. */
+  /**
+   * `group` returns the local replica of the meta group. `onProven` is called when a check that
+   * returned false becomes true.
+   */
   constructor(timers: Timers, group: () => ReplicaGroup | null, onProven: () => void) {
     this.#timers = timers;
     this.#group = group;
@@ -29,15 +36,18 @@ export class StateCurrency {
     return this.#isCheckedIn(this, 0);
   }
 
-  /** Calls back once the state includes every entry that was committed before this call. That needs a meta leader with a quorum. */
+  /**
+   * Calls back once the state includes every entry that was committed before this call. That needs
+   * a meta leader with a quorum.
+   */
   whenUpToDate(onDone: () => void): void {
     this.#nextRead.push(onDone);
     this.advance();
   }
 
   /**
-   * Whether the state includes every assignment that earlier leaders of a stream's group may have carried out. A leader with an
-   * older state would undo their work.
+   * Whether the state includes every assignment that earlier leaders of a stream's group may have
+   * carried out. A leader with an older state would undo their work.
    */
   isCurrentFor(group: ReplicaGroup): boolean {
     return this.#isCheckedIn(group, group.term);
@@ -64,7 +74,10 @@ export class StateCurrency {
     }
   }
 
-  /** The local replica was removed. The callers of the open request wait for a request of its successor. */
+  /**
+   * The local replica was removed. The callers of the open request wait for a request of its
+   * successor.
+   */
   restart(): void {
     this.#checkedTerms = new WeakMap();
     this.#nextRead = [...(this.#read?.waiting ?? []), ...this.#nextRead];

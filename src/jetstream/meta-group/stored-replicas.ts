@@ -1,5 +1,6 @@
-// Reconciles the stream directories found at startup with what the meta group knows. It restores damaged replica markers and stored
-// configurations, and disposes of replicas that no assignment refers to any more.
+// Reconciles the stream directories found at startup with what the meta group knows. It restores
+// damaged replica markers and stored configurations, and disposes of replicas that no assignment
+// refers to any more.
 
 import { peerOf } from "../../replication/replica-id.ts";
 import {
@@ -43,7 +44,9 @@ export class StoredReplicas {
     this.#deps = deps;
   }
 
-  /** Returns the same streams with their markers and stored configurations restored where possible. */
+  /**
+   * Returns the same streams with their markers and stored configurations restored where possible.
+   */
   repair(found: readonly FoundStream[]): readonly FoundStream[] {
     const elsewhere = new Set(found.filter(isStoredById).map(({ location }) => location.stream));
     let known: ReadonlyMap<string, readonly PlacedStream[]> | null = null;
@@ -90,7 +93,8 @@ export class StoredReplicas {
   ): ReplicaMarker | null {
     const { replicator, stores, storage } = this.#deps;
     const created = createdOf(description);
-    // A directory without a marker may be from before this server joined the cluster, so only the creation time can identify it.
+    // A directory without a marker may be from before this server joined the cluster, so only the
+    // creation time can identify it.
     const placed = candidates.findLast(({ stream }) =>
       created === null ? stored !== null : createdOf(stream.description) === created,
     );
@@ -141,7 +145,10 @@ export class StoredReplicas {
     return description;
   }
 
-  /** Called periodically. Disposes of replicas that belong to a former identity of this server or that could not be identified. */
+  /**
+   * Called periodically. Disposes of replicas that belong to a former identity of this server or
+   * that could not be identified.
+   */
   sweep(): void {
     const { group, state } = this.#deps.meta;
     if (this.#unconfirmed.size === 0 || state === null || group?.hasCaughtUp !== true) {
@@ -188,7 +195,10 @@ export class StoredReplicas {
     return true;
   }
 
-  /** Frees the directory of a closed replica. `onEnded` is also called after a failure, which is logged. */
+  /**
+   * Frees the directory of a closed replica. `onEnded` is also called after a failure, which is
+   * logged.
+   */
   dispose(
     { location, id }: Pick<Unconfirmed, "location" | "id">,
     isReplaced: boolean,

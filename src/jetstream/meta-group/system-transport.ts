@@ -1,5 +1,5 @@
-// Carries frames between the replicas of different servers as messages in the system account. That account has a dedicated route
-// connection, so client traffic cannot delay a vote.
+// Carries frames between the replicas of different servers as messages in the system account. That
+// account has a dedicated route connection, so client traffic cannot delay a vote.
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -8,12 +8,16 @@ import type { Timers } from "../../ports/timers.ts";
 import type { PeerListener, PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 
-/** Subject prefixes, followed by the receiver's peer ID: one for Raft frames and one for the meta group's other messages. */
+/**
+ * Subject prefixes, followed by the receiver's peer ID: one for Raft frames and one for the meta
+ * group's other messages.
+ */
 export const framesPrefix = "$MIDGE.REPLICA.";
 export const messagesPrefix = "$MIDGE.META.";
 /**
- * A peer that disconnects and does not reconnect within this time is taken to have exited, unless a frame arrives from it
- * meanwhile. That can happen because a server of another cluster has its own outbound connections to this one.
+ * A peer that disconnects and does not reconnect within this time is taken to have exited, unless a
+ * frame arrives from it meanwhile. That can happen because a server of another cluster has its own
+ * outbound connections to this one.
  */
 const goneMillis = 500;
 /** The same timeout for a peer in this cluster, which has no other connections. */
@@ -35,7 +39,10 @@ export class SystemTransport implements PeerTransport, Disposable {
   readonly #origins: Map<PeerId, PassingMessage["origin"]> = new Map();
   #self = "";
 
-  /** `client` belongs to the system account. `isNear` says whether a peer is in this server's cluster. */
+  /**
+   * `client` belongs to the system account. `isNear` says whether a peer is in this server's
+   * cluster.
+   */
   constructor(
     client: InternalClient,
     prefix: string,
@@ -61,7 +68,8 @@ export class SystemTransport implements PeerTransport, Disposable {
       const { length } = prefixText;
       if (replyLength >= length && prefixText.equalsAt(bytes, replyStart, length)) {
         const peer = message.textAt(replyStart + length, replyLength - length) as PeerId;
-        // A stopping server of this cluster sends its last frames after it has withdrawn its interest.
+        // A stopping server of this cluster sends its last frames after it has withdrawn its
+        // interest.
         if (this.#missed.size > 0 && !this.#near.has(peer)) {
           this.#missed.delete(peer);
         }

@@ -1,5 +1,6 @@
-// Discards the peer ID of a store that has never been in a cluster with another server. Machines that were created from one image of
-// such a store then start with IDs of their own. Its streams stay, and join the cluster as those of a standalone server do.
+// Discards the peer ID of a store that has never been in a cluster with another server. Machines
+// that were created from one image of such a store then start with IDs of their own. Its streams
+// stay, and join the cluster as those of a standalone server do.
 
 import { recoverJournal } from "../../replication/journal/journal-recovery.ts";
 import { watermarkPath } from "../../replication/journal/watermark.ts";
@@ -26,7 +27,9 @@ const noListener = {
   dismissed: ignore,
 };
 
-/** Call before the journal is opened, and before any link has advertised the ID. Throws ServerError. */
+/**
+ * Call before the journal is opened, and before any link has advertised the ID. Throws ServerError.
+ */
 export function discardUnjoinedIdentity(deps: UnjoinedStoreDeps): void {
   const { directory } = deps;
   const { disk, log } = deps.storage;
@@ -36,7 +39,8 @@ export function discardUnjoinedIdentity(deps: UnjoinedStoreDeps): void {
     log.notice(
       "JetStream cluster: this store has never joined other servers, so it gets a new peer ID; its streams are kept",
     );
-    // A journal is valid without its watermark, so the rename is the one step that changes the identity.
+    // A journal is valid without its watermark, so the rename is the one step that changes the
+    // identity.
     if (disk.exists(watermarkPath(journal))) {
       disk.remove(watermarkPath(journal));
       disk.syncDirectoryNow(directory);
@@ -53,7 +57,10 @@ export function discardUnjoinedIdentity(deps: UnjoinedStoreDeps): void {
   }
 }
 
-/** The small files are checked first, so that a member of a cluster does not read a large journal twice. */
+/**
+ * The small files are checked first, so that a member of a cluster does not read a large journal
+ * twice.
+ */
 function isUnjoined(deps: UnjoinedStoreDeps, journal: string): boolean {
   const { storage, directory, sealer } = deps;
   const file = new ReplacedFile(
@@ -98,7 +105,10 @@ function knowsOthers({ servers, left }: MetaState): boolean {
   return servers.size > 1 || left.size > 0;
 }
 
-/** Whether a meta group of one may be given up. The server that created it keeps it while it has streams, so that it need not wait for its routes. */
+/**
+ * Whether a meta group of one may be given up. The server that created it keeps it while it has
+ * streams, so that it need not wait for its routes.
+ */
 function isDispensable(state: MetaState, { serverName, serverId }: UnjoinedStoreDeps): boolean {
   const streams = [...state.streams.values()];
   // Only the meta state records memory streams and unfinished deletions.

@@ -1,6 +1,7 @@
-// Completes an import in a cluster. Before JetStream recovers its streams, the servers exchange their inventories, and each keeps
-// only the replicas that the plan chooses it for. Those join the meta group like the streams of a standalone server. Until all have
-// joined, API requests are queued, so that no client finds a stream missing or creates an empty one in its place.
+// Completes an import in a cluster. Before JetStream recovers its streams, the servers exchange
+// their inventories, and each keeps only the replicas that the plan chooses it for. Those join the
+// meta group like the streams of a standalone server. Until all have joined, API requests are
+// queued, so that no client finds a stream missing or creates an empty one in its place.
 
 import { plural } from "../../base/plural.ts";
 import { failureOf, messageOf, messageOrRethrow, ServerError } from "../../base/server-error.ts";
@@ -43,7 +44,10 @@ import { forEachConcurrently, writeConsumers, written } from "./stream-writer.ts
 
 const pollMillis = 50;
 const placementPollMillis = 1000;
-/** Requests are released if no further stream joins the meta group for this long, although there is a meta leader. */
+/**
+ * Requests are released if no further stream joins the meta group for this long, although there is
+ * a meta leader.
+ */
 const maxStalledMillis = 30_000;
 const maxConcurrentStreams = 16;
 const requestTimeoutMillis = 5000;
@@ -115,7 +119,10 @@ export class ClusterImport {
   /** Why the server is not ready; null once the import is complete. */
   notReady: string | null = null;
   #remainder: Remainder = nothing;
-  /** Whether API requests, and the meta leader's repairs, must wait for streams or servers to join the meta group. */
+  /**
+   * Whether API requests, and the meta leader's repairs, must wait for streams or servers to join
+   * the meta group.
+   */
   delaysRequests = false;
   /** The streams that still lack replicas, by account and name. */
   readonly #placements: Map<string, FormerPlacement> = new Map();
@@ -133,8 +140,8 @@ export class ClusterImport {
   }
 
   /**
-   * Calls `startEngine` when the files are ready. Returns false if that has to wait for the other servers, whose links must then
-   * be started. Throws ServerError.
+   * Calls `startEngine` when the files are ready. Returns false if that has to wait for the other
+   * servers, whose links must then be started. Throws ServerError.
    */
   start(startEngine: () => void): boolean {
     const { files } = this.#deps;
@@ -273,7 +280,10 @@ export class ClusterImport {
     });
   }
 
-  /** Calls back when the meta group lists these streams and servers, or when none of them has joined for a long time. */
+  /**
+   * Calls back when the meta group lists these streams and servers, or when none of them has joined
+   * for a long time.
+   */
   #whenJoined(
     streams: readonly StreamLocation[],
     servers: readonly string[],
@@ -406,7 +416,8 @@ function remainderOf(
   inventories: readonly ServerInventory[],
   peer: string,
 ): Omit<Remainder, "lostPeers"> {
-  // If a memory stream needs further servers, they are chosen in the requester's cluster, so a server that had it creates it.
+  // If a memory stream needs further servers, they are chosen in the requester's cluster, so a
+  // server that had it creates it.
   const importing = inventories
     .filter(({ peers }) => peers.length > 0)
     .sort((one, other) => (one.peer < other.peer ? -1 : 1));

@@ -1,5 +1,6 @@
-// Decides, from the inventories of all servers, which replica of each stream a cluster starts with. Every server computes the same
-// plan. The meta leader later copies the chosen replica to as many servers as the stream's configuration asks for.
+// Decides, from the inventories of all servers, which replica of each stream a cluster starts with.
+// Every server computes the same plan. The meta leader later copies the chosen replica to as many
+// servers as the stream's configuration asks for.
 
 import { plural } from "../../base/plural.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -26,12 +27,18 @@ export interface ServerInventory extends Inventory {
 
 export interface ClusterPlan {
   readonly streams: readonly PlannedStream[];
-  /** The number of streams for which the plan may lose messages. It is applied only if the operator accepts that. */
+  /**
+   * The number of streams for which the plan may lose messages. It is applied only if the operator
+   * accepts that.
+   */
   readonly conflicts: number;
 }
 
 export interface PlannedStream extends Pick<FoundStream, "account" | "name" | "description"> {
-  /** The server whose replica is used. Null for a memory stream, which is created empty, as after a restart of nats-server. */
+  /**
+   * The server whose replica is used. Null for a memory stream, which is created empty, as after a
+   * restart of nats-server.
+   */
   readonly server: ServerInventory | null;
   /** The names of the remaining servers that had its replicas. */
   readonly formerServers: readonly string[];
@@ -115,8 +122,8 @@ export function planCluster(
 }
 
 /**
- * Reports the streams of a server that was removed from the meta group; the plan uses none of them. Returns the number of those that
- * have messages and that the cluster does not have.
+ * Reports the streams of a server that was removed from the meta group; the plan uses none of them.
+ * Returns the number of those that have messages and that the cluster does not have.
  */
 export function reportRemoved(
   server: ServerInventory,
@@ -177,7 +184,10 @@ function objectionTo(
     : [isUndisputed(found, candidates), `its replicas differ, and that of ${serverName} is chosen`];
 }
 
-/** Whether a quorum may have logged a message that the chosen replica lacks. A replica without files may have had it too. */
+/**
+ * Whether a quorum may have logged a message that the chosen replica lacks. A replica without files
+ * may have had it too.
+ */
 function mayLackCommitted(
   chosen: FoundStream,
   candidates: readonly Replica<FoundStream>[],
@@ -191,8 +201,8 @@ function mayLackCommitted(
 }
 
 /**
- * For a stream without an assignment. A server that still has the assignment was down when the stream was deleted. If that is a
- * majority, the deletion was never committed.
+ * For a stream without an assignment. A server that still has the assignment was down when the
+ * stream was deleted. If that is a majority, the deletion was never committed.
  */
 function whyLeftOut(
   servers: readonly ServerInventory[],
@@ -223,9 +233,10 @@ function describeReplica({ server, found }: Replica<FoundStream>): string {
 }
 
 /**
- * Leaves out the copies of servers that were no longer members, or that were down while the stream or consumer was deleted and
- * created again. A test that no copy passes is ignored: an outdated copy is then the only one, and older versions of nats-server
- * change the creation time when a create request is repeated.
+ * Leaves out the copies of servers that were no longer members, or that were down while the stream
+ * or consumer was deleted and created again. A test that no copy passes is ignored: an outdated
+ * copy is then the only one, and older versions of nats-server change the creation time when a
+ * create request is repeated.
  */
 function assignedAmong<T>(
   candidates: readonly Replica<T>[],
@@ -251,8 +262,8 @@ function preferred<T>(
 }
 
 /**
- * Chooses among the replicas with the highest sequence: that of a majority, or else the one with the most messages. `turn` spreads
- * the streams over the servers when their replicas are equal.
+ * Chooses among the replicas with the highest sequence: that of a majority, or else the one with
+ * the most messages. `turn` spreads the streams over the servers when their replicas are equal.
  */
 function chooseAmong(
   candidates: readonly Replica<FoundStream>[],
@@ -271,9 +282,9 @@ function hasMajority(replica: FoundStream, all: readonly Replica<FoundStream>[])
 }
 
 /**
- * Counts cannot tell lost messages from removed ones. Without a majority, a choice is therefore safe only if the other replicas are
- * merely behind, are known to be damaged, or have expired more messages because their servers stopped later. The messages
- * that they have must also match.
+ * Counts cannot tell lost messages from removed ones. Without a majority, a choice is therefore
+ * safe only if the other replicas are merely behind, are known to be damaged, or have expired more
+ * messages because their servers stopped later. The messages that they have must also match.
  */
 function isUndisputed(chosen: FoundStream, all: readonly Replica<FoundStream>[]): boolean {
   const decoded = decodeStreamDescription(chosen.description);
@@ -305,9 +316,10 @@ function compareReplicas(one: FoundStream, other: FoundStream): number {
 }
 
 /**
- * Chooses the most advanced replica of a consumer. The Raft position comes first, because a reset moves a consumer back. A purge by
- * subject can move some replicas past messages that were never delivered, so among those that made the same deliveries, the one
- * with the lowest position is chosen. It skips again what the consumer does not need.
+ * Chooses the most advanced replica of a consumer. The Raft position comes first, because a reset
+ * moves a consumer back. A purge by subject can move some replicas past messages that were never
+ * delivered, so among those that made the same deliveries, the one with the lowest position is
+ * chosen. It skips again what the consumer does not need.
  */
 function chooseState(replicas: readonly Replica<FoundConsumer>[]): FoundConsumer | undefined {
   const sorted = replicas
@@ -327,7 +339,10 @@ function byLog(one: FoundConsumer, other: FoundConsumer): number {
   return other.logTerm - one.logTerm || other.logIndex - one.logIndex;
 }
 
-/** A replica with a shorter log may lack acknowledgements, or the entry that sets the start position. */
+/**
+ * A replica with a shorter log may lack acknowledgements, or the entry that sets the start
+ * position.
+ */
 function hasSameDeliveries(one: FoundConsumer, best: FoundConsumer): boolean {
   return (
     one.snapshot !== null &&
@@ -336,7 +351,10 @@ function hasSameDeliveries(one: FoundConsumer, best: FoundConsumer): boolean {
   );
 }
 
-/** A consumer may have fewer replicas than its stream, so its state may come from another server than the messages. */
+/**
+ * A consumer may have fewer replicas than its stream, so its state may come from another server
+ * than the messages.
+ */
 function consumersOf(
   candidates: readonly Replica<FoundStream>[],
   stream: AssignedStream | undefined,
@@ -361,7 +379,8 @@ function consumersOf(
       assignedAmong(byName.get(name) ?? [], assignment, (server) => known.get(server)?.get(name)),
     );
     const decoded = decodeConsumerDescription(description);
-    // A durable consumer whose state was in memory starts again. An ephemeral one is recreated by its client.
+    // A durable consumer whose state was in memory starts again. An ephemeral one is recreated by
+    // its client.
     const isKept =
       decoded.ok &&
       !decoded.value.config.direct &&

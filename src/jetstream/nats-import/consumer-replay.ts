@@ -1,5 +1,6 @@
-// Applies the Raft snapshot and log of a nats-server consumer to the state in its `o.dat`, as nats-server does when it starts.
-// nats-server writes that file in the background, so after a kill the latest deliveries and acknowledgements are only in the log.
+// Applies the Raft snapshot and log of a nats-server consumer to the state in its `o.dat`, as
+// nats-server does when it starts. nats-server writes that file in the background, so after a kill
+// the latest deliveries and acknowledgements are only in the log.
 
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { readConsumerState } from "../backup/consumer-record.ts";
@@ -21,7 +22,10 @@ const operation = {
 
 type Settings = Pick<ConsumerConfig, "ackPolicy" | "maxDeliver">;
 
-/** Entries that the stored state already reflects change nothing. The methods throw UnreadableFileError for a malformed entry. */
+/**
+ * Entries that the stored state already reflects change nothing. The methods throw
+ * UnreadableFileError for a malformed entry.
+ */
 export class ConsumerReplay {
   readonly #config: Settings;
   readonly #stored: ConsumerBackup | null;

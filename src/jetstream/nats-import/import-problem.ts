@@ -4,7 +4,10 @@ import { ServerError } from "../../base/server-error.ts";
 import { FieldReader } from "../backup/field-reader.ts";
 
 export interface ImportProblem {
-  /** An error means that stored data would be missing after the import. A warning means that nothing is known to be missing. */
+  /**
+   * An error means that stored data would be missing after the import. A warning means that nothing
+   * is known to be missing.
+   */
   readonly severity: "error" | "warning";
   /** The stream, consumer or file that the problem concerns. */
   readonly subject: string;

@@ -1,5 +1,6 @@
-// Exchanges inventories between the servers of a cluster, in the system account. Every clustered server responds, with an empty
-// inventory if it imported nothing, and keeps responding after its own import, because another server may have to start over.
+// Exchanges inventories between the servers of a cluster, in the system account. Every clustered
+// server responds, with an empty inventory if it imported nothing, and keeps responding after its
+// own import, because another server may have to start over.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -25,7 +26,10 @@ import {
   namesByPeer,
 } from "./inventory.ts";
 
-/** A request names an offset in the inventory. It goes to all servers, or to one if that server's ID is appended. */
+/**
+ * A request names an offset in the inventory. It goes to all servers, or to one if that server's ID
+ * is appended.
+ */
 const requestSubject = "$MIDGE.IMPORT.GET";
 /** Followed by the requester's ID. */
 const replyPrefix = "$MIDGE.IMPORT.PART.";
@@ -111,17 +115,21 @@ export function offerInventory(
 }
 
 interface Membership {
-  /** The IDs of the meta group's servers. Empty if no inventory lists them; the only member is then the server itself. */
+  /**
+   * The IDs of the meta group's servers. Empty if no inventory lists them; the only member is then
+   * the server itself.
+   */
   readonly peers: readonly string[];
   readonly members: readonly ServerInventory[];
 }
 
 /**
- * Selects the inventories to plan with, as seen by the server `own`. The most recent ones list the members, because a server that
- * was down does not know which were added or removed since.
+ * Selects the inventories to plan with, as seen by the server `own`. The most recent ones list the
+ * members, because a server that was down does not know which were added or removed since.
  */
 export function membershipOf(own: string, all: readonly ServerInventory[]): Membership {
-  // The overlap of the lists recognizes a renamed server, and excludes another cluster that shares the system account.
+  // The overlap of the lists recognizes a renamed server, and excludes another cluster that shares
+  // the system account.
   const overlapping = (ids: readonly string[]): readonly ServerInventory[] =>
     all.filter((one) => [one.peer, ...one.peers].some((id) => id === own || ids.includes(id)));
   const known = overlapping([]).flatMap((one) => one.peers);
@@ -136,8 +144,9 @@ export function membershipOf(own: string, all: readonly ServerInventory[]): Memb
 }
 
 /**
- * Collects the inventories of all servers that nats-server's meta group had. It waits for each without a time limit, unless the
- * operator declares it lost. The servers adopt that decision from each other, so that all plan with the same inventories.
+ * Collects the inventories of all servers that nats-server's meta group had. It waits for each
+ * without a time limit, unless the operator declares it lost. The servers adopt that decision from
+ * each other, so that all plan with the same inventories.
  */
 export class InventoryCollector implements Disposable {
   readonly #deps: ExchangeDeps;

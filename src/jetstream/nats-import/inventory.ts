@@ -1,5 +1,5 @@
-// Defines what each server of a cluster advertises about the nats-server store that it imported. All servers derive the same plan
-// from the same inventories.
+// Defines what each server of a cluster advertises about the nats-server store that it imported.
+// All servers derive the same plan from the same inventories.
 
 import { plural } from "../../base/plural.ts";
 import {
@@ -51,7 +51,10 @@ export interface FoundStream extends Content {
 export interface Assigned {
   readonly name: string;
   readonly description: Uint8Array;
-  /** The creation time as nats-server wrote it. It distinguishes an asset from a deleted one of the same name. */
+  /**
+   * The creation time as nats-server wrote it. It distinguishes an asset from a deleted one of the
+   * same name.
+   */
   readonly created: string;
   /** nats-server's IDs of the servers that have its replicas. */
   readonly peers: readonly string[];
@@ -63,21 +66,30 @@ export interface AssignedStream extends Assigned {
 }
 
 export interface Assignments {
-  /** The term and index of the last entry of the meta group that they reflect. It may never have been committed. */
+  /**
+   * The term and index of the last entry of the meta group that they reflect. It may never have
+   * been committed.
+   */
   readonly term: number;
   readonly index: number;
   readonly streams: readonly AssignedStream[];
 }
 
 export interface Inventory {
-  /** nats-server's IDs of all servers of the meta group. Empty if this server's copy of the list is missing or unreadable. */
+  /**
+   * nats-server's IDs of all servers of the meta group. Empty if this server's copy of the list is
+   * missing or unreadable.
+   */
   readonly peers: readonly string[];
   /** Null if this server's copy of the meta group's state is unreadable. */
   readonly assignments: Assignments | null;
   readonly streams: readonly FoundStream[];
 }
 
-/** Orders the most recent state of the meta group first. A deposed leader may have the longest log, so the term decides. */
+/**
+ * Orders the most recent state of the meta group first. A deposed leader may have the longest log,
+ * so the term decides.
+ */
 export function byRecency(
   { assignments: one }: Inventory,
   { assignments: other }: Inventory,
@@ -103,7 +115,10 @@ interface StoredInventory extends Pick<Inventory, "peers"> {
   readonly streams: readonly StoredStream[];
   /** One for each stream. Release 1.0.0 did not write them. */
   readonly contents: readonly Content[];
-  /** The term of the assignments, and then those of all consumers in order. Release 1.0.0 did not write them. */
+  /**
+   * The term of the assignments, and then those of all consumers in order. Release 1.0.0 did not
+   * write them.
+   */
   readonly terms: readonly number[];
   /** One for each stream. Earlier releases did not write them. */
   readonly unstored: readonly number[];
@@ -185,8 +200,9 @@ const maxServerNumber = 100;
 const maxNamedStreams = 3;
 
 /**
- * nats-server stores only peer IDs, which are hashes of server names. This recovers the names that are among `hints`, or that differ
- * from a hint only in its last number, as in nats-0, nats-1 and nats-2. The result is keyed by peer ID.
+ * nats-server stores only peer IDs, which are hashes of server names. This recovers the names that
+ * are among `hints`, or that differ from a hint only in its last number, as in nats-0, nats-1 and
+ * nats-2. The result is keyed by peer ID.
  */
 export function namesByPeer(
   hints: readonly string[],
@@ -204,7 +220,10 @@ export function namesByPeer(
   return new Map([...names].map((name) => [hashOf(name), name]));
 }
 
-/** Identifies a server for the operator by its name, if that is known, and by the streams that it had. */
+/**
+ * Identifies a server for the operator by its name, if that is known, and by the streams that it
+ * had.
+ */
 export function describePeer(
   peer: string,
   names: ReadonlyMap<string, string>,

@@ -1,10 +1,12 @@
-// Computes checksums over the messages of a stream. The import uses them to verify its copy, and to compare the replicas of a
-// cluster, including replicas that end at different sequences.
+// Computes checksums over the messages of a stream. The import uses them to verify its copy, and to
+// compare the replicas of a cluster, including replicas that end at different sequences.
 
 import { plural } from "../../base/plural.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 
-/** Checkpoints are kept at the last `checkpointsPerLevel` multiples of 1, of 16, of 256 and so on. */
+/**
+ * Checkpoints are kept at the last `checkpointsPerLevel` multiples of 1, of 16, of 256 and so on.
+ */
 const levelFactor = 16;
 const levels = 13;
 const checkpointsPerLevel = 32;
@@ -17,8 +19,8 @@ export interface Checkpoint {
 }
 
 /**
- * Whether two replicas have equally many messages in some range of sequences, but not the same ones. A replica that is behind, or
- * that has removed more messages, does not contradict another.
+ * Whether two replicas have equally many messages in some range of sequences, but not the same
+ * ones. A replica that is behind, or that has removed more messages, does not contradict another.
  */
 export function contradict(one: readonly Checkpoint[], other: readonly Checkpoint[]): boolean {
   const others = new Map(other.map((checkpoint) => [checkpoint.sequence, checkpoint]));
@@ -37,8 +39,8 @@ export function contradict(one: readonly Checkpoint[], other: readonly Checkpoin
 }
 
 /**
- * Computes one checksum over the sequences, times, subjects, headers and bodies of consecutive messages, whichever format they
- * are stored in. It allocates nothing per message.
+ * Computes one checksum over the sequences, times, subjects, headers and bodies of consecutive
+ * messages, whichever format they are stored in. It allocates nothing per message.
  */
 export class MessageDigest {
   #count = 0;

@@ -1,5 +1,5 @@
-// Decodes the configurations of nats-server's streams and consumers, the state of its consumers, and the positions of its sources.
-// Every function throws ServerError if a file cannot be read.
+// Decodes the configurations of nats-server's streams and consumers, the state of its consumers,
+// and the positions of its sources. Every function throws ServerError if a file cannot be read.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { textOfBytes } from "../../base/text.ts";
@@ -63,8 +63,8 @@ export function readState(files: NatsFiles): ConsumerBackup | null {
 }
 
 /**
- * Returns the positions of a stream's sources in the format of the `origins` journal, or null if they are only in the headers of its
- * messages, as before nats-server 2.15.
+ * Returns the positions of a stream's sources in the format of the `origins` journal, or null if
+ * they are only in the headers of its messages, as before nats-server 2.15.
  */
 export function readSourcePositions(files: NatsFiles): readonly unknown[] | null {
   if (!files.has(sourcesName)) {

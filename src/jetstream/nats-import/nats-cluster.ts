@@ -1,5 +1,6 @@
-// Reads what a nats-server store knows about its cluster: the servers, and the streams and consumers that the meta group has
-// assigned. The assignments identify the leftovers of deleted assets, and define those that have no files, such as memory streams.
+// Reads what a nats-server store knows about its cluster: the servers, and the streams and
+// consumers that the meta group has assigned. The assignments identify the leftovers of deleted
+// assets, and define those that have no files, such as memory streams.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -69,9 +70,10 @@ export class NatsCluster {
   readonly #streams: Map<string, RawStream> = new Map();
 
   /**
-   * Returns null for the store of a standalone server. Each system account that the cluster ever had leaves a meta group behind.
-   * Every election writes to the log, so the current group is the one with the latest entry. A server that was removed from its
-   * cluster has deleted its meta group, but not the directory of its groups or its streams.
+   * Returns null for the store of a standalone server. Each system account that the cluster ever
+   * had leaves a meta group behind. Every election writes to the log, so the current group is the
+   * one with the latest entry. A server that was removed from its cluster has deleted its meta
+   * group, but not the directory of its groups or its streams.
    */
   static find(store: NatsStore, onProblem: OnProblem): NatsCluster | null {
     const { disk } = store.deps;
@@ -169,14 +171,17 @@ export class NatsCluster {
   }
 
   /**
-   * Returns null for an unreplicated stream. It has no Raft groups, so those of its name belong to an earlier stream, as on a
-   * standalone server that was once clustered.
+   * Returns null for an unreplicated stream. It has no Raft groups, so those of its name belong to
+   * an earlier stream, as on a standalone server that was once clustered.
    */
   #replicated({ account, name, description }: NatsStream): RawStream | null {
     return (description.config.replicas > 1 && this.#streams.get(`${account} ${name}`)) || null;
   }
 
-  /** A consumer's state after the entries of its Raft group, and the position of the last one. That is 0 if it has no group. */
+  /**
+   * A consumer's state after the entries of its Raft group, and the position of the last one. That
+   * is 0 if it has no group.
+   */
   replayed(
     stream: NatsStream,
     { description, state }: NatsConsumer,
@@ -208,8 +213,9 @@ export class NatsCluster {
   }
 
   /**
-   * Without a current index, the blocks may contain messages that a limit had removed. The stream's Raft snapshot lists those, and
-   * nats-server removes them again when it starts. A snapshot of 2.9 is not used, because each block's index has the same facts.
+   * Without a current index, the blocks may contain messages that a limit had removed. The stream's
+   * Raft snapshot lists those, and nats-server removes them again when it starts. A snapshot of 2.9
+   * is not used, because each block's index has the same facts.
    */
   removedFrom(stream: NatsStream): SequenceSet {
     const group = textAt(this.#replicated(stream)?.json, "group", "name");
@@ -223,7 +229,10 @@ export class NatsCluster {
     return removed;
   }
 
-  /** Warns about a stream that the plan will not accept, unless another server's assignments are more recent. */
+  /**
+   * Warns about a stream that the plan will not accept, unless another server's assignments are
+   * more recent.
+   */
   checkAssigned({ account, name }: NatsStream, report: Report): void {
     if (this.assignments !== null && !this.#streams.has(`${account} ${name}`)) {
       report(
@@ -340,8 +349,8 @@ function decompressedStream(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads the files of one Raft group of nats-server: its peers, its latest snapshot and the entries of its log. Every function
- * throws ServerError if a file cannot be read.
+ * Reads the files of one Raft group of nats-server: its peers, its latest snapshot and the entries
+ * of its log. Every function throws ServerError if a file cannot be read.
  */
 function readPeers(files: NatsFiles): readonly string[] {
   const reader = fieldsOf(files.read("peers.idx"), "peers.idx");

@@ -1,5 +1,6 @@
-// Gives read-only access to the files of one asset in a nats-server store: a stream, a consumer or a Raft log. It verifies
-// checksums and decrypts. The cipher and key are chosen per file, because nats-server may have been stopped while changing them.
+// Gives read-only access to the files of one asset in a nats-server store: a stream, a consumer or
+// a Raft log. It verifies checksums and decrypts. The cipher and key are chosen per file, because
+// nats-server may have been stopped while changing them.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -9,9 +10,15 @@ import { checkedContent, type NatsHashOf } from "../backup/message-block.ts";
 import { hashBytes } from "../backup/nats-index.ts";
 import { UnreadableFileError } from "./import-problem.ts";
 
-/** A larger file is reported as damaged. Blocks have 8 MiB or one long message; an index needs about 40 bytes per subject. */
+/**
+ * A larger file is reported as damaged. Blocks have 8 MiB or one long message; an index needs about
+ * 40 bytes per subject.
+ */
 const maxFileBytes = 2 * 1024 * 1024 * 1024;
-/** A key file has a nonce, a sealed key of 32 bytes and a tag of 16. The length of the nonce identifies the cipher. */
+/**
+ * A key file has a nonce, a sealed key of 32 bytes and a tag of 16. The length of the nonce
+ * identifies the cipher.
+ */
 const sealedKeyBytes = 48;
 const chachaNonceBytes = 24;
 const aesNonceBytes = 16;
@@ -160,7 +167,10 @@ export class NatsFiles {
   }
 }
 
-/** The entries of a directory that are listed but do not exist, such as links to a volume that is not mounted. */
+/**
+ * The entries of a directory that are listed but do not exist, such as links to a volume that is
+ * not mounted.
+ */
 export function brokenLinksIn(disk: ReadOnlyDisk, directory: string): readonly string[] {
   return namesIn(disk, directory).filter((name) => !disk.exists(`${directory}/${name}`));
 }

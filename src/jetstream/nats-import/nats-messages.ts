@@ -1,6 +1,7 @@
-// Reads the messages of a nats-server stream or Raft log, one block at a time. If the index describes the blocks as they are, it
-// decides which messages exist. Otherwise the tombstones decide, as in nats-server's own recovery, and the stream's limits remove
-// the surplus when it starts. A store from before 2.10 has an index for each block and no tombstones.
+// Reads the messages of a nats-server stream or Raft log, one block at a time. If the index
+// describes the blocks as they are, it decides which messages exist. Otherwise the tombstones
+// decide, as in nats-server's own recovery, and the stream's limits remove the surplus when it
+// starts. A store from before 2.10 has an index for each block and no tombstones.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { atOnce } from "../../base/gradual.ts";
@@ -29,11 +30,17 @@ import type { FileKey, NatsFiles } from "./nats-files.ts";
 const blockName = /^(\d{1,10})\.blk$/;
 const blockIndexName = /^(\d{1,10})\.idx$/;
 const keyName = /^(\d{1,10})\.key$/;
-/** Other files that nats-server keeps next to its blocks. They contain nothing that the blocks and the index lack. */
+/**
+ * Other files that nats-server keeps next to its blocks. They contain nothing that the blocks and
+ * the index lack.
+ */
 const otherName = /^(?:index\.db|thw\.db|sched\.db|\d+\.(?:key|idx|fss|new))$|\.tmp$/;
 /** Exists if nats-server stopped in the middle of a purge. */
 const purgedDirectory = "__new_msgs__";
-/** "cmp" and the method S2. A size follows as a varint, and then an S2 stream, which begins with its identifier. */
+/**
+ * "cmp" and the method S2. A size follows as a varint, and then an S2 stream, which begins with its
+ * identifier.
+ */
 const compressedMagic: Uint8Array = Uint8Array.of(0x63, 0x6d, 0x70, 1);
 const s2Identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0);
 /** A block that decompresses to more is reported as damaged. */
@@ -54,12 +61,18 @@ export class NatsMessages {
   readonly index: NatsIndex | null = null;
   /** Why the index is not used; "" if it is, or if there are no messages. */
   readonly indexProblem: string = "";
-  /** Blocks that an otherwise current index lists. nats-server removes a block when its last message has expired. */
+  /**
+   * Blocks that an otherwise current index lists. nats-server removes a block when its last message
+   * has expired.
+   */
   readonly missingBlocks: readonly number[] = [];
   readonly unknownFiles: readonly string[];
   /** The size of the block files. */
   readonly fileBytes: number;
-  /** The highest sequence that was ever used, and its time if that is known. They are final after `read`. */
+  /**
+   * The highest sequence that was ever used, and its time if that is known. They are final after
+   * `read`.
+   */
   lastSequence = 0;
   lastTimeNanos = 0n;
   readonly #files: NatsFiles;
@@ -162,8 +175,8 @@ export class NatsMessages {
   }
 
   /**
-   * Visits the existing messages in order. After each block, it yields the bytes of `fileBytes` that it has completed. A record is
-   * valid only during its visit.
+   * Visits the existing messages in order. After each block, it yields the bytes of `fileBytes`
+   * that it has completed. A record is valid only during its visit.
    */
   *read(visit: (record: BlockRecord) => void, report: Report): Generator<number, void> {
     const tombstones = new SequenceSet();
@@ -195,7 +208,8 @@ export class NatsMessages {
       const deleted = this.index === null ? this.#saw.bind(this) : ignore;
       this.#readBlock(block, { message, deleted }, report);
       if (invalid > 0) {
-        // nats-server also ignores a record whose sequence does not rise. A current index shows whether a message is missing.
+        // nats-server also ignores a record whose sequence does not rise. A current index shows
+        // whether a message is missing.
         report(
           "warning",
           `block ${block}: ${plural(invalid, "record is", "records are")} ignored because of an invalid sequence or time`,

@@ -1,5 +1,5 @@
-// Lists the streams of a nats-server store, and opens each with its consumers. Everything that cannot be read, or that nats-server
-// is not known to write, is reported.
+// Lists the streams of a nats-server store, and opens each with its consumers. Everything that
+// cannot be read, or that nats-server is not known to write, is reported.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -19,7 +19,10 @@ import { NatsMessages } from "./nats-messages.ts";
 export const groupsDirectory = "_js_";
 const streamEntry =
   /^(?:meta\.(?:inf|sum|key)|sources\.db|msgs|obs|batches|__msgs__|__new_msgs__|\.snap-staging)$|\.tmp$/;
-/** Entries of the store directory that contain no data: a file system's own, and nats-server's staging area for restores. */
+/**
+ * Entries of the store directory that contain no data: a file system's own, and nats-server's
+ * staging area for restores.
+ */
 const ignoredEntries: readonly string[] = ["lost+found", ".snap-staging"];
 
 /** Names are as in the file system. */

@@ -1,6 +1,6 @@
-// Computes a fingerprint of a nats-server store, to detect that it has changed since it was imported. It covers the name, size and
-// both ends of each file, where nats-server keeps its checksums and positions. Modification times are not used, because copying a
-// volume changes them.
+// Computes a fingerprint of a nats-server store, to detect that it has changed since it was
+// imported. It covers the name, size and both ends of each file, where nats-server keeps its
+// checksums and positions. Modification times are not used, because copying a volume changes them.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";

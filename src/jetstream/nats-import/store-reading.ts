@@ -1,5 +1,5 @@
-// Reads a whole nats-server store and checks it. Given a target, it also copies each stream there. `import --check` and the import
-// itself both use it, so they find the same problems.
+// Reads a whole nats-server store and checks it. Given a target, it also copies each stream there.
+// `import --check` and the import itself both use it, so they find the same problems.
 
 import { plural } from "../../base/plural.ts";
 import { ServerError } from "../../base/server-error.ts";
@@ -32,7 +32,9 @@ import {
 import type { StreamReplay } from "./stream-replay.ts";
 import { forEachConcurrently, StreamWriter, type StreamWriterDeps } from "./stream-writer.ts";
 
-/** Streams are copied concurrently, because a small one spends most of its time waiting for syncs. */
+/**
+ * Streams are copied concurrently, because a small one spends most of its time waiting for syncs.
+ */
 const maxConcurrentStreams = 4;
 /** A record of this server is about this much longer than one of nats-server. */
 const extraRecordBytes = 24;
@@ -41,7 +43,10 @@ const recordFrameBytes = 30;
 /** The file system's blocks for the directories and small files of a stream or consumer. */
 const assetBytes = 24 * 1024;
 const maxNamedSequences = 10;
-/** nats-server 2.12 introduced this version of `index.db`, and began to acknowledge a replicated message before it is in a block. */
+/**
+ * nats-server 2.12 introduced this version of `index.db`, and began to acknowledge a replicated
+ * message before it is in a block.
+ */
 const earlyAckIndexVersion = 3;
 
 export interface StoreReadingDeps {
@@ -78,7 +83,10 @@ export interface StreamSummary extends NatsStreamName {
   readonly replicas: number;
 }
 
-/** Finds the sizes without reading the messages. Problems of single streams are left to `readStreams`. Throws DiskError. */
+/**
+ * Finds the sizes without reading the messages. Problems of single streams are left to
+ * `readStreams`. Throws DiskError.
+ */
 export async function survey({
   store,
   nextTurn,
@@ -106,7 +114,10 @@ function spaceFor({ messages: { index, fileBytes }, consumers, description }: Na
   );
 }
 
-/** Returns what the other servers of a cluster need to know about these streams. Throws ServerError if the target fails. */
+/**
+ * Returns what the other servers of a cluster need to know about these streams. Throws ServerError
+ * if the target fails.
+ */
 export async function readStreams(
   deps: StoreReadingDeps,
   names: readonly NatsStreamName[],
@@ -211,17 +222,22 @@ async function readStream(
     consumers: consumers.length,
     replicas: description.config.replicas,
   };
-  // Replicas take their snapshots at different times, so they are compared with the omitted messages.
+  // Replicas take their snapshots at different times, so they are compared with the omitted
+  // messages.
   const checkpoints = writer?.digest.checkpoints(lastSequence) ?? [];
   return { summary, consumers, checkpoints, unstoredMessages, messages: tally.messages + omitted };
 }
 
-/** Reports what the import cannot take from a Raft log, and returns the number of messages there that may be stored nowhere. */
+/**
+ * Reports what the import cannot take from a Raft log, and returns the number of messages there
+ * that may be stored nowhere.
+ */
 function checkLog(log: StreamReplay, { messages }: NatsStream, report: Report): number {
   const remedy = "start the nats-server cluster, and stop it cleanly while it is idle";
   const unstored = log.messagesAfter(messages.lastTimeNanos);
   if (unstored > 0) {
-    // A current index suggests a clean shutdown, after which the leader's blocks have every acknowledged message. The plan checks that.
+    // A current index suggests a clean shutdown, after which the leader's blocks have every
+    // acknowledged message. The plan checks that.
     report(
       messages.index === null ? "error" : "warning",
       `${plural(unstored, "message is", "messages are")} only in its Raft log: to include them, ${remedy}`,
@@ -261,8 +277,8 @@ function replayedConsumers(
 }
 
 /**
- * A nats-server cluster removes the messages that the consumers of a replicated work queue have passed, when it elects leaders or
- * within a few minutes. An unreplicated work queue keeps them.
+ * A nats-server cluster removes the messages that the consumers of a replicated work queue have
+ * passed, when it elects leaders or within a few minutes. An unreplicated work queue keeps them.
  */
 function removesPassed(deps: StoreReadingDeps, { description: { config } }: NatsStream): boolean {
   return config.retention === "workqueue" && config.replicas > 1 && isJoining(deps);

@@ -1,5 +1,6 @@
-// Compares the Raft log of a nats-server stream with its blocks. nats-server writes the blocks of a replicated stream in the
-// background, and some purges leave no tombstones, so after a kill the latest messages and removals may be only in the log.
+// Compares the Raft log of a nats-server stream with its blocks. nats-server writes the blocks of a
+// replicated stream in the background, and some purges leave no tombstones, so after a kill the
+// latest messages and removals may be only in the log.
 
 import { textAt } from "../../base/text.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
@@ -29,16 +30,25 @@ interface Purges {
   readonly filter: SubjectFilter;
   /** The matching messages up to this sequence are removed. */
   lastSequence: number;
-  /** The latest purge that keeps a number of messages, and how many messages up to its sequence the blocks have. */
+  /**
+   * The latest purge that keeps a number of messages, and how many messages up to its sequence the
+   * blocks have.
+   */
   keeping: { readonly lastSequence: number; readonly keep: number; found: number } | null;
 }
 
-/** Receives all entries of the log first, and then the stored messages. Entries that the blocks already reflect change nothing. */
+/**
+ * Receives all entries of the log first, and then the stored messages. Entries that the blocks
+ * already reflect change nothing.
+ */
 export class StreamReplay {
   readonly #messageTimes: bigint[] = [];
   /** By sequence. */
   readonly #deletions: Map<number, NextMessage> = new Map();
-  /** By filter. A bucket's log may have a purge for each key, so literal filters are looked up instead of matched. */
+  /**
+   * By filter. A bucket's log may have a purge for each key, so literal filters are looked up
+   * instead of matched.
+   */
   readonly #literalPurges: Map<string, Purges> = new Map();
   readonly #wildcardPurges: Map<string, Purges> = new Map();
   #nextMessage: NextMessage = { nanos: null };
@@ -61,7 +71,10 @@ export class StreamReplay {
     }
   }
 
-  /** `lastSequence` was the stream's last one when the purge was requested. Later messages are never removed. */
+  /**
+   * `lastSequence` was the stream's last one when the purge was requested. Later messages are never
+   * removed.
+   */
   #addPurge(lastSequence: number, request: JsonValue | undefined): void {
     const fields = request instanceof Map ? request : new Map<string, JsonValue>();
     const pattern = `${fields.get("filter") || ">"}`;
@@ -78,7 +91,9 @@ export class StreamReplay {
     }
   }
 
-  /** Returns false if the log removes this message. It must be called once for each stored message. */
+  /**
+   * Returns false if the log removes this message. It must be called once for each stored message.
+   */
   retains(record: BlockRecord): boolean {
     const { sequence, timeNanos } = record;
     const next = this.#deletions.get(sequence);
@@ -113,8 +128,9 @@ export class StreamReplay {
   }
 
   /**
-   * Counts the purges with `keep` that the retained messages do not reflect. They are not replayed: the blocks may contain messages
-   * that a limit had removed, so the import cannot tell which messages such a purge kept.
+   * Counts the purges with `keep` that the retained messages do not reflect. They are not replayed:
+   * the blocks may contain messages that a limit had removed, so the import cannot tell which
+   * messages such a purge kept.
    */
   get unappliedPurges(): number {
     return [...this.#literalPurges.values(), ...this.#wildcardPurges.values()].filter(

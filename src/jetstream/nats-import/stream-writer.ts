@@ -1,5 +1,6 @@
-// Writes one imported stream to this server's stores, then opens it again and compares every message with what was written. A
-// failure throws ServerError, and the caller discards the whole import.
+// Writes one imported stream to this server's stores, then opens it again and compares every
+// message with what was written. A failure throws ServerError, and the caller discards the whole
+// import.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
@@ -72,7 +73,8 @@ export class StreamWriter {
     this.#location = location;
     this.#description = description;
     this.store = openStore(deps.stores, location.account, { ...config, persistMode: "default" });
-    // Expired messages are kept, so that the stream removes them itself and places its delete markers.
+    // Expired messages are kept, so that the stream removes them itself and places its delete
+    // markers.
     this.#messages = new RestoredMessages({ store: this.store, config }, 0);
   }
 

@@ -1,5 +1,6 @@
-// Inspects a restricted user's publish in every account that it can reach. It runs on the user's own server, which is the only one
-// that knows the permissions, whether or not that server has JetStream.
+// Inspects a restricted user's publish in every account that it can reach. It runs on the user's
+// own server, which is the only one that knows the permissions, whether or not that server has
+// JetStream.
 
 import type { Account } from "../../accounts/account.ts";
 import { type Destination, destinationsFrom } from "../../accounts/destinations.ts";
@@ -32,7 +33,10 @@ export interface InspectionDeps extends RightsDeps {
 
 /** The JSON escapes that can stand for a character of a field name. */
 const escapes = ["\\U002E", "\\U004", "\\U005", "\\U006", "\\U007", "\\U017F"];
-/** Parts of the field names that the rules read, in upper case. `mayBeApiRequest` in the fabric selects the bodies that have them. */
+/**
+ * Parts of the field names that the rules read, in upper case. `mayBeApiRequest` in the fabric
+ * selects the bodies that have them.
+ */
 const deadLetterFields = ["DEAD_LETTER", ...escapes];
 const confinedFields = [
   '"DELIVER_SUBJECT"',
@@ -93,7 +97,9 @@ interface Sender {
   readonly isFullyChecked: boolean;
 }
 
-/** A message is marked if it may cross a leaf node link, and an import there could make it harmful. */
+/**
+ * A message is marked if it may cross a leaf node link, and an import there could make it harmful.
+ */
 function checkDestinations(
   deps: InspectionDeps,
   { permissions, home, isFullyChecked }: Sender,
@@ -125,13 +131,19 @@ function checkDestinations(
   return { error, isMarked };
 }
 
-/** Whether an import takes a request on this subject further, and the account's own JetStream does not execute it as well. */
+/**
+ * Whether an import takes a request on this subject further, and the account's own JetStream does
+ * not execute it as well.
+ */
 export function isOnlyForwarded({ account, subject }: Destination): boolean {
   const isExecuted = subject.startsWith("$JS.API.") && account.options.jetStream !== null;
   return !isExecuted && account.serviceImportsOn(subject).length > 0;
 }
 
-/** Returns null unless the body may be a JSON object with one of the fields. Decoders ignore the case of a name. */
+/**
+ * Returns null unless the body may be a JSON object with one of the fields. Decoders ignore the
+ * case of a name.
+ */
 function textWithFields(body: Uint8Array, fields: readonly string[]): string | null {
   if (body.find((byte) => byte > space) !== openingBrace) {
     return null;

@@ -1,5 +1,6 @@
-// Limits the JetStream requests that a stream grant opens to the user's own subjects and consumers. Filters are narrowed to the
-// granted subjects, and consumer names get the user's prefix, so the server that executes a request needs no knowledge of users.
+// Limits the JetStream requests that a stream grant opens to the user's own subjects and consumers.
+// Filters are narrowed to the granted subjects, and consumer names get the user's prefix, so the
+// server that executes a request needs no knowledge of users.
 
 import type { Grants } from "../../accounts/permissions.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -24,10 +25,16 @@ import {
 } from "../consumer/config/consumer-config-json.ts";
 import { requestShape } from "../stream/read/direct-get-request.ts";
 
-/** The most filters of a consumer under a grant, before and after narrowing. They are compared in pairs. */
+/**
+ * The most filters of a consumer under a grant, before and after narrowing. They are compared in
+ * pairs.
+ */
 const maxGrantedFilters = 256;
 
-/** Leaves space for the longest names of a stream and a consumer. The fabric does not check the length of a replaced subject. */
+/**
+ * Leaves space for the longest names of a stream and a consumer. The fabric does not check the
+ * length of a replaced subject.
+ */
 const maxNarrowedSubjectBytes = 1024;
 
 interface GrantedRequest {
@@ -56,7 +63,10 @@ const handlers: readonly (readonly [string, (request: GrantedRequest) => Inspect
   ["$JS.API.CONSUMER.DELETE.", useConsumer],
 ];
 
-/** The number of tokens in an acknowledgement and a flow control response that name no domain and account. */
+/**
+ * The number of tokens in an acknowledgement and a flow control response that name no domain and
+ * account.
+ */
 const shortFormTokens = { ack: 9, flowControl: 5 };
 
 /** Returns null if this server does not know the stream. */
@@ -87,7 +97,10 @@ export function narrowRequest(
     : result;
 }
 
-/** The API would list every stream, so the response is built from the grants. A stream that is not known here may be behind a link. */
+/**
+ * The API would list every stream, so the response is built from the grants. A stream that is not
+ * known here may be behind a link.
+ */
 function listStreams(
   streams: Grants["streams"],
   body: Uint8Array,
@@ -117,7 +130,10 @@ function listStreams(
   return { kind: "responded", response };
 }
 
-/** Handles an acknowledgement or a flow control response. The server issued its subject, so it has the consumer's full name. */
+/**
+ * Handles an acknowledgement or a flow control response. The server issued its subject, so it has
+ * the consumer's full name.
+ */
 function respondToConsumer(subject: string, consumerPrefix: string): Inspection {
   const tokens = subject.split(".");
   const isShort = tokens.length === shortFormTokens[tokens[1] === "ACK" ? "ack" : "flowControl"];
@@ -126,7 +142,10 @@ function respondToConsumer(subject: string, consumerPrefix: string): Inspection 
     : denied("the consumer does not belong to the user");
 }
 
-/** Clients use either the name that they chose or the one in the server's response, so both must select the same consumer. */
+/**
+ * Clients use either the name that they chose or the one in the server's response, so both must
+ * select the same consumer.
+ */
 function ownName({ consumerPrefix }: GrantedRequest, name: string): string {
   return name === "" || name.startsWith(consumerPrefix) ? name : consumerPrefix + name;
 }
@@ -170,7 +189,10 @@ function createConsumer(request: GrantedRequest): Inspection {
   };
 }
 
-/** Returns the readable parts of the filters, none of which contains another, or null if there are too many. */
+/**
+ * Returns the readable parts of the filters, none of which contains another, or null if there are
+ * too many.
+ */
 function narrowed(filters: readonly string[], readable: readonly string[]): string[] | null {
   if (filters.length > maxGrantedFilters) {
     return null;
@@ -193,7 +215,10 @@ function contains(outer: string, inner: string): boolean {
   return collide(outer, inner) && isSubset(inner, outer);
 }
 
-/** A request by sequence or time alone is denied, because only the stream knows the subject of that message. */
+/**
+ * A request by sequence or time alone is denied, because only the stream knows the subject of that
+ * message.
+ */
 function getMessage({ rest, body, readable }: GrantedRequest): Inspection {
   const decoded = decodeText(body.length === 0 ? "{}" : utf8Text(body), requestShape);
   if (!decoded.ok) {

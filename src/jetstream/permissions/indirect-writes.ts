@@ -1,5 +1,6 @@
-// Defines the rules for the headers and API requests with which a restricted user could make JetStream write to, erase or reveal
-// other subjects. Each function returns why a message is denied, or null.
+// Defines the rules for the headers and API requests with which a restricted user could make
+// JetStream write to, erase or reveal other subjects. Each function returns why a message is
+// denied, or null.
 
 import type { Permissions } from "../../accounts/permissions.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -23,7 +24,10 @@ import { type Rights, unknownRights } from "./rights.ts";
 type HeaderRules<User> = ReadonlyMap<string, HeaderRule<User>>;
 type HeaderRule<User> = (user: User, value: string) => boolean;
 
-/** The headers that reach beyond the message's own subject, each with the condition under which a confined user may send it. */
+/**
+ * The headers that reach beyond the message's own subject, each with the condition under which a
+ * confined user may send it.
+ */
 const headerRules: HeaderRules<Rights> = new Map<string, HeaderRule<Rights>>([
   ["Nats-Rollup", (user, value) => value.toLowerCase() === "sub" || user.mayPublishAll(">")],
   ["Nats-Batch-Id", mayBatch],
@@ -37,13 +41,18 @@ const headerRules: HeaderRules<Rights> = new Map<string, HeaderRule<Rights>>([
   ["Nats-Expected-Last-Msg-Id", (user) => user.mayReadAll(">")],
 ]);
 
-/** The same for the headers that name a subject in the user's own account, wherever the message is stored. */
+/**
+ * The same for the headers that name a subject in the user's own account, wherever the message is
+ * stored.
+ */
 const responseHeaderRules: HeaderRules<Permissions> = new Map<string, HeaderRule<Permissions>>([
   ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayTraceTo(subject)],
   ["Nmqtt-Reply", (user, subject) => user.mayDirectTo(subject)],
 ]);
 
-/** A text that may be an application's message instead of a request is not denied for being invalid. */
+/**
+ * A text that may be an application's message instead of a request is not denied for being invalid.
+ */
 type RequestRule = (rights: Rights, text: string, mayBeOther?: boolean) => string | null;
 
 const consumerRule = ruleFor(decodeConsumerRequest, (rights, { config }) =>
@@ -60,7 +69,10 @@ const infoRule = ruleFor(decoderOf(infoKind), (rights, { subjects_filter: filter
   filter === "" || mayKnow(rights, filter) ? null : forbidden("the filter", filter),
 );
 
-/** The rules by a part of the request's subject. The prefix is not compared, because a linked server can give the API any other. */
+/**
+ * The rules by a part of the request's subject. The prefix is not compared, because a linked server
+ * can give the API any other.
+ */
 const requestRules: readonly (readonly [tokens: string, rule: RequestRule])[] = [
   [".CONSUMER.CREATE.", consumerRule],
   [".CONSUMER.DURABLE.CREATE.", consumerRule],
@@ -72,7 +84,9 @@ const requestRules: readonly (readonly [tokens: string, rule: RequestRule])[] = 
   [".STREAM.INFO.", infoRule],
 ];
 
-/** Checks the parts of a confined user's message that do not depend on the account that receives it. */
+/**
+ * Checks the parts of a confined user's message that do not depend on the account that receives it.
+ */
 export function envelopeError(
   permissions: Permissions,
   { headers }: InspectedPublish,
@@ -93,7 +107,10 @@ export function storageError(
     : headersError(headerRules, rights, headers);
 }
 
-/** Checks a message if its subject is that of an API request. Unless `isFullyChecked`, only a consumer's creation is checked. */
+/**
+ * Checks a message if its subject is that of an API request. Unless `isFullyChecked`, only a
+ * consumer's creation is checked.
+ */
 export function requestError(
   rights: Rights,
   subject: string,
@@ -114,14 +131,18 @@ export function isSameRequest(subject: string, other: string): boolean {
   return requestRules.every(([tokens]) => subject.includes(tokens) === other.includes(tokens));
 }
 
-/** Checks a text that may become an API request elsewhere. Only the fields that an application would not use identify one. */
+/**
+ * Checks a text that may become an API request elsewhere. Only the fields that an application would
+ * not use identify one.
+ */
 export function renamedRequestError(rights: Rights, text: string): string | null {
   return consumerRule(rights, text, true) ?? snapshotRule(rights, text, true);
 }
 
 /**
- * Whether a rule could deny the text if an import turned it into an API request. Applications also use the field names of a stream's
- * configuration, so under their subjects a text counts as one only if it has a name and no unknown field.
+ * Whether a rule could deny the text if an import turned it into an API request. Applications also
+ * use the field names of a stream's configuration, so under their subjects a text counts as one
+ * only if it has a name and no unknown field.
  */
 export function mayBecomeRequest(subject: string, text: string, isConfined: boolean): boolean {
   const none: Rights = { ...unknownRights(isConfined), mayDirectTo: () => false };
@@ -144,14 +165,20 @@ function mayBatch(permissions: Rights): boolean {
   return permissions.mayPublishAll(">");
 }
 
-/** Permissions match `*` and `>` in a published subject literally, but JetStream uses a part of some subjects as a filter. */
+/**
+ * Permissions match `*` and `>` in a published subject literally, but JetStream uses a part of some
+ * subjects as a filter.
+ */
 export function wildcardError(permissions: Permissions, subject: string): string | null {
   return hasWildcard(subject) && !permissions.mayPublishAll(subject)
     ? "its wildcards match subjects that are not permitted"
     : null;
 }
 
-/** Every occurrence of a header is checked, so that the result does not depend on which one a server reads. */
+/**
+ * Every occurrence of a header is checked, so that the result does not depend on which one a server
+ * reads.
+ */
 function headersError<User>(
   rules: HeaderRules<User>,
   user: User,
@@ -177,8 +204,9 @@ function decoderOf<Request>(kind: Kind<Request>): Decoder<Request> {
 }
 
 /**
- * The server that executes a request may be strict or not, and each mode accepts texts that the other rejects. A request that
- * neither accepts is denied to a confined user, because a linked nats-server might read it.
+ * The server that executes a request may be strict or not, and each mode accepts texts that the
+ * other rejects. A request that neither accepts is denied to a confined user, because a linked
+ * nats-server might read it.
  */
 function ruleFor<Request>(
   decode: Decoder<Request>,
@@ -194,7 +222,9 @@ function ruleFor<Request>(
   };
 }
 
-/** nats-server has no dead letters, so their subject is checked even if the user is not confined. */
+/**
+ * nats-server has no dead letters, so their subject is checked even if the user is not confined.
+ */
 function consumerError(rights: Rights, config: ConsumerConfig): string | null {
   const subject = deadLetterSubjectOf(config);
   if (subject !== "" && !rights.mayPublishAll(subject)) {

@@ -1,5 +1,6 @@
-// Checks a message when this server redirects it in a way that the publisher's inspection could not foresee: it came over a leaf
-// node link, or several imports have turned it into a consumer's creation. See docs/decisions/0077-checks-follow-imports.md.
+// Checks a message when this server redirects it in a way that the publisher's inspection could not
+// foresee: it came over a leaf node link, or several imports have turned it into a consumer's
+// creation. See docs/decisions/0077-checks-follow-imports.md.
 
 import { consumerCreations } from "../../accounts/inspected-subjects.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -65,7 +66,10 @@ export class RedirectedRequests implements RedirectGuard {
     );
   }
 
-  /** Returns null if the publisher is not restricted, or if its inspection has covered this redirect. */
+  /**
+   * Returns null if the publisher is not restricted, or if its inspection has covered this
+   * redirect.
+   */
   #rightsOfPublisher({ origin, from, to, reply, headers, body }: Redirect): Rights | null {
     if (!this.#isLeafLink(origin)) {
       const permissions =
@@ -89,8 +93,9 @@ export class RedirectedRequests implements RedirectGuard {
 }
 
 /**
- * Whether a restricted user's server inspects this consumer request under any subject: see `maySetDeadLetters` in the fabric. That
- * is true for the JSON that clients write, so a request without a mark is an unrestricted user's.
+ * Whether a restricted user's server inspects this consumer request under any subject: see
+ * `maySetDeadLetters` in the fabric. That is true for the JSON that clients write, so a request
+ * without a mark is an unrestricted user's.
  */
 function isRecognizable(text: string): boolean {
   const fields = text.startsWith("{") ? text.slice(1).trimStart() : "";

@@ -1,5 +1,5 @@
-// Translates a user's permissions into another account. They name the subjects of the user's own account, so they apply to an
-// exporter's subject only as far as imports connect the two.
+// Translates a user's permissions into another account. They name the subjects of the user's own
+// account, so they apply to an exporter's subject only as far as imports connect the two.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
@@ -50,7 +50,10 @@ export function rightsIn(deps: RightsDeps, own: Rights, home: Account, account: 
   };
 }
 
-/** The rights of a user whose permissions are not known. Its own server has checked the deliver subject as it is written. */
+/**
+ * The rights of a user whose permissions are not known. Its own server has checked the deliver
+ * subject as it is written.
+ */
 export function unknownRights(isConfined: boolean): Rights {
   return {
     isConfined,

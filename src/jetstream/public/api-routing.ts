@@ -1,4 +1,5 @@
-// Exports the subjects and relays by which API requests reach another server or domain. Servers without JetStream use them too.
+// Exports the subjects and relays by which API requests reach another server or domain. Servers
+// without JetStream use them too.
 
 export { relayedRequests } from "../api/api-subjects.ts";
 export { domainNames, domainQueue } from "../api/domain-subjects.ts";

@@ -1,5 +1,5 @@
-// Exports what the server needs to create, connect and restart the engine. Every server loads this file, so it has only the type of
-// the engine itself, and on-demand.ts loads the code.
+// Exports what the server needs to create, connect and restart the engine. Every server loads this
+// file, so it has only the type of the engine itself, and on-demand.ts loads the code.
 
 export type { Tenant } from "../assets/account-deps.ts";
 export type { KeptStream } from "../assets/kept-streams.ts";

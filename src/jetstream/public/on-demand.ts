@@ -1,4 +1,5 @@
-// Loads the parts of JetStream that a server may never need, when it first uses them (decision 0097).
+// Loads the parts of JetStream that a server may never need, when it first uses them (decision
+// 0097).
 
 export function loadEngine(): typeof import("../engine.ts") {
   return require("../engine.ts");

@@ -1,4 +1,5 @@
-// Exports the API's forms of streams and consumers, so that monitoring and the dashboard show the same values as the API.
+// Exports the API's forms of streams and consumers, so that monitoring and the dashboard show the
+// same values as the API.
 
 export { consumerInfoJson, replicasOf } from "../api/consumer-info.ts";
 export {

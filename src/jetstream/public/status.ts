@@ -1,4 +1,5 @@
-// Exports the read-only views of accounts, streams, consumers and the cluster, for health checks, metrics and diagnostics.
+// Exports the read-only views of accounts, streams, consumers and the cluster, for health checks,
+// metrics and diagnostics.
 
 export type {
   ApiAccount,

@@ -1,4 +1,5 @@
-// Reads the stored streams and consumers without running them, and finds the messages that are lost or unreadable.
+// Reads the stored streams and consumers without running them, and finds the messages that are lost
+// or unreadable.
 
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -35,7 +36,10 @@ function countUnindexed({ tier }: MessageStore): number {
   return tier?.objects.filter(isUnreadable).length ?? 0;
 }
 
-/** Returns the sequences that are in the index but cannot be read. Of remote messages, only the local metadata is read. */
+/**
+ * Returns the sequences that are in the index but cannot be read. Of remote messages, only the
+ * local metadata is read.
+ */
 function readAll(store: MessageStore): readonly number[] {
   const view = new MessageView();
   const missing: number[] = [];

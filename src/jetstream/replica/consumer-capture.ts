@@ -1,5 +1,5 @@
-// Encodes a replica's consumers as they were at one log index, over several turns. A consumer that is about to change is encoded first,
-// or frozen if it has many pending messages.
+// Encodes a replica's consumers as they were at one log index, over several turns. A consumer that
+// is about to change is encoded first, or frozen if it has many pending messages.
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import type { VarintWriter } from "../../formats/varint-writer.ts";
@@ -70,8 +70,9 @@ export class ConsumerCapture implements ChangeWatcher, Disposable {
   }
 
   /**
-   * Takes the entries out of the writer, and steps as needed. A step without output yields an empty array, at which the caller may
-   * pause. Unlike a generator, it also ends the capture if it was never read.
+   * Takes the entries out of the writer, and steps as needed. A step without output yields an empty
+   * array, at which the caller may pause. Unlike a generator, it also ends the capture if it was
+   * never read.
    */
   [Symbol.iterator](): Iterator<Uint8Array, undefined> {
     const entries = this.#entries();

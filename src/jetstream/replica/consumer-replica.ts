@@ -1,5 +1,5 @@
-// Keeps a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
-// as a running consumer is.
+// Keeps a consumer's state as the log describes it, without delivering messages. It is notified of
+// removals from the stream just as a running consumer is.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { Pending } from "../consumer/ack/pending.ts";
@@ -34,10 +34,16 @@ export class ConsumerReplica implements StreamListener {
   readonly name: string;
   filter: SubjectFilter = SubjectFilter.all;
   config: ConsumerConfig | null = null;
-  /** The log entry that set `config`. Encoding thousands of them for every save would stall the server. */
+  /**
+   * The log entry that set `config`. Encoding thousands of them for every save would stall the
+   * server.
+   */
   configEntry: Uint8Array | null = null;
   createdNanos = 0n;
-  /** The consumer is running on this server, so the running instance decides which messages are still needed. */
+  /**
+   * The consumer is running on this server, so the running instance decides which messages are
+   * still needed.
+   */
   isLocalLeader = false;
   ledger: ConsumerLedger = new ConsumerLedger();
   /** When this replica applied the last delivery and acknowledgement. */
@@ -49,7 +55,10 @@ export class ConsumerReplica implements StreamListener {
   readonly #stream: StreamAccess;
   readonly #clock: StateClock;
   readonly #watchers: ReadonlySet<ChangeWatcher>;
-  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
+  /**
+   * Up to this sequence, only the last message of each subject is delivered. 0 if that does not
+   * apply.
+   */
   resume = 0;
   #listening: Disposable | null = null;
   #replay: Replay | null = null;
@@ -80,8 +89,8 @@ export class ConsumerReplica implements StreamListener {
   }
 
   /**
-   * How many messages are still to be delivered for the first time. If counting them takes long, this is the result of the previous
-   * count, and an upper bound before the first.
+   * How many messages are still to be delivered for the first time. If counting them takes long,
+   * this is the result of the previous count, and an upper bound before the first.
    */
   get pending(): number {
     if (this.#counting === null) {
@@ -112,7 +121,8 @@ export class ConsumerReplica implements StreamListener {
       case consumerChange.snapshot: {
         const ledger = new ConsumerLedger();
         if (bytes.length > this.ledger.pending.size) {
-          // A new leader logs about the same pending messages again. After a reset, the arrays are freed instead.
+          // A new leader logs about the same pending messages again. After a reset, the arrays are
+          // freed instead.
           ledger.pending.reuse(this.ledger.pending);
         }
         return this.#replaceLedger(ledger, readSnapshot(ledger, bytes, this.#clock));
@@ -122,7 +132,8 @@ export class ConsumerReplica implements StreamListener {
         const from = ledger.nextInStream;
         this.#replay ??= new Replay(ledger, this.#clock, true, this.activity);
         const isValid = this.#replay.run(bytes);
-        // The leader may have added messages to the backlog whose removal was waiting for its commit.
+        // The leader may have added messages to the backlog whose removal was waiting for its
+        // commit.
         dropMissingBacklogged(ledger, this.#stream.store, from);
         return isValid;
       }
@@ -191,7 +202,10 @@ export class ConsumerReplica implements StreamListener {
     }
   }
 
-  /** The state of an ephemeral consumer is logged as a whole, and so is that of a consumer that was reset. */
+  /**
+   * The state of an ephemeral consumer is logged as a whole, and so is that of a consumer that was
+   * reset.
+   */
   #noteActivity(former: ConsumerLedger, next: ConsumerLedger): void {
     const { activity } = this;
     const isUnmoved =

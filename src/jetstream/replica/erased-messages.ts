@@ -1,9 +1,13 @@
-// Remembers the most recent erasures (secure deletes) of a replicated stream. An erasure is purged from the Raft log within
-// seconds, so a replica that was down receives a snapshot instead of the entry. The snapshot therefore begins with these erasures.
+// Remembers the most recent erasures (secure deletes) of a replicated stream. An erasure is purged
+// from the Raft log within seconds, so a replica that was down receives a snapshot instead of the
+// entry. The snapshot therefore begins with these erasures.
 
 import { readEntry } from "./log/entry-reader.ts";
 
-/** A replica that missed more erasures than this removes the older messages without overwriting them. */
+/**
+ * A replica that missed more erasures than this removes the older messages without overwriting
+ * them.
+ */
 const maxErasures = 10_000;
 
 export class ErasedMessages {

@@ -1,5 +1,5 @@
-// Keeps the configurations of a volatile replica's stream and consumers in its progress file. If all replicas restart, the next leader
-// creates the consumers again from them, without their state.
+// Keeps the configurations of a volatile replica's stream and consumers in its progress file. If
+// all replicas restart, the next leader creates the consumers again from them, without their state.
 
 import type { CommittedEntry } from "../../replication/replicated-state.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
@@ -77,7 +77,10 @@ export class KeptDefinitions {
   #changes = -1;
   #allowedBytes = maxBytesPerSecond;
 
-  /** Replaces the file at once, because it may describe messages that the replica had on disk until now. */
+  /**
+   * Replaces the file at once, because it may describe messages that the replica had on disk until
+   * now.
+   */
   constructor(found: Definitions, openFile: (content: () => Uint8Array) => ReplacedFile) {
     this.#kept = found;
     this.#file = openFile(() => {

@@ -1,5 +1,6 @@
-// Tracks how far a replica has applied the Raft log and how much of that is durable. It saves this progress, with the consumers, so that
-// the log can be compacted, and checks it against the message store after a restart. replica-progress.ts has the file's format.
+// Tracks how far a replica has applied the Raft log and how much of that is durable. It saves this
+// progress, with the consumers, so that the log can be compacted, and checks it against the message
+// store after a restart. replica-progress.ts has the file's format.
 
 import { required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -23,7 +24,10 @@ import {
 import type { StreamReplica } from "./stream-replica.ts";
 import type { WriteCaching } from "./write-caching.ts";
 
-/** Each second counts as this many applied bytes towards the next save. A smaller progress file is saved whenever the log asks. */
+/**
+ * Each second counts as this many applied bytes towards the next save. A smaller progress file is
+ * saved whenever the log asks.
+ */
 const savedBytesPerSecond = 512 * 1024;
 
 export interface ProgressTrackerDeps {
@@ -44,17 +48,27 @@ export class ProgressTracker {
   /** The log may drop the entries up to this index. */
   durableIndex = 0;
   terms: TermHistory = new TermHistory();
-  /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
+  /**
+   * At startup the store had messages whose removal had been synced. No checksum shows that, if the
+   * file was cut between records.
+   */
   hasLostRemovals = false;
-  /** The last `configure` entry and its log index. It is saved with the progress, because the log drops it. */
+  /**
+   * The last `configure` entry and its log index. It is saved with the progress, because the log
+   * drops it.
+   */
   configuration: { readonly entry: Uint8Array; readonly index: number } | null = null;
   appliedIndex = 0;
   /**
-   * The log index of the consumers that were loaded at the start, or from a snapshot whose sender was replaying its log. Until the log is
-   * replayed up to it, they are ahead, and deleted ones may exist again.
+   * The log index of the consumers that were loaded at the start, or from a snapshot whose sender
+   * was replaying its log. Until the log is replayed up to it, they are ahead, and deleted ones may
+   * exist again.
    */
   recoveredIndex = 0;
-  /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
+  /**
+   * The log index up to which the message store is durable, and the stream's last sequence at that
+   * index.
+   */
   storedIndex = 0;
   storedSequence = 0;
   /** Synced message ids were missing at startup, and no snapshot has brought them since. */
@@ -68,7 +82,10 @@ export class ProgressTracker {
   #encoding: Scan | null = null;
   /** The content for the next write of the progress file. */
   #encoded: Uint8Array | null = null;
-  /** The size of the last progress file, and the bytes to apply before writing it again is worth its cost. */
+  /**
+   * The size of the last progress file, and the bytes to apply before writing it again is worth its
+   * cost.
+   */
   #savedBytes = 0;
   #bytesUntilSave = 0;
 
@@ -128,7 +145,10 @@ export class ProgressTracker {
     }
   }
 
-  /** Syncs the message ids and the messages, then saves the replica's progress and consumers. The log may then drop those entries. */
+  /**
+   * Syncs the message ids and the messages, then saves the replica's progress and consumers. The
+   * log may then drop those entries.
+   */
   save(onDone: (isDurable: boolean) => void): void {
     if (this.#deps.stream.failure !== null) {
       onDone(false);
@@ -234,7 +254,8 @@ export class ProgressTracker {
     const { epoch, uploadedSequence } = tierProgressOf(this.#deps.stream);
     const hasLostTier = epoch < saved.tier.epoch || uploadedSequence < saved.tier.uploadedSequence;
     if (this.hasLostIds || hasLostTier || state.lastSequence < lastSequence) {
-      // Synced data is missing from the files. The log is replayed from its start, or a snapshot is requested.
+      // Synced data is missing from the files. The log is replayed from its start, or a snapshot is
+      // requested.
       return;
     }
     this.appliedIndex = stored;

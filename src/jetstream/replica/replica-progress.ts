@@ -1,4 +1,5 @@
-// Encodes and decodes a replica's progress file: its position in the Raft log, and its state other than the messages.
+// Encodes and decodes a replica's progress file: its position in the Raft log, and its state other
+// than the messages.
 
 import { VarintReader } from "../../formats/varint-reader.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
@@ -36,16 +37,23 @@ export interface ReplicaProgress {
   readonly removals?: number;
   /** The store's tier at index `stored`. */
   readonly tier?: TierProgress;
-  /** Damage was found and the replica has not been compared with its peers since. A rewritten segment no longer shows the damage. */
+  /**
+   * Damage was found and the replica has not been compared with its peers since. A rewritten
+   * segment no longer shows the damage.
+   */
   readonly isUnverified?: boolean;
   /**
-   * Above 0 only in the file of a volatile or discarded replica, which has nothing but configurations. It tells whose are the latest: the time
-   * of the write in milliseconds, or a log index if they were taken over from a replica on disk.
+   * Above 0 only in the file of a volatile or discarded replica, which has nothing but
+   * configurations. It tells whose are the latest: the time of the write in milliseconds, or a log
+   * index if they were taken over from a replica on disk.
    */
   readonly recency?: number;
   /** The terms of the applied entries. It is empty if an earlier release wrote the file. */
   readonly terms?: TermHistory;
-  /** The last `configure` entry up to `index`. Null if the group has committed none, or if an earlier release wrote the file. */
+  /**
+   * The last `configure` entry up to `index`. Null if the group has committed none, or if an
+   * earlier release wrote the file.
+   */
   readonly configuration: Uint8Array | null;
   /** Entries that restore the rest of the replica's state other than its messages. */
   readonly entries: readonly Uint8Array[];

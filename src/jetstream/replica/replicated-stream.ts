@@ -1,6 +1,6 @@
-// Runs this server's replica of one stream as a Raft state machine. A follower applies the log. The leader accepts changes and
-// appends them to the log before applying them. Leader-only state is discarded when the leadership ends, so the next leader
-// continues from the log alone.
+// Runs this server's replica of one stream as a Raft state machine. A follower applies the log. The
+// leader accepts changes and appends them to the log before applying them. Leader-only state is
+// discarded when the leadership ends, so the next leader continues from the log alone.
 
 import { assert, required } from "../../base/assert.ts";
 import { entryBuffers } from "../../base/buffer-pool.ts";
@@ -56,7 +56,10 @@ import { WriteCaching } from "./write-caching.ts";
 
 /** Runs a stream's consumers while this server is the stream leader. */
 export interface ConsumerHost {
-  /** Starts the consumers from the state that the log gives them. Many take several turns; `stopLeading` cancels that. */
+  /**
+   * Starts the consumers from the state that the log gives them. Many take several turns;
+   * `stopLeading` cancels that.
+   */
   lead(replica: StreamReplica, log: ConsumerLog, lease: Lease, onStarted: () => void): void;
   /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
@@ -75,12 +78,16 @@ export interface ReplicatedStreamDeps {
   readonly copyBytes?: CopyBytes;
   readonly consumers: ConsumerHost;
   /**
-   * Opens the file that records the replica's progress. If null, nothing is saved and the replica starts empty after a restart.
+   * Opens the file that records the replica's progress. If null, nothing is saved and the replica
+   * starts empty after a restart.
    */
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
   /** The contents of that file. If it has a configuration, `makeStream` must use it. */
   readonly saved: SavedProgress | null;
-  /** Set instead of `saved` if the replica is volatile, was so before this start, or has discarded its state. */
+  /**
+   * Set instead of `saved` if the replica is volatile, was so before this start, or has discarded
+   * its state.
+   */
   readonly definitions?: Definitions | null;
   /** The stream's store is in memory, and the file gets only the definitions. */
   readonly isVolatile?: boolean;
@@ -88,7 +95,10 @@ export interface ReplicatedStreamDeps {
   readonly onHalted: (reason: string) => void;
 }
 
-/** A replica is "starting" from its election until the entry servers hold and its consumers run. Only then does it serve clients. */
+/**
+ * A replica is "starting" from its election until the entry servers hold and its consumers run.
+ * Only then does it serve clients.
+ */
 type Role = "follower" | "starting" | "serving";
 
 export class ReplicatedStream implements ReplicatedState {
@@ -111,9 +121,14 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #repair: ReplicaRepair | null;
   /** The term in which this replica was last elected. */
   #term = 0;
-  /** The index of the last snapshot that the store has received a part of. Below it, the store says nothing about the local log. */
+  /**
+   * The index of the last snapshot that the store has received a part of. Below it, the store says
+   * nothing about the local log.
+   */
   #snapshotIndex = 0;
-  /** Takes over the consumers of a snapshot. Anything that uses the consumers completes it first. */
+  /**
+   * Takes over the consumers of a snapshot. Anything that uses the consumers completes it first.
+   */
   #installing: Scan | null = null;
   #role: Role = "follower";
   #isTransferring = false;
@@ -162,7 +177,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
   }
 
-  /** Loads the saved consumers and source positions. It must end before the replica joins its group. */
+  /**
+   * Loads the saved consumers and source positions. It must end before the replica joins its group.
+   */
   *recoverEntries({ entries, index }: SavedProgress): Gradual<void> {
     this.#progress.recoveredIndex = index;
     try {
@@ -184,7 +201,10 @@ export class ReplicatedStream implements ReplicatedState {
     return this.failover.electionGrace;
   }
 
-  /** This replica has been elected and is starting its consumers. The stream does not serve clients yet. */
+  /**
+   * This replica has been elected and is starting its consumers. The stream does not serve clients
+   * yet.
+   */
   get isStarting(): boolean {
     return this.#role === "starting";
   }
@@ -346,7 +366,10 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  /** Applying a `changes` entry copies everything that is kept. Other entries are rare, and are left to the garbage collector. */
+  /**
+   * Applying a `changes` entry copies everything that is kept. Other entries are rare, and are left
+   * to the garbage collector.
+   */
   release(entries: readonly CommittedEntry[]): void {
     for (const { bytes } of entries) {
       if (isChanges(bytes)) {
@@ -388,7 +411,8 @@ export class ReplicatedStream implements ReplicatedState {
       // Each replica was opened with the assignment that its server had then, and those may differ.
       this.stream.update(this.stream.config);
     }
-    // The previous leader may have committed an acknowledgement but not the removal that follows from it.
+    // The previous leader may have committed an acknowledgement but not the removal that follows
+    // from it.
     this.stream.reconcile();
     this.#reads.lead(this.group);
     this.onStarted?.();
@@ -438,14 +462,20 @@ export class ReplicatedStream implements ReplicatedState {
     return this.#progress.hasLostRemovals;
   }
 
-  /** Waits until all entries are committed and the replica's state is saved. For a leader that accepts no new changes. */
+  /**
+   * Waits until all entries are committed and the replica's state is saved. For a leader that
+   * accepts no new changes.
+   */
   async settle(): Promise<void> {
     const { consumers } = this.#committer;
     await new Promise<void>((resolve) => consumers.whenCommitted(resolve));
     await new Promise((resolve) => this.#progress.save(resolve));
   }
 
-  /** Has a closed replica start empty next time, as a volatile one always does. If the write fails, it keeps its state. */
+  /**
+   * Has a closed replica start empty next time, as a volatile one always does. If the write fails,
+   * it keeps its state.
+   */
   discard(definitions: Definitions): Promise<void> {
     return this.#progress.discard(definitions);
   }
@@ -488,7 +518,8 @@ export class ReplicatedStream implements ReplicatedState {
     if (group === null) {
       return "compare";
     }
-    // Without write caching, a leader is never rebuilt for its own log. It may have the last copy of the stream.
+    // Without write caching, a leader is never rebuilt for its own log. It may have the last copy
+    // of the stream.
     if (group.isLeading) {
       return usesCaching(stream.config, stream.settings.cachesWrites) ? "compare" : "accept";
     }
@@ -515,7 +546,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   // --- snapshots
 
-  /** The sequence up to which a snapshot need not carry messages. Stored messages are committed, so they are the same on every replica. */
+  /**
+   * The sequence up to which a snapshot need not carry messages. Stored messages are committed, so
+   * they are the same on every replica.
+   */
   get snapshotPosition(): number {
     const { state, integrity } = this.stream.store;
     const awaited = integrity?.awaited.nextPresent(0) ?? -1;
@@ -543,7 +577,10 @@ export class ReplicatedStream implements ReplicatedState {
     return snapshot;
   }
 
-  /** The snapshot is applied on top of the existing messages, so a part of it does no harm while a log has its entries. */
+  /**
+   * The snapshot is applied on top of the existing messages, so a part of it does no harm while a
+   * log has its entries.
+   */
   receiveSnapshot(
     index: number,
     continuesLog: (history: TermHistory) => boolean = () => true,

@@ -1,4 +1,5 @@
-// Applies log entries to a replica of a stream and its consumers. On a follower, the log is the only source of changes.
+// Applies log entries to a replica of a stream and its consumers. On a follower, the log is the
+// only source of changes.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -29,25 +30,40 @@ const maxBatchedBytes = 4096;
 /** Applying a message keeps nothing of its draft, so all replicas share one. */
 const spareDraft: MessageDraft = new MessageDraft();
 
-/** Whether a consumer outlives the loss of all volatile replicas. Clients replace their ordered consumers themselves. */
+/**
+ * Whether a consumer outlives the loss of all volatile replicas. Clients replace their ordered
+ * consumers themselves.
+ */
 export function isKept(config: ConsumerConfig | null): boolean {
   return config !== null && !config.direct && (config.durable !== "" || !config.memoryStorage);
 }
 
-/** How to treat a message whose sequence the store has passed: as a replay, as a contradiction, or by comparing the timestamps. */
+/**
+ * How to treat a message whose sequence the store has passed: as a replay, as a contradiction, or
+ * by comparing the timestamps.
+ */
 export type ReplayRule = "accept" | "reject" | "compare";
 
 export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
-  /** A snapshot from this replica had consumers that were ahead of its index, so a receiver before 1.2.4 applies some changes twice. */
+  /**
+   * A snapshot from this replica had consumers that were ahead of its index, so a receiver before
+   * 1.2.4 applies some changes twice.
+   */
   hasSentAhead = false;
-  /** The store has a message that every log has lost, and an entry has used its sequence again. The replica must be rebuilt. */
+  /**
+   * The store has a message that every log has lost, and an entry has used its sequence again. The
+   * replica must be rebuilt.
+   */
   isContradicted = false;
   /** Counts the creations, updates and deletions of the consumers that are kept. */
   definitionChanges = 0;
-  /** The consumers that this replica must create as the leader, because the log that had them is lost. */
+  /**
+   * The consumers that this replica must create as the leader, because the log that had them is
+   * lost.
+   */
   forgotten: Iterable<ConsumerDescription> = [];
   /** The consumers that the entry being applied has changed. */
   readonly #changed: ConsumerReplica[] = [];
@@ -68,9 +84,10 @@ export class StreamReplica {
   }
 
   /**
-   * Applies the entry at log index `index` (1-based). Entries arrive in order, but may be replayed from any earlier index: a
-   * consumer skips the entries that it has, and applying a stream entry twice changes nothing. Returns false for a malformed
-   * entry, one of a later version or one that contradicts the store; the replica must then stop.
+   * Applies the entry at log index `index` (1-based). Entries arrive in order, but may be replayed
+   * from any earlier index: a consumer skips the entries that it has, and applying a stream entry
+   * twice changes nothing. Returns false for a malformed entry, one of a later version or one that
+   * contradicts the store; the replica must then stop.
    */
   apply(index: number, bytes: Uint8Array): boolean {
     if (isChanges(bytes)) {
@@ -88,7 +105,10 @@ export class StreamReplica {
     return !this.isContradicted;
   }
 
-  /** Like `apply`, but only for the consumers. The leader's committer applies the changes of the stream. */
+  /**
+   * Like `apply`, but only for the consumers. The leader's committer applies the changes of the
+   * stream.
+   */
   applyToConsumers(index: number, bytes: Uint8Array): boolean {
     if (isChanges(bytes)) {
       return !hasConsumerChanges(bytes) || this.#applyChanges(index, bytes, false);
@@ -96,7 +116,10 @@ export class StreamReplica {
     return bytes[1] !== entryKind.consumer || this.apply(index, bytes);
   }
 
-  /** Whether the consumers are running on this server, in addition to their replicas that follow the log. */
+  /**
+   * Whether the consumers are running on this server, in addition to their replicas that follow the
+   * log.
+   */
   set isLocalLeader(isLocalLeader: boolean) {
     this.#isLocalLeader = isLocalLeader;
     for (const consumer of this.consumers.values()) {
@@ -104,7 +127,10 @@ export class StreamReplica {
     }
   }
 
-  /** Covers the last sequence and the consumers' positions. digest-comparison.ts compares the messages. */
+  /**
+   * Covers the last sequence and the consumers' positions. digest-comparison.ts compares the
+   * messages.
+   */
   digest(): number {
     const consumers = this.consumers
       .values()
@@ -112,20 +138,27 @@ export class StreamReplica {
     return unorderedDigest([String(this.stream.store.state.lastSequence), ...consumers]);
   }
 
-  /** Entries that recreate this replica's state other than its messages. The consumers come last. */
+  /**
+   * Entries that recreate this replica's state other than its messages. The consumers come last.
+   */
   entries(): readonly Uint8Array[] {
     return [...originEntries(this.stream), ...this.captureConsumers()].filter(
       ({ length }) => length > 0,
     );
   }
 
-  /** During a replay, `recoveredIndex` omits the consumers that exist again although they were deleted before that index. */
+  /**
+   * During a replay, `recoveredIndex` omits the consumers that exist again although they were
+   * deleted before that index.
+   */
   captureConsumers(writer: VarintWriter = new VarintWriter(), recoveredIndex = 0): ConsumerCapture {
     const consumers = this.consumers.values().filter(({ index }) => index >= recoveredIndex);
     return new ConsumerCapture(consumers, this.#captures, this.clock, writer);
   }
 
-  /** Appends the entries that recreate the consumers as they are at the first step, each as a range. */
+  /**
+   * Appends the entries that recreate the consumers as they are at the first step, each as a range.
+   */
   *writeConsumers(writer: VarintWriter, recoveredIndex = 0): Gradual<void> {
     using capture = this.captureConsumers(writer, recoveredIndex);
     while (capture.step()) {
@@ -134,8 +167,8 @@ export class StreamReplica {
   }
 
   /**
-   * Restores the state from `entries()` of this or another replica, taken at log index `index`. Returns false if an entry is
-   * invalid. No entry may be applied between the steps.
+   * Restores the state from `entries()` of this or another replica, taken at log index `index`.
+   * Returns false if an entry is invalid. No entry may be applied between the steps.
    */
   *take(entries: readonly Uint8Array[], index: number): Gradual<boolean> {
     const isOfConsumer = (entry: Uint8Array): boolean => entry[1] === entryKind.consumer;
@@ -147,7 +180,8 @@ export class StreamReplica {
   }
 
   #applyChanges(index: number, bytes: Uint8Array, includesStream: boolean): boolean {
-    // The entry may change a consumer several times, so the consumers' indexes advance after the last change.
+    // The entry may change a consumer several times, so the consumers' indexes advance after the
+    // last change.
     const changed = this.#changed;
     const reader = this.#reader.open(bytes);
     for (let change = reader.next(); change !== null; change = reader.next()) {
@@ -183,7 +217,10 @@ export class StreamReplica {
     }
   }
 
-  /** Whether the store has used a sequence of this draft for another message, so that the draft must not be skipped as a replay. */
+  /**
+   * Whether the store has used a sequence of this draft for another message, so that the draft must
+   * not be skipped as a replay.
+   */
   #contradicts(index: number, draft: MessageDraft): boolean {
     const { store } = this.stream;
     if (draft.sequence > store.state.lastSequence) {
@@ -193,7 +230,8 @@ export class StreamReplica {
     if (rule !== "compare") {
       return rule === "reject";
     }
-    // A message that reuses a sequence is newer than the whole store. An uploaded message cannot be read here.
+    // A message that reuses a sequence is newer than the whole store. An uploaded message cannot be
+    // read here.
     if (draft.timeMicros <= store.state.lastTimeMicros || store.tier?.archive) {
       return false;
     }
@@ -206,7 +244,10 @@ export class StreamReplica {
     );
   }
 
-  /** A consumer whose configuration is unchanged only gets a new ledger, which is much cheaper than creating it. */
+  /**
+   * A consumer whose configuration is unchanged only gets a new ledger, which is much cheaper than
+   * creating it.
+   */
   *#takeConsumers(entries: readonly Uint8Array[], index: number): Gradual<boolean> {
     const deleted = new Map(this.consumers);
     for (const [at, bytes] of entries.entries()) {

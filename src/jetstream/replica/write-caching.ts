@@ -1,5 +1,6 @@
-// Keeps a stream's files from getting ahead of its synced Raft log. With write caching, a replica applies entries that its journal has
-// not synced yet. A power failure can take those from every log, so their effects stay in memory until the journal has synced them.
+// Keeps a stream's files from getting ahead of its synced Raft log. With write caching, a replica
+// applies entries that its journal has not synced yet. A power failure can take those from every
+// log, so their effects stay in memory until the journal has synced them.
 
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -48,7 +49,10 @@ export class WriteCaching implements StateCaching {
     return this.#isConfigured && !store.tier?.archive;
   }
 
-  /** The configuration does not show whether the peers are volatile, because each of them decides that when it starts. */
+  /**
+   * The configuration does not show whether the peers are volatile, because each of them decides
+   * that when it starts.
+   */
   get isDiscardable(): boolean {
     const { stream, isVolatile } = this.#replica;
     return stream.config.storage === "memory" && !isVolatile;
@@ -98,7 +102,10 @@ export class WriteCaching implements StateCaching {
     }
   }
 
-  /** Has the store's changes so far written as soon as the journal allows. Under load, the journal never catches up completely. */
+  /**
+   * Has the store's changes so far written as soon as the journal allows. Under load, the journal
+   * never catches up completely.
+   */
   writeWhenStored(): void {
     const write = this.aheadIndex === 0 ? undefined : this.#replica.stream.store.closeBatch?.();
     this.#aheadBytes = 0;

@@ -1,4 +1,5 @@
-// Writes a replica's consumers to disk in the unreplicated format, in which each consumer is recovered from its own files.
+// Writes a replica's consumers to disk in the unreplicated format, in which each consumer is
+// recovered from its own files.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -13,7 +14,10 @@ type Decoded = ReturnType<typeof readEntry>;
 /** Resolves to the failure, or to null. */
 type Outcome = Promise<string | null>;
 
-/** Replaces the stream's stored consumers with those in `entries`. Returns null once all are durable, otherwise the failure. */
+/**
+ * Replaces the stream's stored consumers with those in `entries`. Returns null once all are
+ * durable, otherwise the failure.
+ */
 export async function writeConsumers(
   stores: Stores,
   location: StreamLocation,
@@ -28,7 +32,8 @@ export async function writeConsumers(
     overTurns,
     ({ name }) => new Promise((resolve) => stores.removeConsumer(location, name, resolve)),
   );
-  // Direct consumers feed mirrors and sources, which recreate them. A configuration precedes its consumer's state.
+  // Direct consumers feed mirrors and sources, which recreate them. A configuration precedes its
+  // consumer's state.
   const direct: Set<string> = new Set();
   const writeUnlessDirect = (bytes: Uint8Array): Outcome => {
     const entry = readEntry(bytes);
@@ -58,7 +63,10 @@ function isDirect({ change, bytes }: ConsumerEntry): boolean {
   return description?.ok === true && description.value.config.direct;
 }
 
-/** Entries contain configurations and states in their on-disk format, so the bytes are written unchanged. */
+/**
+ * Entries contain configurations and states in their on-disk format, so the bytes are written
+ * unchanged.
+ */
 async function write(
   stores: Stores,
   location: StreamLocation,

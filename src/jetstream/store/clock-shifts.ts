@@ -1,5 +1,6 @@
-// Records by how much the timestamps of a store's messages differ from the local wall clock, because that clock has stepped since
-// or another server's clock wrote them. Ages are computed from the corrected times; the stored timestamps never change.
+// Records by how much the timestamps of a store's messages differ from the local wall clock,
+// because that clock has stepped since or another server's clock wrote them. Ages are computed from
+// the corrected times; the stored timestamps never change.
 
 /** Above this number, the two neighbouring periods that ended closest together are merged. */
 export const maxClockPeriods = 64;
@@ -8,7 +9,10 @@ export const maxClockPeriods = 64;
 export interface ClockPeriod {
   /** The period has the sequences below this one that no earlier period has. */
   readonly below: number;
-  /** Is added to the timestamps. A negative sum of steps is kept but not applied, because it would make messages older. */
+  /**
+   * Is added to the timestamps. A negative sum of steps is kept but not applied, because it would
+   * make messages older.
+   */
   shiftMicros: number;
   /** All messages of the period existed at this time, whatever their timestamps say. */
   endMicros: number;
@@ -62,9 +66,10 @@ export class ClockShifts {
   }
 
   /**
-   * The wall clock has stepped. The messages below `below` existed at `endMicros`, by the clock as it was before. A clock that goes
-   * further back than it was at the start may have been ahead then, so inherited periods keep the shifts that they had. Returns the
-   * part of the step that they do not take.
+   * The wall clock has stepped. The messages below `below` existed at `endMicros`, by the clock as
+   * it was before. A clock that goes further back than it was at the start may have been ahead
+   * then, so inherited periods keep the shifts that they had. Returns the part of the step that
+   * they do not take.
    */
   stepped(below: number, endMicros: number, stepMicros: number): number {
     const before = Math.max(0, this.#steppedMicros);
@@ -79,8 +84,9 @@ export class ClockShifts {
   }
 
   /**
-   * Adapts the periods to the clock of a new process. If it is behind their end, the difference is taken off their shifts, so that
-   * the step that sets the clock does not count as a correction of their timestamps.
+   * Adapts the periods to the clock of a new process. If it is behind their end, the difference is
+   * taken off their shifts, so that the step that sets the clock does not count as a correction of
+   * their timestamps.
    */
   reopened(below: number, lastMicros: number, nowMicros: number): void {
     [this.#inheritedBelow, this.#steppedMicros] = [below, 0];
@@ -161,7 +167,10 @@ export function storedTimeIn(period: Readonly<ClockPeriod>, timeMicros: number):
   return Math.min(timeMicros + Math.max(0, period.shiftMicros), period.endMicros);
 }
 
-/** Returns the lowest timestamp of the period's messages that were stored at or after `micros`, or Infinity if there are none. */
+/**
+ * Returns the lowest timestamp of the period's messages that were stored at or after `micros`, or
+ * Infinity if there are none.
+ */
 export function timestampIn(period: Readonly<ClockPeriod>, micros: number): number {
   return period.endMicros < micros ? never : micros - Math.max(0, period.shiftMicros);
 }

@@ -1,13 +1,19 @@
-// Keeps the results of recent long counts exact while messages are stored and removed, so that a count from a nearby sequence only
-// scans the difference. Clients that read in batches repeat a count for each.
+// Keeps the results of recent long counts exact while messages are stored and removed, so that a
+// count from a nearby sequence only scans the difference. Clients that read in batches repeat a
+// count for each.
 
 import type { SubjectFilter } from "./subject-filter.ts";
 
 /** The number of filters whose counts are kept. */
 const maxKeptFilters = 1024;
-/** The number of counts that are kept for one filter, whose readers may be at different positions. */
+/**
+ * The number of counts that are kept for one filter, whose readers may be at different positions.
+ */
 const maxCountsPerFilter = 16;
-/** Following the changes slows them down, so all counts are dropped after this many changes without a new one. */
+/**
+ * Following the changes slows them down, so all counts are dropped after this many changes without
+ * a new one.
+ */
 const maxIdleChanges = 32_768;
 
 /** `value` messages match from `from` on. */
@@ -47,7 +53,10 @@ export class KeptCounts {
       );
   }
 
-  /** The count must begin at or before the store's last sequence, so that no later run of messages spans its start. */
+  /**
+   * The count must begin at or before the store's last sequence, so that no later run of messages
+   * spans its start.
+   */
   keep(filter: SubjectFilter, count: KeptCount, replaced?: KeptCount): void {
     const filters = this.#filters;
     const kept = filters.get(filter.key) ?? this.#follow(filter);

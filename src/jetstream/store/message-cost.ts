@@ -1,7 +1,10 @@
-// Computes the size that a message contributes to a stream's byte count and limits. It matches nats-server, so that limits and
-// reports mean the same, and is not the message's actual size on disk or in memory.
+// Computes the size that a message contributes to a stream's byte count and limits. It matches
+// nats-server, so that limits and reports mean the same, and is not the message's actual size on
+// disk or in memory.
 
-/** The overhead of a nats-server file record: length, sequence, time, subject length and checksum. */
+/**
+ * The overhead of a nats-server file record: length, sequence, time, subject length and checksum.
+ */
 const fileRecordBytes = 30;
 const fileHeaderLengthBytes = 4;
 /** The overhead of a message in memory storage: sequence and time. */
@@ -23,7 +26,10 @@ export function messageCost(
   return fileRecordBytes + (headerLength > 0 ? fileHeaderLengthBytes : 0) + content;
 }
 
-/** The total cost of `count` messages whose subjects, headers and bodies have `contentBytes` together. */
+/**
+ * The total cost of `count` messages whose subjects, headers and bodies have `contentBytes`
+ * together.
+ */
 export function runCost(
   kind: CostKind,
   hasHeaders: boolean,

@@ -1,5 +1,6 @@
-// Reads messages for clients and other replicas, which must never mistake a temporarily unreadable message for one that does not
-// exist. These functions do not throw, and also take lost messages into account.
+// Reads messages for clients and other replicas, which must never mistake a temporarily unreadable
+// message for one that does not exist. These functions do not throw, and also take lost messages
+// into account.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import type { MessageStore } from "./message-store.ts";
@@ -8,8 +9,9 @@ import type { SubjectFilter } from "./subject-filter.ts";
 import { attemptRead, UnreadableError, unavailableOrRethrow } from "./unreadable.ts";
 
 /**
- * "unavailable" means that the message is being loaded, that the disk returned an error, or that the result depends on a lost message which another replica may still
- * have. The caller tries again later; `StoreIntegrity.whenRepaired` tells when a lost message has been dealt with.
+ * "unavailable" means that the message is being loaded, that the disk returned an error, or that
+ * the result depends on a lost message which another replica may still have. The caller tries again
+ * later; `StoreIntegrity.whenRepaired` tells when a lost message has been dealt with.
  */
 export type ReadResult = "found" | "absent" | "unavailable";
 
@@ -43,8 +45,9 @@ export function describeMessage(
 }
 
 /**
- * Like `readMessage` for `sequences[at]`. If that needs a download or a load, those of the following messages start too, since they
- * may be far apart. Sequences that are not positive are absent.
+ * Like `readMessage` for `sequences[at]`. If that needs a download or a load, those of the
+ * following messages start too, since they may be far apart. Sequences that are not positive are
+ * absent.
  */
 export function readListed(
   store: MessageStore,
@@ -70,8 +73,9 @@ export function readListed(
 }
 
 /**
- * Reads the first matching message from `from` to `upTo`. A caller that knows that no readable message matches before
- * `searchFrom` can start there. Lost messages are still considered from `from` on, because their subjects are unknown.
+ * Reads the first matching message from `from` to `upTo`. A caller that knows that no readable
+ * message matches before `searchFrom` can start there. Lost messages are still considered from
+ * `from` on, because their subjects are unknown.
  */
 export function readNext(
   store: MessageStore,
@@ -149,8 +153,9 @@ function readKnownLast(store: MessageStore, last: number, into: MessageView): Re
 }
 
 /**
- * Shortens a range so that it ends soon after its first cold message, whose load begins. Applying a removal cannot pause, so it then
- * waits for about one read. Returns a sequence after `from`, unless the range is empty.
+ * Shortens a range so that it ends soon after its first cold message, whose load begins. Applying a
+ * removal cannot pause, so it then waits for about one read. Returns a sequence after `from`,
+ * unless the range is empty.
  */
 export function endOfCached(store: MessageStore, from: number, below: number): number {
   const { bytes, messages } = store.state;
@@ -172,7 +177,10 @@ export function endOfCached(store: MessageStore, from: number, below: number): n
   return below;
 }
 
-/** Whether a search for this time would wait for the disk. If so, the next record that it needs is being loaded. */
+/**
+ * Whether a search for this time would wait for the disk. If so, the next record that it needs is
+ * being loaded.
+ */
 export function isTimeCold(store: MessageStore, nanos: bigint | null, view: MessageView): boolean {
   view.isCold = false;
   if (nanos !== null && view.coldMode !== "blocking" && store.pins !== undefined) {

@@ -1,6 +1,6 @@
-// Defines the interface of a stream's message store, in memory or in files. A store handles sequences, subjects, times and bytes,
-// but no stream rules, consumers or accounts. All calls are synchronous; only durability comes later, and is reported through
-// tickets.
+// Defines the interface of a stream's message store, in memory or in files. A store handles
+// sequences, subjects, times and bytes, but no stream rules, consumers or accounts. All calls are
+// synchronous; only durability comes later, and is reported through tickets.
 
 import type { RecordRange } from "../../base/delivery-batch.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -26,8 +26,8 @@ export interface NewMessage extends MessageContent {
 }
 
 /**
- * Consecutive messages on one subject. Their sequences and timestamps increase by one, and otherwise only their headers and
- * bodies differ. Either all of them have headers or none does.
+ * Consecutive messages on one subject. Their sequences and timestamps increase by one, and
+ * otherwise only their headers and bodies differ. Either all of them have headers or none does.
  */
 export interface MessageRun {
   /** The number of messages; at least one. */
@@ -36,8 +36,8 @@ export interface MessageRun {
   /** The total size of all subjects, headers and bodies. */
   readonly contentBytes: number;
   /**
-   * For runs with equal tags that are appended in a row: the number of all their messages in the first run, and 0 in the others. The
-   * store may then index the tags once.
+   * For runs with equal tags that are appended in a row: the number of all their messages in the
+   * first run, and 0 in the others. The store may then index the tags once.
    */
   readonly taggedCount?: number;
   /** Returns one message of the run, valid until the next call. */
@@ -81,19 +81,24 @@ export const messageTag = {
   /** The message has `Nats-Stream-Source`, which is needed to recover a source's position. */
   sourced: 4,
   /**
-   * The atomic batch continues with the next message; every message of a batch but the last has this tag. If the log ends inside
-   * a batch, recovery truncates it before the batch's first message.
+   * The atomic batch continues with the next message; every message of a batch but the last has
+   * this tag. If the log ends inside a batch, recovery truncates it before the batch's first
+   * message.
    */
   batchContinues: 8,
 } as const;
 
 /**
- * A store's state, which is updated in place, so a reference always shows current values. The first time is 0 if there are no
- * messages. The last time is that of the last message stored, even if it was removed, as in nats-server.
+ * A store's state, which is updated in place, so a reference always shows current values. The first
+ * time is 0 if there are no messages. The last time is that of the last message stored, even if it
+ * was removed, as in nats-server.
  */
 export interface StoreState {
   readonly messages: number;
-  /** The sum of `messageCost` over all messages, which matches nats-server's accounting for file or memory storage. */
+  /**
+   * The sum of `messageCost` over all messages, which matches nats-server's accounting for file or
+   * memory storage.
+   */
   readonly bytes: number;
   /** In an empty store, this is `lastSequence` + 1. */
   readonly firstSequence: number;
@@ -125,11 +130,20 @@ export interface StoreIndex {
   readonly times: Pick<TimeSpans, "firstUnknown" | "newestFrom" | "firstAfter">;
   /** The stream maintains these, and a file store keeps them in its checkpoint. */
   readonly shifts: ClockShifts;
-  /** While it is set, it receives the sequence and the subject of each removed message. It must not use the store. */
+  /**
+   * While it is set, it receives the sequence and the subject of each removed message. It must not
+   * use the store.
+   */
   onRemoved: ((message: MessageView) => void) | null;
-  /** Counts the changes that `onRemoved` misses: emptying the store at once, and losing or restoring a message. */
+  /**
+   * Counts the changes that `onRemoved` misses: emptying the store at once, and losing or restoring
+   * a message.
+   */
   readonly unobservedChanges: number;
-  /** Counts the subjects that have got their first message, each of which can lengthen a walk of the subjects. */
+  /**
+   * Counts the subjects that have got their first message, each of which can lengthen a walk of the
+   * subjects.
+   */
   readonly addedSubjects: number;
   /** Returns the first sequence at or after `from` that has no message. */
   nextAbsent(from: number): number;
@@ -149,48 +163,80 @@ export interface StoreIndex {
   eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void;
   /** The earliest expiry time from a per-message TTL; 0 if there is none. */
   readonly nextExpiryMicros: number;
-  /** Drops some expiry times of removed messages. Until this returns true, reading `nextExpiryMicros` can take long. */
+  /**
+   * Drops some expiry times of removed messages. Until this returns true, reading
+   * `nextExpiryMicros` can take long.
+   */
   trimExpiries(): boolean;
-  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
+  /**
+   * Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store
+   * until they are removed.
+   */
   expired(nowMicros: number, max: number): readonly number[];
 }
 
 /**
- * The searches whose cost grows with the stream. They run in short steps (stream/scans.ts), between which the store may change. A
- * result is right for the moment of the last step. All throw UnreadableError, and none downloads.
+ * The searches whose cost grows with the stream. They run in short steps (stream/scans.ts), between
+ * which the store may change. A result is right for the moment of the last step. All throw
+ * UnreadableError, and none downloads.
  */
 export interface StoreSearch {
   /**
-   * The view that `seekNext`, `seekPrevious` and `count` read into. A caller may change its `coldMode` for one step, and must then use
-   * `whenReadable` if the step sets `isCold`.
+   * The view that `seekNext`, `seekPrevious` and `count` read into. A caller may change its
+   * `coldMode` for one step, and must then use `whenReadable` if the step sets `isCold`.
    */
   readonly stepView: MessageView;
-  /** Visits the last sequence of each matching subject at least once, unless it is stored after the first step. */
+  /**
+   * Visits the last sequence of each matching subject at least once, unless it is stored after the
+   * first step.
+   */
   eachLast(filter: SubjectFilter, visit: (last: number) => void): Gradual<void>;
   /**
-   * Runs a walk of the subjects. New subjects can keep it from ever ending, so once they have added more work than a scan takes, it is
-   * abandoned. `visit` then gets each matching message that was stored before the first step, until it returns false.
+   * Runs a walk of the subjects. New subjects can keep it from ever ending, so once they have added
+   * more work than a scan takes, it is abandoned. `visit` then gets each matching message that was
+   * stored before the first step, until it returns false.
    */
   walkOrScan(
     walk: Gradual<void>,
     filter: SubjectFilter,
     visit: (message: MessageView) => boolean,
   ): Gradual<void>;
-  /** Reports the matching messages that are stored, or removed one by one, until the result is disposed of. `onChanged` must not use the store. */
+  /**
+   * Reports the matching messages that are stored, or removed one by one, until the result is
+   * disposed of. `onChanged` must not use the store.
+   */
   watch(filter: SubjectFilter, onChanged: OnChanged): Disposable;
-  /** The work of all searches so far (search-costs.ts), including those that a removal needs. It does not include counts. */
+  /**
+   * The work of all searches so far (search-costs.ts), including those that a removal needs. It
+   * does not include counts.
+   */
   readonly cost: number;
-  /** Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext` can tell. */
+  /**
+   * Returns the first match at or after `from`, Infinity if there is none, or 0 if only `seekNext`
+   * can tell.
+   */
   nextNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
-  /** Like `nextNearby`, for a single lookup. Its match is rarely near, so it reads only a few records and consults the subject tree. */
+  /**
+   * Like `nextNearby`, for a single lookup. Its match is rarely near, so it reads only a few
+   * records and consults the subject tree.
+   */
   firstNearby(filter: SubjectFilter, from: number, view?: MessageView): number;
-  /** If few messages match, lists those up to `upTo`. Searches then skip all others, until the result is disposed of. */
+  /**
+   * If few messages match, lists those up to `upTo`. Searches then skip all others, until the
+   * result is disposed of.
+   */
   cacheMatches(filter: SubjectFilter, upTo: number): Gradual<Disposable | null>;
   /** Returns the first match from `from` to `upTo`, or Infinity. */
   seekNext(filter: SubjectFilter, from: number, upTo?: number): Gradual<number>;
-  /** Returns the last match at or before `upTo`, or 0. Repeating a long search with `previous` is then cheap. */
+  /**
+   * Returns the last match at or before `upTo`, or 0. Repeating a long search with `previous` is
+   * then cheap.
+   */
   seekPrevious(filter: SubjectFilter, upTo: number): Gradual<number>;
-  /** Counts the matching messages from `from` on. Counts that run at the same time share their scans. */
+  /**
+   * Counts the matching messages from `from` on. Counts that run at the same time share their
+   * scans.
+   */
   count(filter: SubjectFilter, from: number): Gradual<number>;
 }
 
@@ -198,7 +244,10 @@ export interface MessageStore {
   readonly state: StoreState;
   /** Null if no message is lost, even if other records were damaged. */
   readonly lost: LostMessages | null;
-  /** Only meaningful while the last sequence is 0: whether `removeBelow` has been called, even before a restart. */
+  /**
+   * Only meaningful while the last sequence is 0: whether `removeBelow` has been called, even
+   * before a restart.
+   */
   readonly wasPurged: boolean;
   /** Absent for a store in memory, which cannot be damaged. */
   readonly integrity?: StoreIntegrity;
@@ -214,29 +263,47 @@ export interface MessageStore {
   // --- writing. Every change gets a ticket, and `written` is the latest one.
   /** The whole run gets one ticket. */
   append(run: MessageRun): void;
-  /** Ensures that the next message has a sequence of at least `next`. The skipped sequences count as deleted. */
+  /**
+   * Ensures that the next message has a sequence of at least `next`. The skipped sequences count as
+   * deleted.
+   */
   skipTo(next: number): void;
   /**
-   * Returns false if there is no such message. If `erases` is set, its bytes are overwritten. Throws UnreadableError if the message
-   * cannot be read, and the call must be repeated.
+   * Returns false if there is no such message. If `erases` is set, its bytes are overwritten.
+   * Throws UnreadableError if the message cannot be read, and the call must be repeated.
    */
   remove(sequence: number, erases: boolean): boolean;
-  /** Erases a message that was removed earlier, if its record is still stored. Throws UnreadableError. */
+  /**
+   * Erases a message that was removed earlier, if its record is still stored. Throws
+   * UnreadableError.
+   */
   eraseRemoved?(sequence: number): void;
-  /** Calls `onDone` when the erasure of a message has ended, with true if its bytes are durably gone. Absent if erasing is immediate. */
+  /**
+   * Calls `onDone` when the erasure of a message has ended, with true if its bytes are durably
+   * gone. Absent if erasing is immediate.
+   */
   whenErased?(sequence: number, onDone: (isErased: boolean) => void): void;
   /** Restores a lost message. Returns false if it is not lost, or cannot be accepted now. */
   restore?(message: NewMessage): boolean;
   /**
-   * After an unclean shutdown of an unreplicated stream, returns the lowest sequence whose record may still be stored although the
-   * message was removed. Otherwise returns Infinity.
+   * After an unclean shutdown of an unreplicated stream, returns the lowest sequence whose record
+   * may still be stored although the message was removed. Otherwise returns Infinity.
    */
   readonly firstRemovedAfterCrash?: number;
-  /** Reads a removed message whose record is still stored and was not erased. Throws UnreadableError. */
+  /**
+   * Reads a removed message whose record is still stored and was not erased. Throws
+   * UnreadableError.
+   */
   readRemoved?(sequence: number, into: MessageView): boolean;
-  /** Removes all messages below `first`, and returns their number. Throws UnreadableError at the first one it cannot read. */
+  /**
+   * Removes all messages below `first`, and returns their number. Throws UnreadableError at the
+   * first one it cannot read.
+   */
   removeBelow(first: number): number;
-  /** Announces that the messages below this sequence will be removed one by one, so that the store can read them as one range. */
+  /**
+   * Announces that the messages below this sequence will be removed one by one, so that the store
+   * can read them as one range.
+   */
   prepareRemoval?(below: number): void;
   /**
    * Enclose the removals of one entry. The store then frees its leading segments and reads the new
@@ -247,21 +314,37 @@ export interface MessageStore {
   /** Writes `index.shifts` soon. Absent for a store in memory. */
   saveShifts?(): void;
   readonly written: number;
-  /** All changes up to this ticket are durable: synced or, with a sync interval or async persistence, written. */
+  /**
+   * All changes up to this ticket are durable: synced or, with a sync interval or async
+   * persistence, written.
+   */
   readonly durable: number;
   /**
-   * Calls `onDone` once all changes so far are synced and erased, regardless of the sync mode. It is never called if the disk fails first.
+   * Calls `onDone` once all changes so far are synced and erased, regardless of the sync mode. It
+   * is never called if the disk fails first.
    */
   whenSynced(onDone: () => void): void;
-  /** Keeps all unwritten changes in memory until `resumeWrites`. If the store is closed first, they are dropped as in a crash. */
+  /**
+   * Keeps all unwritten changes in memory until `resumeWrites`. If the store is closed first, they
+   * are dropped as in a crash.
+   */
   suspendWrites?(): void;
-  /** While writes are suspended: returns a function that writes the changes so far, and no later ones. It must be called before `resumeWrites`. */
+  /**
+   * While writes are suspended: returns a function that writes the changes so far, and no later
+   * ones. It must be called before `resumeWrites`.
+   */
   closeBatch?(): () => void;
   /** Writes the changes before it returns if `writesNow` is set, and otherwise soon. */
   resumeWrites?(writesNow: boolean): void;
-  /** Called when `durable` has advanced, but never from within a call to this store. There is one listener, which is set once. */
+  /**
+   * Called when `durable` has advanced, but never from within a call to this store. There is one
+   * listener, which is set once.
+   */
   onDurable: () => void;
-  /** Called once, when a write or sync has failed. The store then accepts no more changes, and none becomes durable. */
+  /**
+   * Called once, when a write or sync has failed. The store then accepts no more changes, and none
+   * becomes durable.
+   */
   onFailed: (reason: string) => void;
   readonly failure: string | null;
   /** Puts the store into the failed state, unless it has failed before. */
@@ -274,51 +357,68 @@ export interface MessageStore {
   nextPresent(from: number): number;
 
   // --- reading
-  // A read fills the view and returns true, or returns false if there is no such message. Every method of this group
-  // throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts has variants that return "unavailable" instead.
-  // A read of a remote message that is not cached starts its download and throws too; see `whenReadable`. So does a read that
-  // would wait for the disk, if the `coldMode` of its view allows it.
-  // The methods that take a filter search to the end in one call, so callers use `search` unless they know that a match is near.
+  // A read fills the view and returns true, or returns false if there is no such message. Every
+  // method of this group throws UnreadableError (unreadable.ts) if the disk fails. message-reads.ts
+  // has variants that return "unavailable" instead. A read of a remote message that is not cached
+  // starts its download and throws too; see `whenReadable`. So does a read that would wait for the
+  // disk, if the `coldMode` of its view allows it. The methods that take a filter search to the end
+  // in one call, so callers use `search` unless they know that a match is near.
   readonly search: StoreSearch;
   read(sequence: number, into: MessageView): boolean;
-  /** Like `read`, but never downloads. The view has the subject, times and lengths; its headers and body must not be used. */
+  /**
+   * Like `read`, but never downloads. The view has the subject, times and lengths; its headers and
+   * body must not be used.
+   */
   describe(sequence: number, into: MessageView): boolean;
   /** Like `next`, with a view as for `describe`. It searches no further than `upTo`. */
   describeNext(filter: SubjectFilter, from: number, into: MessageView, upTo?: number): boolean;
   /** Like `previous`, with a view as for `describe`. */
   describePrevious(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
-   * After an UnreadableError, calls back once when a download or a load from disk has ended, so that the read is worth repeating.
-   * Returns null if neither is running, and the caller then retries by a timer.
+   * After an UnreadableError, calls back once when a download or a load from disk has ended, so
+   * that the read is worth repeating. Returns null if neither is running, and the caller then
+   * retries by a timer.
    */
   whenReadable(onReadable: () => void): Disposable | null;
   /** Reads the first matching message at or after `from`. */
   next(filter: SubjectFilter, from: number, into: MessageView): boolean;
   /**
-   * Exposes up to `maxBytes` of stored records, beginning with the message that was just read into `first`. There may be fewer, and
-   * they may include removed messages. They are valid until the next read of any store. This method never throws.
+   * Exposes up to `maxBytes` of stored records, beginning with the message that was just read into
+   * `first`. There may be fewer, and they may include removed messages. They are valid until the
+   * next read of any store. This method never throws.
    */
   readRecords(first: MessageView, maxBytes: number, into: RecordRange): void;
-  /** Returns the last sequence on the literal subject in bytes[start, start + length), or 0 if it has no message. */
+  /**
+   * Returns the last sequence on the literal subject in bytes[start, start + length), or 0 if it
+   * has no message.
+   */
   lastAt(bytes: Uint8Array, start: number, length: number): number;
   /** Reads the last matching message at or before `upTo`. */
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
-   * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or `lastSequence` + 1 if there is none.
-   * Timestamps need not ascend, except among the messages that `surveyTimes` has yet to read.
+   * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or
+   * `lastSequence` + 1 if there is none. Timestamps need not ascend, except among the messages that
+   * `surveyTimes` has yet to read.
    */
   sequenceAt(timeMicros: number, from?: number, view?: MessageView): number;
-  /** Reads some timestamps of a store that an earlier release indexed. Returns true if more remain. Absent for a store in memory. */
+  /**
+   * Reads some timestamps of a store that an earlier release indexed. Returns true if more remain.
+   * Absent for a store in memory.
+   */
   surveyTimes?(): boolean;
   /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
-  /** Returns the literal subject's first sequence if it has more than `max` messages, and otherwise 0. */
+  /**
+   * Returns the literal subject's first sequence if it has more than `max` messages, and otherwise
+   * 0.
+   */
   firstAbove(subject: TextBytes, max: number): number;
   /** Returns the literal subject's first sequence at or after `from`, or 0 if there is none. */
   nextOf(subject: TextBytes, from: number): number;
   /**
-   * Visits the matching subjects in byte order, from the position on, until `visit` returns false or the position allows no more. The totals
-   * are valid only during that call. Only their `first` and `last` may read from disk.
+   * Visits the matching subjects in byte order, from the position on, until `visit` returns false
+   * or the position allows no more. The totals are valid only during that call. Only their `first`
+   * and `last` may read from disk.
    */
   eachSubject(
     filter: SubjectFilter,
@@ -329,7 +429,10 @@ export interface MessageStore {
   count(filter: SubjectFilter, from: number): number;
 
   // --- lifecycle
-  /** Releases the store's resources; durable data stays. Resolves when all changes are durable or the store has failed. */
+  /**
+   * Releases the store's resources; durable data stays. Resolves when all changes are durable or
+   * the store has failed.
+   */
   close(): Promise<void>;
   /** The store's memory use excluding the messages themselves, for the monitoring endpoints. */
   readonly memoryBytes: number;
@@ -339,5 +442,8 @@ export interface MessageStore {
   readonly diskBytes?: number;
 }
 
-/** The highest sequence that a stream may skip to. It leaves about four billion safe integers for further messages. */
+/**
+ * The highest sequence that a stream may skip to. It leaves about four billion safe integers for
+ * further messages.
+ */
 export const largestJump: number = 2 ** 53 - 2 ** 32;

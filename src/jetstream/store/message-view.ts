@@ -1,5 +1,5 @@
-// Gives a reader access to a stored message without copying it. A view is reused, so after the next read it shows a different
-// message.
+// Gives a reader access to a stored message without copying it. A view is reused, so after the next
+// read it shows a different message.
 
 import type { RecordLayout, RecordRange } from "../../base/delivery-batch.ts";
 import { textAt } from "../../base/text.ts";
@@ -14,7 +14,10 @@ export class MessageView {
   /** Whole microseconds since 1970. The remaining nanoseconds (0 to 999) are in `restNanos`. */
   timeMicros = 0;
   restNanos = 0;
-  /** With `hasContent`, it contains the subject, the headers and the body in this order and without gaps. */
+  /**
+   * With `hasContent`, it contains the subject, the headers and the body in this order and without
+   * gaps.
+   */
   bytes: Uint8Array = noBytes;
   subjectStart = 0;
   subjectLength = 0;
@@ -25,14 +28,22 @@ export class MessageView {
   bodyLength = 0;
   /** The expiry time from a per-message TTL; 0 means never. */
   expiresMicros = 0;
-  /** The offset of the message's record in `bytes`, and the end of its block's records. Set by a store's reads. */
+  /**
+   * The offset of the message's record in `bytes`, and the end of its block's records. Set by a
+   * store's reads.
+   */
   recordStart = 0;
   recordsEnd = 0;
   /** Without `hasContent`: what the uploader noted about the headers (stream/header-traits.ts). */
   headerTraits = 0;
-  /** Unless it is "blocking", a read into this view that would wait for the disk fails like one that needs a download. */
+  /**
+   * Unless it is "blocking", a read into this view that would wait for the disk fails like one that
+   * needs a download.
+   */
   coldMode: ColdMode;
-  /** Set by such a read, together with `sequence`. A caller that uses it clears it before reading. */
+  /**
+   * Set by such a read, together with `sequence`. A caller that uses it clears it before reading.
+   */
   isCold = false;
 
   constructor(coldMode: ColdMode = "blocking") {

@@ -1,5 +1,5 @@
-// Declares the durable list of streams that must still be deleted from the bucket. File stores keep it, and tiered storage
-// implements it (tier/archive/archive-deletions.ts).
+// Declares the durable list of streams that must still be deleted from the bucket. File stores keep
+// it, and tiered storage implements it (tier/archive/archive-deletions.ts).
 
 /** The deleted streams whose objects may still be in the bucket. */
 export interface DeletionStatus {
@@ -16,15 +16,23 @@ interface CopyLocation {
 
 export interface PendingDeletions {
   has(owner: string): boolean;
-  /** Returns the reason if the entry is not durable; it is then still carried out unless the server stops. */
+  /**
+   * Returns the reason if the entry is not durable; it is then still carried out unless the server
+   * stops.
+   */
   prepare(
     copy: CopyLocation,
     files: { readonly account: string; readonly stream: string },
   ): string | null;
-  /** Drops a prepared entry. Returns the reason if that is not durable, and the entry then stays. */
+  /**
+   * Drops a prepared entry. Returns the reason if that is not durable, and the entry then stays.
+   */
   cancel(owner: string): string | null;
   /** Starts a prepared deletion. Does nothing if it was cancelled. */
   confirm(owner: string): void;
-  /** Starts the deletion of a copy that has no files on this server. Returns the reason if the entry is not durable. */
+  /**
+   * Starts the deletion of a copy that has no files on this server. Returns the reason if the entry
+   * is not durable.
+   */
   release(copy: CopyLocation): string | null;
 }

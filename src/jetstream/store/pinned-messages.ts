@@ -1,5 +1,5 @@
-// Keeps the messages that waiting gets have asked for. A pinned message is copied just before its removal, so that a get is not
-// affected by a write or purge that its client sent after it.
+// Keeps the messages that waiting gets have asked for. A pinned message is copied just before its
+// removal, so that a get is not affected by a write or purge that its client sent after it.
 
 import { required } from "../../base/assert.ts";
 import { MessageView } from "./message-view.ts";

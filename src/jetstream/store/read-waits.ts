@@ -1,11 +1,15 @@
-// Repeats reads that were "unavailable". Background work waits for as long as it takes, and a client's request for a limited time.
+// Repeats reads that were "unavailable". Background work waits for as long as it takes, and a
+// client's request for a limited time.
 
 import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { MessageStore } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
-/** How long a get waits for its download. Clients give up after five seconds by default, and should receive the error before that. */
+/**
+ * How long a get waits for its download. Clients give up after five seconds by default, and should
+ * receive the error before that.
+ */
 export const maxGetWaitMillis = 4000;
 /** The most requests per stream that wait for downloads. Further ones fail at once. */
 const maxWaitingRequests = 8192;
@@ -22,7 +26,10 @@ export class ReadRetry implements Disposable {
     this.#timers = timers;
   }
 
-  /** False while waiting for a download, because reading again is then harmless, and may find that the message was removed. */
+  /**
+   * False while waiting for a download, because reading again is then harmless, and may find that
+   * the message was removed.
+   */
   get isBackingOff(): boolean {
     return this.#timer.isRunning;
   }
@@ -54,7 +61,10 @@ export class ReadRetry implements Disposable {
   }
 }
 
-/** Whether a read into this view was "unavailable" because the object that contains the message is missing or corrupt. */
+/**
+ * Whether a read into this view was "unavailable" because the object that contains the message is
+ * missing or corrupt.
+ */
 export function isInDamagedObject({ tier }: MessageStore, { sequence }: MessageView): boolean {
   return (tier?.reads.damaged ?? []).some(
     ({ object }) => sequence >= object.firstSequence && sequence <= object.lastSequence,
@@ -72,8 +82,9 @@ export interface DownloadWaitDeps {
 }
 
 /**
- * Call it directly after a read was "unavailable". It calls `attempt` after each download, until that returns true to say that the
- * request no longer waits. Disposing the result ends the wait silently.
+ * Call it directly after a read was "unavailable". It calls `attempt` after each download, until
+ * that returns true to say that the request no longer waits. Disposing the result ends the wait
+ * silently.
  */
 export function awaitDownload(deps: DownloadWaitDeps, attempt: () => boolean): Disposable | null {
   const { store, timers, maxWaitMillis, onFailed } = deps;

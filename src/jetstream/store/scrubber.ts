@@ -1,6 +1,6 @@
-// Reads the segment files of all open streams in the background and verifies their checksums, so that damage is found before a
-// client needs the message. It reads at a limited rate, in small steps, bypassing the block cache, and resumes a pass after a
-// restart.
+// Reads the segment files of all open streams in the background and verifies their checksums, so
+// that damage is found before a client needs the message. It reads at a limited rate, in small
+// steps, bypassing the block cache, and resumes a pass after a restart.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -8,17 +8,26 @@ import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
 import { SegmentCheck } from "../../storage/segment/segment-check.ts";
 
-/** At this rate or below, the scrubber takes at most `maxTimeShare` of the event loop's time. Higher rates get more. */
+/**
+ * At this rate or below, the scrubber takes at most `maxTimeShare` of the event loop's time. Higher
+ * rates get more.
+ */
 const baseBytesPerSecond = 4 * 1024 * 1024;
 const maxTimeShare = 0.01;
-/** A slow step, for example while the process was not scheduled, delays the next one by at most this. */
+/**
+ * A slow step, for example while the process was not scheduled, delays the next one by at most
+ * this.
+ */
 const maxBackoffMillis = 1000;
 const stepBytes = 256 * 1024;
 const prefetchBytes: number = 4 * stepBytes;
 /** Each file counts as at least this many bytes, to account for the cost of opening it. */
 const minFileBytes = 32 * 1024;
 const firstPassMillis = 3000;
-/** The pause after a pass grows with the square of its duration: a small store is checked often, a large one a few times a day. */
+/**
+ * The pause after a pass grows with the square of its duration: a small store is checked often, a
+ * large one a few times a day.
+ */
 const minPauseMillis = 10_000;
 const maxPauseMillis = 6 * 60 * 60 * 1000;
 const saveEveryMillis = 30_000;
@@ -28,7 +37,10 @@ const positionName = ".scrub";
 
 export interface ScrubTarget {
   readonly log: SegmentedLog;
-  /** Finds the messages that a damaged segment lacks, and starts their repair. Yields the bytes read. Throws DiskError. */
+  /**
+   * Finds the messages that a damaged segment lacks, and starts their repair. Yields the bytes
+   * read. Throws DiskError.
+   */
   examine(segment: Segment): Generator<number, void>;
 }
 
@@ -86,8 +98,8 @@ export class Scrubber {
   }
 
   /**
-   * Charges a replica comparison's reads against the rate limit. Returns the milliseconds to wait until all charged reads are
-   * within it.
+   * Charges a replica comparison's reads against the rate limit. Returns the milliseconds to wait
+   * until all charged reads are within it.
    */
   reserve(bytes: number): number {
     const now = this.#deps.clock.monotonicMillis();
@@ -158,7 +170,8 @@ export class Scrubber {
 
   *#scrub(target: ScrubTarget, from: number): Scrubbing {
     const { log } = target;
-    // Segments that are created during the pass are left for the next one; otherwise a busy stream would never let it end.
+    // Segments that are created during the pass are left for the next one; otherwise a busy stream
+    // would never let it end.
     for (const segment of log.list.segments.filter(({ lastNumber }) => lastNumber >= from)) {
       this.#position = { directory: log.directory, segment: segment.number };
       const work = this.#scrubSegment(target, segment);
@@ -213,7 +226,10 @@ export class Scrubber {
     return this.#targets.has(target) && target.log.failure === null;
   }
 
-  /** The position is only a hint. If the file is missing or damaged, the pass starts from the beginning. */
+  /**
+   * The position is only a hint. If the file is missing or damaged, the pass starts from the
+   * beginning.
+   */
   #readPosition(): Position | null {
     const { disk } = this.#deps;
     let text = "";

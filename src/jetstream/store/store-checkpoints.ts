@@ -1,5 +1,6 @@
-// Defines how a stream keeps state that it derives from its messages in the checkpoint of its store. After a restart, the stream
-// loads that state and reads only the messages that were stored later.
+// Defines how a stream keeps state that it derives from its messages in the checkpoint of its
+// store. After a restart, the stream loads that state and reads only the messages that were stored
+// later.
 
 import type { ByteSnapshot, ByteSource } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -25,10 +26,16 @@ export type SectionReader = (source: ByteSource, byteLength: number) => Gradual<
 export interface StoreCheckpoints {
   /** The last sequence that the sections found at startup cover; 0 if there are none. */
   readonly recoveredSequence: number;
-  /** Returns the result of `read`, or false if the section is missing or unreadable. Must be called before `attach`. */
+  /**
+   * Returns the result of `read`, or false if the section is missing or unreadable. Must be called
+   * before `attach`.
+   */
   readSection(section: number, read: SectionReader): Gradual<boolean>;
   /** A checkpoint that has sections is not replaced before this call. */
   attach(owner: CheckpointOwner): void;
-  /** The store is about to be erased, so closing it writes no checkpoint. If it is opened again, it recovers as after a crash. */
+  /**
+   * The store is about to be erased, so closing it writes no checkpoint. If it is opened again, it
+   * recovers as after a crash.
+   */
   skipFinal(): void;
 }

@@ -1,24 +1,43 @@
-// Defines how a file store keeps its oldest messages in an object store. The store retains a compact index of them on its own disk,
-// so removals, counts and searches stay synchronous and work during an outage. Only headers and bodies have to be downloaded.
+// Defines how a file store keeps its oldest messages in an object store. The store retains a
+// compact index of them on its own disk, so removals, counts and searches stay synchronous and work
+// during an outage. Only headers and bodies have to be downloaded.
 
 import type { MessageContent } from "../../storage/log/record.ts";
 import type { SequenceView } from "./store-integrity.ts";
 
-/** Identifies a stream's data in the bucket. It is the same on every replica, apart from the wrapping of its key. */
+/**
+ * Identifies a stream's data in the bucket. It is the same on every replica, apart from the
+ * wrapping of its key.
+ */
 export interface Archive {
-  /** The key prefix of the stream's objects, ending in "/". It has a random part, and stays the same after a restore. */
+  /**
+   * The key prefix of the stream's objects, ending in "/". It has a random part, and stays the same
+   * after a restore.
+   */
   readonly directory: string;
-  /** A random ID of this copy of the stream. A restored stream has a new one, and shares the older objects with its original. */
+  /**
+   * A random ID of this copy of the stream. A restored stream has a new one, and shares the older
+   * objects with its original.
+   */
   readonly owner: string;
-  /** Increases whenever a server starts to upload for the stream, which fences off earlier uploaders. */
+  /**
+   * Increases whenever a server starts to upload for the stream, which fences off earlier
+   * uploaders.
+   */
   readonly epoch: number;
   /** The key that encrypts the objects, wrapped with the server's key. Empty without encryption. */
   readonly wrappedKey: Uint8Array;
 }
 
-/** An immutable object that contains the messages that were present in a range of sequences when it was written. */
+/**
+ * An immutable object that contains the messages that were present in a range of sequences when it
+ * was written.
+ */
 export interface RemoteObject {
-  /** The last part of its key: `<owner>-<epoch>-<firstSequence>-<attempt>-<random ID of the uploader>`. */
+  /**
+   * The last part of its key: `<owner>-<epoch>-<firstSequence>-<attempt>-<random ID of the
+   * uploader>`.
+   */
   readonly name: string;
   /** Objects never overlap. The first and last sequence need not have a message. */
   readonly firstSequence: number;
@@ -40,8 +59,9 @@ export type TierChange =
   /** Ignored unless the epoch is higher than the current one. */
   | { readonly change: "epoch"; readonly archive: Archive }
   /**
-   * Ignored unless `epoch` is the current one. The object either begins after `uploadedSequence`, or replaces the objects that it
-   * covers. `index` is its encoded index (object-index.ts), not sealed.
+   * Ignored unless `epoch` is the current one. The object either begins after `uploadedSequence`,
+   * or replaces the objects that it covers. `index` is its encoded index (object-index.ts), not
+   * sealed.
    */
   | {
       readonly change: "object";
@@ -68,7 +88,10 @@ export interface RemoteReadStatus {
 
 /** The other replicas of a stream. */
 export interface TierPeers {
-  /** Resolves to some of a replica's local messages from `first` on, in order, or to none if no replica has sent that one. */
+  /**
+   * Resolves to some of a replica's local messages from `first` on, in order, or to none if no
+   * replica has sent that one.
+   */
   fetch(first: number, last: number): Promise<Iterable<MessageContent & { subject: string }>>;
   /** Asks the leader to upload the backlog now. Returns false if no leader is known. */
   requestUpload(): boolean;
@@ -77,7 +100,10 @@ export interface TierPeers {
 export interface StoreTier {
   /** Null until the first "epoch" change. */
   readonly archive: Archive | null;
-  /** Why this server cannot unwrap the archive's key, and therefore cannot read its objects. Null if it can. */
+  /**
+   * Why this server cannot unwrap the archive's key, and therefore cannot read its objects. Null if
+   * it can.
+   */
   readonly keyProblem: string | null;
   /** The objects that still contain a present message, in order. */
   readonly objects: readonly RemoteObject[];
@@ -85,9 +111,15 @@ export interface StoreTier {
   readonly uploadedSequence: number;
   /** The messages below this sequence have no copy in this store's segments. */
   readonly firstLocalSequence: number;
-  /** The first sequence of the oldest segment. It is below `firstLocalSequence` until the segments that were given up are deleted. */
+  /**
+   * The first sequence of the oldest segment. It is below `firstLocalSequence` until the segments
+   * that were given up are deleted.
+   */
   readonly firstStoredSequence: number;
-  /** The part of `state.bytes` that is in this store's segments. Like `pendingBytes`, it is a close estimate. */
+  /**
+   * The part of `state.bytes` that is in this store's segments. Like `pendingBytes`, it is a close
+   * estimate.
+   */
   readonly localBytes: number;
   /** The size of the local files that index the objects. */
   readonly indexBytes: number;
@@ -95,43 +127,58 @@ export interface StoreTier {
   readonly pendingBytes: number;
   /** The total size of the objects. */
   readonly remoteBytes: number;
-  /** Erased messages that an object still contains, or that an upload in progress may contain. They survive a restart. */
+  /**
+   * Erased messages that an object still contains, or that an upload in progress may contain. They
+   * survive a restart.
+   */
   readonly pendingErasures: SequenceView;
-  /** No later message has been erased, so an object after it was not dropped because of an erasure. It survives a restart. */
+  /**
+   * No later message has been erased, so an object after it was not dropped because of an erasure.
+   * It survives a restart.
+   */
   readonly lastErasedSequence: number;
   readonly reads: RemoteReadStatus;
   /**
-   * Called when an object was added or dropped, an uploaded message was removed, or `localBytesOf` has changed
-   * for another reason than a store call. Never from within such a call.
+   * Called when an object was added or dropped, an uploaded message was removed, or `localBytesOf`
+   * has changed for another reason than a store call. Never from within such a call.
    */
   onChanged: () => void;
   /** Called from within the store call that erases a message. It must not change the store. */
   onErased: (sequence: number) => void;
   /** Null unless the stream is replicated. */
   peers: TierPeers | null;
-  /** Called before the local copies below a sequence are deleted. They stay until `proceed` is called. */
+  /**
+   * Called before the local copies below a sequence are deleted. They stay until `proceed` is
+   * called.
+   */
   beforeEviction: (below: number, proceed: () => void) => void;
   /**
-   * Whether the store has every change that was committed before a monotonic time. Otherwise a missing object may only have been
-   * replaced. The question is repeated until the answer is true.
+   * Whether the store has every change that was committed before a monotonic time. Otherwise a
+   * missing object may only have been replaced. The question is repeated until the answer is true.
    */
   isCurrentAt: (millis: number) => boolean;
 
-  /** The change is durable once `whenSynced` calls back; the store's `durable` ticket does not cover it. */
+  /**
+   * The change is durable once `whenSynced` calls back; the store's `durable` ticket does not cover
+   * it.
+   */
   apply(change: TierChange): void;
   /**
-   * Adds an object of a snapshot or of a restore, whose messages this store may not have. The messages after the store's last
-   * sequence become present, except for those in `removed`. Objects arrive in order. The store's own messages are removed if they
-   * are in `removed`, or if the objects so far lack them. Throws UnreadableError if such a removal fails.
+   * Adds an object of a snapshot or of a restore, whose messages this store may not have. The
+   * messages after the store's last sequence become present, except for those in `removed`. Objects
+   * arrive in order. The store's own messages are removed if they are in `removed`, or if the
+   * objects so far lack them. Throws UnreadableError if such a removal fails.
    */
   adopt(object: RemoteObject, index: Uint8Array, removed: SequenceView): void;
-  /** Raises `lastErasedSequence`, because the store may have missed erasures up to this sequence. */
+  /**
+   * Raises `lastErasedSequence`, because the store may have missed erasures up to this sequence.
+   */
   assumeErased(sequence: number): void;
   /** Reads an object's encoded index from the local disk. Throws UnreadableError. */
   indexOf(object: RemoteObject): Uint8Array;
   /**
-   * Sets how much of the uploaded data keeps its local copy; 0 means no limit. The store deletes segments in the background, once
-   * the changes that cover them are synced.
+   * Sets how much of the uploaded data keeps its local copy; 0 means no limit. The store deletes
+   * segments in the background, once the changes that cover them are synced.
    */
   retain(maxLocalBytes: number, maxLocalAgeMicros: number): void;
 }

@@ -1,4 +1,5 @@
-// Selects the subjects that a reader of a stream wants: all of them, or those that match one of its patterns.
+// Selects the subjects that a reader of a stream wants: all of them, or those that match one of its
+// patterns.
 
 import { utf8Bytes } from "../../base/text.ts";
 import { matches } from "../../subjects/overlap.ts";
@@ -13,7 +14,10 @@ export class SubjectFilter {
   readonly isAll: boolean;
   /** The subject, if the filter is a single literal; otherwise null. */
   readonly literal: string | null;
-  /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
+  /**
+   * The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for
+   * `a.b.>`); otherwise null.
+   */
   readonly prefix: string | null;
   /**
    * The bytes that every match contains: the literal, the prefix, or else the part after the last
@@ -36,7 +40,10 @@ export class SubjectFilter {
     this.literal = only !== undefined && patterns.length === 1 && !hasWildcard(only) ? only : null;
   }
 
-  /** Returns a filter for one pattern. Consecutive calls share it, so that the stages of a get compile their pattern once. */
+  /**
+   * Returns a filter for one pattern. Consecutive calls share it, so that the stages of a get
+   * compile their pattern once.
+   */
   static of(pattern: string): SubjectFilter {
     if (SubjectFilter.#latest.patterns[0] !== pattern) {
       SubjectFilter.#latest = new SubjectFilter([pattern]);
@@ -56,7 +63,10 @@ export class SubjectFilter {
     return this.#key;
   }
 
-  /** The patterns separated by spaces, as `DeliveryBatch.filter` takes them. Empty if all subjects match. */
+  /**
+   * The patterns separated by spaces, as `DeliveryBatch.filter` takes them. Empty if all subjects
+   * match.
+   */
   get joined(): Uint8Array {
     this.#joined ??= utf8Bytes(this.isAll ? "" : this.patterns.join(" "));
     return this.#joined;

@@ -1,10 +1,17 @@
-// Divides a store's sequences into spans in which timestamps never decrease, so that a search by time is exact although clocks
-// step and leaders change. A store whose clock was always right has one span.
+// Divides a store's sequences into spans in which timestamps never decrease, so that a search by
+// time is exact although clocks step and leaders change. A store whose clock was always right has
+// one span.
 
-/** Above this number, the two shortest neighbouring spans are merged into one that has to be scanned. */
+/**
+ * Above this number, the two shortest neighbouring spans are merged into one that has to be
+ * scanned.
+ */
 export const maxTimeSpans = 256;
 
-/** "unknown" is for the messages of a checkpoint that an earlier release wrote, until they are surveyed. */
+/**
+ * "unknown" is for the messages of a checkpoint that an earlier release wrote, until they are
+ * surveyed.
+ */
 const orders = ["ascending", "mixed", "unknown"] as const;
 type Order = (typeof orders)[number];
 
@@ -43,7 +50,10 @@ export class TimeSpans {
     return this.#spans[this.#indexOf(sequence) + 1]?.first ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the spans from `from` up to `below` that may have a message stored at or after `timeMicros`, in order. */
+  /**
+   * Returns the spans from `from` up to `below` that may have a message stored at or after
+   * `timeMicros`, in order.
+   */
   candidates(timeMicros: number, from: number, below: number): SearchedSpan[] {
     const found: SearchedSpan[] = [];
     for (const [at, span] of this.#spans.entries()) {
@@ -56,12 +66,18 @@ export class TimeSpans {
     return found;
   }
 
-  /** Adds messages at the end of the store. Their timestamps ascend from `firstMicros` to `lastMicros`. */
+  /**
+   * Adds messages at the end of the store. Their timestamps ascend from `firstMicros` to
+   * `lastMicros`.
+   */
   added(sequence: number, firstMicros: number, lastMicros: number): void {
     this.#extend(this.#spans.length, sequence, firstMicros, lastMicros);
   }
 
-  /** Adds a message between others. Its neighbours are not read, so it is separated from the later ones. */
+  /**
+   * Adds a message between others. Its neighbours are not read, so it is separated from the later
+   * ones.
+   */
   restored(sequence: number, timeMicros: number): void {
     const at = this.#indexOf(sequence);
     const span = this.#spans[at];
@@ -77,7 +93,10 @@ export class TimeSpans {
     this.#limit();
   }
 
-  /** Records the first message at or after `firstUnknown`. A `sequence` beyond the unknown span ends the survey. */
+  /**
+   * Records the first message at or after `firstUnknown`. A `sequence` beyond the unknown span ends
+   * the survey.
+   */
   surveyed(sequence: number, timeMicros: number): void {
     const at = this.#spans.findIndex(isUnknown);
     const span = this.#spans[at];
@@ -137,7 +156,10 @@ export class TimeSpans {
     return true;
   }
 
-  /** Adds messages to the span before position `at` if it stays in order, and otherwise inserts a span there. */
+  /**
+   * Adds messages to the span before position `at` if it stays in order, and otherwise inserts a
+   * span there.
+   */
   #extend(at: number, first: number, firstMicros: number, lastMicros: number): void {
     const before = at > 0 ? this.#spans[at - 1] : undefined;
     if (before?.order === "ascending" && firstMicros >= before.maxMicros) {

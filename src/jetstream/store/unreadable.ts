@@ -1,5 +1,6 @@
-// Defines how a store reports that it cannot read a message at the moment. It throws, so that no caller can take the failure for
-// an absent message or for the end of the stream. A successful read pays nothing for this.
+// Defines how a store reports that it cannot read a message at the moment. It throws, so that no
+// caller can take the failure for an absent message or for the end of the stream. A successful read
+// pays nothing for this.
 
 import { messageOrRethrow, ServerError } from "../../base/server-error.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -7,17 +8,26 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 /** The minimum interval between two log lines. */
 const logIntervalMillis = 10_000;
 
-/** The disk returned an error, or the result depends on a lost message that may still be restored. A later attempt may succeed. */
+/**
+ * The disk returned an error, or the result depends on a lost message that may still be restored. A
+ * later attempt may succeed.
+ */
 export class UnreadableError extends ServerError {
   constructor(message: string) {
     super("read", message);
   }
 }
 
-/** Thrown while a message is being loaded from disk. It is created once, because a stack trace costs more than a read. */
+/**
+ * Thrown while a message is being loaded from disk. It is created once, because a stack trace costs
+ * more than a read.
+ */
 export const loading: UnreadableError = new UnreadableError("the message is being read from disk");
 
-/** For a `catch` clause. Returns the sequence that is being loaded for the view, and throws any other exception again. */
+/**
+ * For a `catch` clause. Returns the sequence that is being loaded for the view, and throws any
+ * other exception again.
+ */
 export function coldSequence(failure: unknown, view: { readonly sequence: number }): number {
   if (failure !== loading) {
     throw failure;
@@ -25,7 +35,10 @@ export function coldSequence(failure: unknown, view: { readonly sequence: number
   return view.sequence;
 }
 
-/** For a `catch` clause around store reads. Any exception other than UnreadableError is thrown again. */
+/**
+ * For a `catch` clause around store reads. Any exception other than UnreadableError is thrown
+ * again.
+ */
 export function unavailableOrRethrow(failure: unknown): "unavailable" {
   if (failure instanceof UnreadableError) {
     return "unavailable";
@@ -33,7 +46,10 @@ export function unavailableOrRethrow(failure: unknown): "unavailable" {
   throw failure;
 }
 
-/** Runs work that reads from a store. The hot path uses `unavailableOrRethrow` instead, which needs no closure. */
+/**
+ * Runs work that reads from a store. The hot path uses `unavailableOrRethrow` instead, which needs
+ * no closure.
+ */
 export function attemptRead<T>(work: () => T): T | "unavailable" {
   try {
     return work();
@@ -54,7 +70,10 @@ export class ReadErrorLog {
     this.#name = name;
   }
 
-  /** Returns the error that the store's caller receives. Rethrows anything other than a ServerError, since that is a bug. */
+  /**
+   * Returns the error that the store's caller receives. Rethrows anything other than a ServerError,
+   * since that is a bug.
+   */
   report(failure: unknown): UnreadableError {
     const reason = messageOrRethrow(failure);
     const { clock, log } = this.#deps;

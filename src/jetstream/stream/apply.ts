@@ -1,6 +1,6 @@
-// Applies committed entries to a stream. This is the only way a stream changes, on the leader and on followers. An entry is
-// applied completely in one call and is never rejected, because it was validated before it was committed. Changes that the stream
-// already has are skipped.
+// Applies committed entries to a stream. This is the only way a stream changes, on the leader and
+// on followers. An entry is applied completely in one call and is never rejected, because it was
+// validated before it was committed. Changes that the stream already has are skipped.
 
 import { unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -90,8 +90,8 @@ export class Apply {
   }
 
   /**
-   * A replayed draft may have messages that the store has already passed. Their IDs and rollups are applied again, because those are
-   * not written atomically with them.
+   * A replayed draft may have messages that the store has already passed. Their IDs and rollups are
+   * applied again, because those are not written atomically with them.
    */
   #append(draft: MessageDraft): void {
     const { view, removal } = this.#deps;

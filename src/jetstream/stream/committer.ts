@@ -1,5 +1,6 @@
-// A committer takes the entries that a stream's leader proposes and applies them. The local one applies them at once; that of
-// a replicated stream (replica/log/log-committer.ts) waits until a quorum has them.
+// A committer takes the entries that a stream's leader proposes and applies them. The local one
+// applies them at once; that of a replicated stream (replica/log/log-committer.ts) waits until a
+// quorum has them.
 
 import { assert } from "../../base/assert.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
@@ -12,35 +13,55 @@ import type { RetentionView } from "./stream-view.ts";
 /** Called once the entry is applied. */
 export type OnCommitted = (removed: Removed) => void;
 
-/** "full": too many entries are uncommitted. "leaving": leadership is being transferred to another server. "replaced": another server may be leading. */
+/**
+ * "full": too many entries are uncommitted. "leaving": leadership is being transferred to another
+ * server. "replaced": another server may be leading.
+ */
 export type CommitRefusal = "full" | "leaving" | "replaced";
 
 export interface Committer {
-  /** The reason why no new work should be proposed now. Entries that result from a committed entry are proposed regardless. */
+  /**
+   * The reason why no new work should be proposed now. Entries that result from a committed entry
+   * are proposed regardless.
+   */
   readonly refusal: CommitRefusal | null;
-  /** Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet. */
+  /**
+   * Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet.
+   */
   propose(entry: StreamEntry, onCommitted?: OnCommitted): Removed;
-  /** Whether a plain draft may be proposed with `replaces` set. If not, the caller must use `evict`. */
+  /**
+   * Whether a plain draft may be proposed with `replaces` set. If not, the caller must use `evict`.
+   */
   readonly takesReplacing: boolean;
   /** Whether every replica is known to be able to apply a `tier` entry. */
   readonly takesTier: boolean;
   /**
-   * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it does not exist, and throws
-   * UnreadableError if it cannot be read. `subject` is null if the caller does not know it.
-   * `endEvictions` must follow before anything else is proposed.
+   * Removes the oldest message of the stream or of a subject from the view at once. Returns false
+   * if it does not exist, and throws UnreadableError if it cannot be read. `subject` is null if the
+   * caller does not know it. `endEvictions` must follow before anything else is proposed.
    */
   evict(sequence: number, subject: TextBytes | null): boolean;
-  /** The evictions since the last call commit together with the entry that was proposed before them. */
+  /**
+   * The evictions since the last call commit together with the entry that was proposed before them.
+   */
   endEvictions(): void;
-  /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */
+  /**
+   * Calls back when everything proposed so far has been applied or abandoned, at once if it already
+   * is.
+   */
   whenApplied(onDone: () => void): void;
   /** Reports that a reply waits for the proposed entries, so they must not wait for later ones. */
   expedite?(): void;
-  /** The ticket of the last proposed entry. A reply that depends on the entry waits until this ticket is settled. */
+  /**
+   * The ticket of the last proposed entry. A reply that depends on the entry waits until this
+   * ticket is settled.
+   */
   readonly proposed: number;
   /** All entries up to this ticket are committed, applied and durable. */
   readonly settled: number;
-  /** The stream as it will be once all proposed entries are applied. Null if no entry is in flight. */
+  /**
+   * The stream as it will be once all proposed entries are applied. Null if no entry is in flight.
+   */
   readonly inFlight: RetentionView | null;
   /** The number of messages that are proposed but not applied. */
   readonly waitingMessages: number;
@@ -61,7 +82,10 @@ export interface CommitTarget {
   follow(entry: StreamEntry): void;
   /** Called when `settled` has advanced. */
   onSettled(): void;
-  /** Called when another leader may decide the outcome of the unsettled entries. Returns the replies that wait for them. */
+  /**
+   * Called when another leader may decide the outcome of the unsettled entries. Returns the replies
+   * that wait for them.
+   */
   onAbandoned(): KeptReplies;
 }
 
@@ -71,11 +95,17 @@ export interface KeptReplies extends Disposable {
   readonly endsWithError: boolean;
   /** The reply subjects of the plain PubAcks among the oldest `maxCount` replies. */
   repliesBySequence(maxCount: number): ReadonlyMap<number, string>;
-  /** Sends those up to a ticket that has been committed after all. `isLeading` is true if this server has been elected again. */
+  /**
+   * Sends those up to a ticket that has been committed after all. `isLeading` is true if this
+   * server has been elected again.
+   */
   release(ticket: number, isLeading: boolean): void;
 }
 
-/** Observes the entries of an unreplicated stream. Tests use it to check that a replica reaches the same state from them. */
+/**
+ * Observes the entries of an unreplicated stream. Tests use it to check that a replica reaches the
+ * same state from them.
+ */
 export interface EntryLog {
   /** Called before the entry is applied. The entry is only valid during the call. */
   add(entry: StreamEntry): void;

@@ -1,5 +1,5 @@
-// Computes the state of a failed store without the messages that never became durable, and whose publishers got an error, and
-// decides which reads of it could be wrong.
+// Computes the state of a failed store without the messages that never became durable, and whose
+// publishers got an error, and decides which reads of it could be wrong.
 
 import { messageCost } from "../store/message-cost.ts";
 import { describeMessage } from "../store/message-reads.ts";
@@ -48,7 +48,10 @@ export function keepsExpired({ store, config }: StoredStream): boolean {
   return awaitsSpace(store) && (config.maxAgeNanos > 0n || store.index.nextExpiryMicros > 0);
 }
 
-/** Whether a consumer could get an expired message, or skip one that a rejected publish has displaced. */
+/**
+ * Whether a consumer could get an expired message, or skip one that a rejected publish has
+ * displaced.
+ */
 export function misleadsConsumers(stream: StoredStream): boolean {
   if (!awaitsSpace(stream.store)) {
     return false;

@@ -1,5 +1,6 @@
-// Removes messages that have expired under the stream's max_age or their own Nats-TTL (ADR-43), using one timer per stream. If
-// the stream has subject delete markers enabled, the last message of a subject is replaced by a marker.
+// Removes messages that have expired under the stream's max_age or their own Nats-TTL (ADR-43),
+// using one timer per stream. If the stream has subject delete markers enabled, the last message of
+// a subject is replaced by a marker.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
@@ -29,11 +30,14 @@ import { TtlDeadlines } from "./ttl-deadlines.ts";
 const minWaitMillis = 25;
 /** The most messages that are checked and removed individually in one step. */
 const maxCheckedRemovals = 500;
-/** While expiry is behind, a step is extended by the messages stored since the last one, but by no more than this. */
+/**
+ * While expiry is behind, a step is extended by the messages stored since the last one, but by no
+ * more than this.
+ */
 const maxExtraRemovals = 8192;
 /**
- * The most messages removed in one step without being read. The limit rises with the number stored since the last step, so that
- * publishers cannot outpace expiry.
+ * The most messages removed in one step without being read. The limit rises with the number stored
+ * since the last step, so that publishers cannot outpace expiry.
  */
 const maxUncheckedRemovals = 5000;
 /** The interval at which consumers that protect expired messages are checked again. */
@@ -63,7 +67,10 @@ export class Expiry {
   #timer: Disposable | null = null;
   #dueMicros = Number.POSITIVE_INFINITY;
   #isRunning = false;
-  /** True right after messages were removed. If more are due, expiry continues without the minimum timer delay. */
+  /**
+   * True right after messages were removed. If more are due, expiry continues without the minimum
+   * timer delay.
+   */
   #isAdvancing = false;
   /** All messages below this sequence have `Nats-TTL: never`. */
   #agesFrom = 1;
@@ -79,7 +86,10 @@ export class Expiry {
   readonly #onRemoved: OnCommitted = (removed) => {
     this.#isUnreadable ||= removed === "unavailable";
   };
-  /** When the configuration last changed, and the callers that wait for the messages that had expired by then. */
+  /**
+   * When the configuration last changed, and the callers that wait for the messages that had
+   * expired by then.
+   */
   #configuredMicros = 0;
   readonly #waiting: (() => void)[] = [];
   #isBehind = false;
@@ -121,7 +131,10 @@ export class Expiry {
     }
   }
 
-  /** Calls back when the messages that had expired at the last configuration change are removed, or cannot be removed now. */
+  /**
+   * Calls back when the messages that had expired at the last configuration change are removed, or
+   * cannot be removed now.
+   */
   whenCaughtUp(onDone: () => void): void {
     if (this.#isBehind) {
       this.#waiting.push(onDone);
@@ -154,7 +167,9 @@ export class Expiry {
     }
   }
 
-  /** Sets the timer for messages that were just stored. The first of a run is the first to expire. */
+  /**
+   * Sets the timer for messages that were just stored. The first of a run is the first to expire.
+   */
   stored({ timeMicros, expiresMicros, hasId, isFromOrigin }: MessageDraft): void {
     const mayExpire = this.#maxAgeMicros > 0 || hasId || expiresMicros > 0;
     if (isFromOrigin && mayExpire && timeMicros > this.#now() + maxSkewMicros) {
@@ -331,7 +346,10 @@ export class Expiry {
     return ages.agesFrom(sequence, timeMicros) + this.#maxAgeMicros;
   }
 
-  /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are protected. */
+  /**
+   * Returns the time at which the next per-message TTL expires, or Infinity if all messages that
+   * are already due are protected.
+   */
   #nextExpiry(): number {
     const { protectedMessages } = this.#deps;
     const now = this.#now();
@@ -357,7 +375,8 @@ export class Expiry {
       this.#clearBelow(ages.firstSince(before), minUnchecked);
       return;
     }
-    // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
+    // A removed message stays in the store until its removal is committed, so the scan keeps its
+    // own position.
     let from = 0;
     for (
       let done = 0;
@@ -388,7 +407,10 @@ export class Expiry {
     }
   }
 
-  /** Reads the oldest message at or after `from` that is subject to max_age into #message. Returns false if there is none. */
+  /**
+   * Reads the oldest message at or after `from` that is subject to max_age into #message. Returns
+   * false if there is none.
+   */
   #nextAged(from = 0): boolean {
     const message = this.#message;
     let isFirst = from <= this.#agesFrom;
@@ -428,7 +450,8 @@ export class Expiry {
       storeMarker(this.#markerFor(this.#message.subject));
     }
     if (this.#proposedView.isPresent(sequence)) {
-      // A removal with a callback needs its own Raft entry. One is enough, because a message that stays is the first of the next run.
+      // A removal with a callback needs its own Raft entry. One is enough, because a message that
+      // stays is the first of the next run.
       const onRemoved = this.#hasRemoved ? undefined : this.#onRemoved;
       this.#hasRemoved = true;
       this.#onRemoved(

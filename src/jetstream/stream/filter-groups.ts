@@ -1,6 +1,6 @@
-// Groups the listeners of a stream by subject filter, with one group per distinct filter. Groups are looked up by a message's
-// subject, so the cost of a message depends on the filters that match it, not on how many exist. An idle listener costs only a
-// list element.
+// Groups the listeners of a stream by subject filter, with one group per distinct filter. Groups
+// are looked up by a message's subject, so the cost of a message depends on the filters that match
+// it, not on how many exist. An idle listener costs only a list element.
 
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { TextCache } from "../../base/text-cache.ts";
@@ -13,11 +13,16 @@ import type { StreamListener } from "./stream-listener.ts";
 /** The number of subjects in each of the two generations of the subject-to-groups cache. */
 export const rememberedSubjects = 4096;
 
-/** Up to this many patterns, a subject is compared with each filter, which needs no string for it. */
+/**
+ * Up to this many patterns, a subject is compared with each filter, which needs no string for it.
+ */
 const maxComparedPatterns = 6;
 
 const noGroups: readonly FilterGroup[] = [];
-/** Gives repeated subjects the same string. It is created on first use, because only streams with many filters need it. */
+/**
+ * Gives repeated subjects the same string. It is created on first use, because only streams with
+ * many filters need it.
+ */
 let subjectTexts: TextCache | null = null;
 
 export class FilterGroup {
@@ -26,7 +31,10 @@ export class FilterGroup {
   readonly awake: StreamListener[] = [];
   /** The number of matching messages stored since the group was created. */
   stored = 0;
-  /** The sequences of the last two matching messages. Both start as the stream's last sequence when the group is created. */
+  /**
+   * The sequences of the last two matching messages. Both start as the stream's last sequence when
+   * the group is created.
+   */
   lastStored = 0;
   previousStored = 0;
   /** The awake listeners are notified once this sequence is visible. */
@@ -42,7 +50,10 @@ interface Membership {
   readonly group: FilterGroup;
   /** The group's `stored` count when the listener was added. */
   readonly base: number;
-  /** Indexes into the group's `listeners` and `awake` lists. `awakeIndex` is -1 if the listener is not awake. */
+  /**
+   * Indexes into the group's `listeners` and `awake` lists. `awakeIndex` is -1 if the listener is
+   * not awake.
+   */
   index: number;
   awakeIndex: number;
 }
@@ -79,7 +90,10 @@ export class FilterGroups {
     return this.#unfiltered === null;
   }
 
-  /** `storedUpTo` is the last stored sequence. The listener must also be woken for stored messages that are not visible yet. */
+  /**
+   * `storedUpTo` is the last stored sequence. The listener must also be woken for stored messages
+   * that are not visible yet.
+   */
   add(listener: StreamListener, storedUpTo = 0): void {
     const key = keyOf(listener.filter);
     let group = this.#byFilter.get(key);
@@ -114,7 +128,10 @@ export class FilterGroups {
     }
   }
 
-  /** Messages up to this sequence were added without their subjects being seen, so any of them may match. No consumer is running. */
+  /**
+   * Messages up to this sequence were added without their subjects being seen, so any of them may
+   * match. No consumer is running.
+   */
   storedUnknown(lastSequence: number): void {
     for (const group of this.#byFilter.values()) {
       group.lastStored = lastSequence;
@@ -127,7 +144,10 @@ export class FilterGroups {
     return member === undefined ? 0 : member.group.stored - member.base;
   }
 
-  /** Returns a lower bound for the listener's next matching sequence at or after `from`, or Infinity if there is none. */
+  /**
+   * Returns a lower bound for the listener's next matching sequence at or after `from`, or Infinity
+   * if there is none.
+   */
   earliestFor(listener: StreamListener, from: number): number {
     const group = this.#members.get(listener)?.group;
     if (group === undefined || from <= group.previousStored) {
@@ -156,7 +176,10 @@ export class FilterGroups {
     member.awakeIndex = -1;
   }
 
-  /** Counts `messages` messages, ending at `sequence`, for each matching group. Listeners are woken when they become visible. */
+  /**
+   * Counts `messages` messages, ending at `sequence`, for each matching group. Listeners are woken
+   * when they become visible.
+   */
   stored(subject: TextBytes, sequence: number, messages = 1): void {
     const groups = this.matchingBytes(subject);
     for (let at = 0; at < groups.length; at++) {
@@ -203,7 +226,8 @@ export class FilterGroups {
       return this.#literals.get(subject) ?? noGroups;
     }
     if (this.#byFilter.size > 2 * rememberedSubjects) {
-      // There are probably more subjects than the cache can store, and a miss costs more than the match.
+      // There are probably more subjects than the cache can store, and a miss costs more than the
+      // match.
       return this.#match(subject);
     }
     const known = this.#young.get(subject) ?? this.#remembered(subject);

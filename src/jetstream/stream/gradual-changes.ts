@@ -1,4 +1,5 @@
-// Runs changes that touch too many messages for one turn: at most one step per turn, and one change after the other.
+// Runs changes that touch too many messages for one turn: at most one step per turn, and one change
+// after the other.
 
 import type { JobQueue } from "../../base/scheduler.ts";
 import { maxStepCost } from "../store/index/search-costs.ts";
@@ -7,10 +8,16 @@ import type { Committer } from "./committer.ts";
 
 /** The most messages that one step removes. That takes a few milliseconds at most. */
 export const maxRemovalsPerStep = 250;
-/** After this many steps, or one step's worth of searching, the next one waits until their entries are applied. This bounds the work of one commit. */
+/**
+ * After this many steps, or one step's worth of searching, the next one waits until their entries
+ * are applied. This bounds the work of one commit.
+ */
 const maxUnappliedSteps = 16;
 
-/** Returns whether there is more to do. After "waiting", no further step is taken until it has called `resume` in a later turn. */
+/**
+ * Returns whether there is more to do. After "waiting", no further step is taken until it has
+ * called `resume` in a later turn.
+ */
 type Step = (resume: () => void) => boolean | "waiting";
 
 export class GradualChanges {
@@ -40,7 +47,9 @@ export class GradualChanges {
     this.#schedule();
   }
 
-  /** Calls back when the changes added so far have ended and their entries are applied or abandoned. */
+  /**
+   * Calls back when the changes added so far have ended and their entries are applied or abandoned.
+   */
   whenDone(onDone: () => void): void {
     if (this.#changes.length === 0) {
       this.#committer.whenApplied(onDone);
@@ -52,7 +61,9 @@ export class GradualChanges {
     });
   }
 
-  /** Returns whether the running step may propose further entries, which then count as another step. */
+  /**
+   * Returns whether the running step may propose further entries, which then count as another step.
+   */
   extendStep(): boolean {
     const isAllowed = this.#unappliedSteps + 1 < maxUnappliedSteps;
     if (isAllowed) {

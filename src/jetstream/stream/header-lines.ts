@@ -1,13 +1,13 @@
-// Copies a stored header block without the lines that the server is about to write itself. A message that was republished, here
-// or on another server, may already have such lines.
+// Copies a stored header block without the lines that the server is about to write itself. A
+// message that was republished, here or on another server, may already have such lines.
 
 import { lineStop } from "./publish/nats-headers.ts";
 
 const lineEndLength = 2;
 
 /**
- * Copies the whole lines between `start` and `end` into `to` at offset `at`, and returns the offset after them. `omitted` lists
- * the keys to skip, each with its colon. Keys are case-sensitive.
+ * Copies the whole lines between `start` and `end` into `to` at offset `at`, and returns the offset
+ * after them. `omitted` lists the keys to skip, each with its colon. Keys are case-sensitive.
  */
 export function copyLinesBut(
   omitted: readonly string[],

@@ -1,5 +1,5 @@
-// Determines the properties of a message's headers that decide how it expires. The index of a remote object stores them, so that
-// expiry needs no download.
+// Determines the properties of a message's headers that decide how it expires. The index of a
+// remote object stores them, so that expiry needs no download.
 
 import { utf8Text } from "../../base/bytes.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -18,7 +18,10 @@ export const headerTrait = {
 const purged = "PURGE";
 const headers: NatsHeaders = new NatsHeaders();
 
-/** Like `headerTraitsOf` for a described message, whose headers may have to be read. Throws UnreadableError. */
+/**
+ * Like `headerTraitsOf` for a described message, whose headers may have to be read. Throws
+ * UnreadableError.
+ */
 export function describedTraitsOf(store: MessageStore, message: MessageView): number {
   if (message.headerLength === 0 || !message.hasContent || message.recordsEnd > 0) {
     return headerTraitsOf(message);
@@ -27,7 +30,10 @@ export function describedTraitsOf(store: MessageStore, message: MessageView): nu
   return store.read(message.sequence, whole) ? headerTraitsOf(whole) : 0;
 }
 
-/** Takes a message that was read, or a described remote one, and returns a bit set of `headerTrait` values. */
+/**
+ * Takes a message that was read, or a described remote one, and returns a bit set of `headerTrait`
+ * values.
+ */
 export function headerTraitsOf(message: MessageView): number {
   if (message.headerLength === 0) {
     return 0;

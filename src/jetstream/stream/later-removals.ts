@@ -1,13 +1,17 @@
-// Retries removals that failed because the disk could not read the messages. Until they succeed, the stream stores more than
-// it should and keeps accepting messages. An entry that could only be applied in part is applied again on this server
-// alone: it is already committed, and other replicas have applied it.
+// Retries removals that failed because the disk could not read the messages. Until they succeed,
+// the stream stores more than it should and keeps accepting messages. An entry that could only be
+// applied in part is applied again on this server alone: it is already committed, and other
+// replicas have applied it.
 
 import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 
-/** The most purges, and separately the most single removals, that are queued for a retry. Further ones are dropped, unless retention finds them again. */
+/**
+ * The most purges, and separately the most single removals, that are queued for a retry. Further
+ * ones are dropped, unless retention finds them again.
+ */
 const maxUnfinished = 10_000;
 
 export interface LaterRemovalsDeps {
@@ -16,7 +20,10 @@ export interface LaterRemovalsDeps {
   readonly apply: (entry: StreamEntry) => void;
   /** Enforces the limits, if this server leads the stream. */
   readonly enforce: () => void;
-  /** Removes the messages from this sequence on that no consumer needs, if this server leads the stream. */
+  /**
+   * Removes the messages from this sequence on that no consumer needs, if this server leads the
+   * stream.
+   */
   readonly removeUnneeded: (from: number) => void;
 }
 

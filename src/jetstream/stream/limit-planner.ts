@@ -1,6 +1,7 @@
-// Decides which messages a stream's `max_msgs`, `max_bytes` and `max_msgs_per_subject` push out. It runs on the leader, against
-// a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. A publish either
-// replaces the messages of its subject, or its evictions are proposed directly after it and its acknowledgement waits for them.
+// Decides which messages a stream's `max_msgs`, `max_bytes` and `max_msgs_per_subject` push out. It
+// runs on the leader, against a view that includes the entries in flight, so a replicated stream
+// keeps exactly what an unreplicated one keeps. A publish either replaces the messages of its
+// subject, or its evictions are proposed directly after it and its acknowledgement waits for them.
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcardBytes } from "../../subjects/subject.ts";
@@ -16,7 +17,10 @@ import type { MessageDraft } from "./publish/message-draft.ts";
 import type { BatchEntry, Removed, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
-/** The most subjects that one step compares with the per-subject limit. That takes about a millisecond. */
+/**
+ * The most subjects that one step compares with the per-subject limit. That takes about a
+ * millisecond.
+ */
 const maxScannedSubjects = 1000;
 
 export interface LimitPlannerDeps {
@@ -27,7 +31,10 @@ export interface LimitPlannerDeps {
   readonly config: StreamConfig;
   /** False once nothing can be removed any more. */
   readonly isAlive: () => boolean;
-  /** A read failed, so the stream may still exceed its limits: `enforce` should be called again later. */
+  /**
+   * A read failed, so the stream may still exceed its limits: `enforce` should be called again
+   * later.
+   */
   readonly onUnreadable: () => void;
 }
 
@@ -46,7 +53,10 @@ export class LimitPlanner {
   #isBehind = false;
   /** The subjects after this one have not been compared with the limit yet. Null if all have. */
   #scanAfter: string | null = null;
-  /** A read failed in the current round of evictions. The view may then overstate the stream's size, so the round evicts no more. */
+  /**
+   * A read failed in the current round of evictions. The view may then overstate the stream's size,
+   * so the round evicts no more.
+   */
   #isUnreadable = false;
   /** `#subjectsOver` is incomplete, because a read failed while it was being filled. */
   #mustFindSubjects = false;
@@ -86,7 +96,10 @@ export class LimitPlanner {
     return removed;
   }
 
-  /** Whether the limits have no other effect than that each message replaces the one on its subject, which needs no lookup here. */
+  /**
+   * Whether the limits have no other effect than that each message replaces the one on its subject,
+   * which needs no lookup here.
+   */
   #mayReplace(draft: MessageDraft): boolean {
     const isWithinLimits =
       !(this.#isBehind || this.#mustFindSubjects) &&
@@ -105,7 +118,8 @@ export class LimitPlanner {
 
   #enforceAfter(entry: MessageDraft | BatchEntry): void {
     this.#isUnreadable = false;
-    // While a backlog is being removed in steps, a publish evicts at most one message more than it adds.
+    // While a backlog is being removed in steps, a publish evicts at most one message more than it
+    // adds.
     const extra = this.#isBehind ? 1 : Number.POSITIVE_INFINITY;
     if (entry.kind === "append") {
       this.#enforceSubjectsOf(entry, extra);
@@ -197,7 +211,10 @@ export class LimitPlanner {
     }
   }
 
-  /** Evicts the oldest messages while the subject has too many or, without a subject, the stream is too large. Returns how many. */
+  /**
+   * Evicts the oldest messages while the subject has too many or, without a subject, the stream is
+   * too large. Returns how many.
+   */
   #evictOldest(subject: TextBytes | null, maxEvictions: number, expected = 0): number {
     let evicted = 0;
     try {
@@ -240,7 +257,8 @@ export class LimitPlanner {
     const max = this.#config.maxMessagesPerSubject;
     this.#subjectsOver = [];
     this.#mustFindSubjects = false;
-    // Every subject has at least one message, which bounds the number that any one of them can have.
+    // Every subject has at least one message, which bounds the number that any one of them can
+    // have.
     const { messages, subjects } = this.#store.state;
     this.#scanAfter = max > 0 && messages - subjects >= max ? "" : null;
     if (max > 0) {
@@ -250,7 +268,10 @@ export class LimitPlanner {
     }
   }
 
-  /** Continues the search for stored subjects that exceed the limit, unless enough of them are already waiting. */
+  /**
+   * Continues the search for stored subjects that exceed the limit, unless enough of them are
+   * already waiting.
+   */
   #scanSubjects(): void {
     const after = this.#scanAfter;
     if (after === null || this.#subjectsOver.length >= maxScannedSubjects) {

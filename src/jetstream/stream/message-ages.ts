@@ -1,6 +1,7 @@
-// Tells when a stream's messages were stored, for max_age, TTLs and the duplicate window. A timestamp alone does not: the clock may
-// have been wrong then, or be wrong now. A message counts as younger only on evidence: a step of the local clock, or a measured
-// difference from another replica's. It never counts as younger than when it was first seen.
+// Tells when a stream's messages were stored, for max_age, TTLs and the duplicate window. A
+// timestamp alone does not: the clock may have been wrong then, or be wrong now. A message counts
+// as younger only on evidence: a step of the local clock, or a measured difference from another
+// replica's. It never counts as younger than when it was first seen.
 
 import { microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
 import { goDuration } from "../../formats/go-time.ts";
@@ -17,11 +18,20 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { MessageClock } from "./publish/message-clock.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 
-/** Another server's timestamps are taken as they are if they differ from the local clock by less than this. */
+/**
+ * Another server's timestamps are taken as they are if they differ from the local clock by less
+ * than this.
+ */
 export const maxSkewMicros = 10_000_000;
-/** A follower waits this long for a measurement that explains old timestamps. Without one, the messages only arrived late. */
+/**
+ * A follower waits this long for a measurement that explains old timestamps. Without one, the
+ * messages only arrived late.
+ */
 const maxEvidenceWaitMillis = 5000;
-/** The time that a new leader's clock has to be corrected if it is ahead of a replica's. Meanwhile, the difference does not count. */
+/**
+ * The time that a new leader's clock has to be corrected if it is ahead of a replica's. Meanwhile,
+ * the difference does not count.
+ */
 const probationMillis = 300_000;
 /** While no majority has confirmed the clock, its probation is renewed at this interval. */
 const renewalMillis = 500;
@@ -37,7 +47,9 @@ export interface MessageAgesDeps {
   readonly warn: (text: string) => void;
 }
 
-/** The messages below `below` count as `shiftMicros` younger until the monotonic time `untilMillis`. */
+/**
+ * The messages below `below` count as `shiftMicros` younger until the monotonic time `untilMillis`.
+ */
 interface Probation {
   readonly below: number;
   shiftMicros: number;
@@ -46,7 +58,10 @@ interface Probation {
   readonly awaitsMajority?: true;
 }
 
-/** The messages from `sequence` on were about this old, by their timestamps, when the follower applied them. */
+/**
+ * The messages from `sequence` on were about this old, by their timestamps, when the follower
+ * applied them.
+ */
 interface Arrival {
   readonly sequence: number;
   readonly ageMicros: number;
@@ -58,13 +73,19 @@ export class MessageAges {
   readonly clock: MessageClock;
   /** Returns how far the clock of another replica was measured to be behind the local one. */
   peerBehindMillis: () => number = () => 0;
-  /** The sum of the wall clock's steps. Subtracting it from a time gives one that later steps do not change. */
+  /**
+   * The sum of the wall clock's steps. Subtracting it from a time gives one that later steps do not
+   * change.
+   */
   steppedMicros = 0;
   readonly #deps: MessageAgesDeps;
   readonly #shifts: ClockShifts;
   #probation: Probation | null = null;
   #arrival: Arrival | null = null;
-  /** The clock agreed with the newest of the messages below this sequence when the stream was opened. */
+  /**
+   * The clock agreed with the newest of the messages below this sequence when the stream was
+   * opened.
+   */
   readonly #plausibleBelow: number = 0;
   #boundedMillis = Number.NEGATIVE_INFINITY;
 
@@ -109,7 +130,9 @@ export class MessageAges {
     return storedTimeIn(this.agingPeriodOf(sequence), timeMicros);
   }
 
-  /** Returns a lower bound for the timestamps of the messages that were stored at or after `micros`. */
+  /**
+   * Returns a lower bound for the timestamps of the messages that were stored at or after `micros`.
+   */
   lowestTimestampSince(micros: number): number {
     return this.#shifts.periods.reduce(
       (lowest, period) => Math.min(lowest, timestampIn(period, micros)),
@@ -117,7 +140,10 @@ export class MessageAges {
     );
   }
 
-  /** Returns the first sequence that ages from `micros` or later, or that has not been surveyed yet. Throws UnreadableError. */
+  /**
+   * Returns the first sequence that ages from `micros` or later, or that has not been surveyed yet.
+   * Throws UnreadableError.
+   */
   firstSince(micros: number): number {
     const { store } = this.#deps;
     const { lastSequence } = store.state;
@@ -133,7 +159,10 @@ export class MessageAges {
     return Math.min(lastSequence + 1, store.index.times.firstUnknown);
   }
 
-  /** On a follower, notes how old the messages seem, before the entry is applied. A mirror's leader does not stamp. */
+  /**
+   * On a follower, notes how old the messages seem, before the entry is applied. A mirror's leader
+   * does not stamp.
+   */
   followed(entry: StreamEntry, isStampedByLeader: boolean): void {
     const first = entry.kind === "batch" ? entry.drafts[0] : entry;
     if (first?.kind !== "append") {
@@ -154,7 +183,10 @@ export class MessageAges {
     }
   }
 
-  /** Corrects the latest timestamps by the part of their age that the clocks explain. A follower calls this every second. */
+  /**
+   * Corrects the latest timestamps by the part of their age that the clocks explain. A follower
+   * calls this every second.
+   */
   compareClocks(): void {
     if (this.#arrival === null) {
       return;
@@ -195,7 +227,10 @@ export class MessageAges {
     }
   }
 
-  /** Begins a probation if a new leader finds an expiry overdue, and its clock is ahead of a replica's. */
+  /**
+   * Begins a probation if a new leader finds an expiry overdue, and its clock is ahead of a
+   * replica's.
+   */
   checkOverdue(dueMicros: number): void {
     const { store, clock, warn } = this.#deps;
     const { lastSequence } = store.state;
@@ -211,7 +246,10 @@ export class MessageAges {
     }
   }
 
-  /** Bounds the timestamps that are in the future, and reviews the probation. Returns true if the ages have changed. */
+  /**
+   * Bounds the timestamps that are in the future, and reviews the probation. Returns true if the
+   * ages have changed.
+   */
   review(): boolean {
     const { store, clock } = this.#deps;
     const millis = clock.monotonicMillis();
@@ -242,7 +280,10 @@ export class MessageAges {
     return true;
   }
 
-  /** If this timestamp is in the future, records that all stored messages exist by now, so that they age from now on. */
+  /**
+   * If this timestamp is in the future, records that all stored messages exist by now, so that they
+   * age from now on.
+   */
   boundFuture(timeMicros: number): void {
     const now = this.clock.nowMicros();
     const millis = this.#deps.clock.monotonicMillis();
@@ -259,8 +300,8 @@ export class MessageAges {
   }
 
   /**
-   * If the message's timestamp is far ahead, records that it is older than its successors. Otherwise it would begin to age again at
-   * each restart. Throws UnreadableError.
+   * If the message's timestamp is far ahead, records that it is older than its successors.
+   * Otherwise it would begin to age again at each restart. Throws UnreadableError.
    */
   boundBySuccessor(sequence: number, timeMicros: number): void {
     const { store } = this.#deps;

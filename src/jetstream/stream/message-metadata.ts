@@ -1,5 +1,6 @@
-// Builds header blocks with a stored message's stream, subject, sequence and timestamp, for direct gets (ADR-31) and republishing
-// (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
+// Builds header blocks with a stored message's stream, subject, sequence and timestamp, for direct
+// gets (ADR-31) and republishing (ADR-28). They are written into a reused buffer after the
+// message's own headers, and replace any of those with the same key.
 
 import { utf8Bytes, utf8Length, writeText } from "../../base/text.ts";
 import { microsPerSecond } from "../../base/time-units.ts";
@@ -65,7 +66,10 @@ export class MessageMetadata {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Starts a block with the message's own headers, except for the keys that are written for this purpose. */
+  /**
+   * Starts a block with the message's own headers, except for the keys that are written for this
+   * purpose.
+   */
   begin(headerBytes: Uint8Array, start: number, length: number, purpose: MetadataPurpose): void {
     this.length = 0;
     const own = length - lineEnd.length;
@@ -88,7 +92,10 @@ export class MessageMetadata {
     this.#append(this.#streamLine);
   }
 
-  /** Returns the lines of a direct get's header block that come before Nats-Subject. They are valid until the next call. */
+  /**
+   * Returns the lines of a direct get's header block that come before Nats-Subject. They are valid
+   * until the next call.
+   */
   firstLines(
     headerBytes: Uint8Array,
     start: number,

@@ -1,17 +1,20 @@
-// Tracks expired messages whose removal is delayed because a consumer must first store a dead letter for them. This file does not
-// know where dead letters go or why a message is being removed.
+// Tracks expired messages whose removal is delayed because a consumer must first store a dead
+// letter for them. This file does not know where dead letters go or why a message is being removed.
 
 import type { FilterGroups } from "./filter-groups.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
-/** While this many messages are protected, expiry pauses and the stream keeps its other expired messages. */
+/**
+ * While this many messages are protected, expiry pauses and the stream keeps its other expired
+ * messages.
+ */
 const maxProtected = 1000;
 
 /** Lets a listener delay the removal of a message that matches its filter. */
 export interface RemovalGuard {
   /**
-   * Called for an expired message that matches the listener's filter. Returning true keeps it until it is released or checked
-   * again.
+   * Called for an expired message that matches the listener's filter. Returning true keeps it until
+   * it is released or checked again.
    */
   protects(sequence: number): boolean;
 }
@@ -48,13 +51,19 @@ export class ProtectedMessages {
     return this.#sequences.has(sequence);
   }
 
-  /** Registers a guard until the result is disposed. Messages that it still protects then are removed at their next check. */
+  /**
+   * Registers a guard until the result is disposed. Messages that it still protects then are
+   * removed at their next check.
+   */
   keep(listener: StreamListener, guard: RemovalGuard): Disposable {
     this.#guards.set(listener, guard);
     return { [Symbol.dispose]: (): void => void this.#guards.delete(listener) };
   }
 
-  /** Calls every matching guard, without stopping at the first that protects the message, so that none waits for another. */
+  /**
+   * Calls every matching guard, without stopping at the first that protects the message, so that
+   * none waits for another.
+   */
   protects(sequence: number, subject: string): boolean {
     let isProtected = false;
     for (const group of this.#groups.matching(subject)) {

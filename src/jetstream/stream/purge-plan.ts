@@ -1,5 +1,5 @@
-// Translates a purge request, which may give a number of messages to keep, into an entry that removes all messages on the
-// filter's subjects below a sequence.
+// Translates a purge request, which may give a number of messages to keep, into an entry that
+// removes all messages on the filter's subjects below a sequence.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -12,8 +12,8 @@ import type { PurgeRequest } from "./stream-access.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
 /**
- * Returns null if nothing would be removed. `lastSequence` includes messages that are still in flight. A request with a filter
- * or a number to keep may throw UnreadableError.
+ * Returns null if nothing would be removed. `lastSequence` includes messages that are still in
+ * flight. A request with a filter or a number to keep may throw UnreadableError.
  */
 export function purgeEntryOf(
   request: PurgeRequest,
@@ -57,13 +57,17 @@ export interface Cut {
   /** The sequence after the last message counted. */
   readonly below: number;
   readonly messages: number;
-  /** The ranges of sequences that contain the counted messages, in order. Each begins and ends with one of them. */
+  /**
+   * The ranges of sequences that contain the counted messages, in order. Each begins and ends with
+   * one of them.
+   */
   readonly ranges: readonly SequenceRange[];
 }
 
 /**
- * Finds the sequence just after the first `max` matching messages at or after `from`. Only messages below `limit` are counted.
- * A new range begins after more than `maxSkipped` other messages. It pauses only at cold records.
+ * Finds the sequence just after the first `max` matching messages at or after `from`. Only messages
+ * below `limit` are counted. A new range begins after more than `maxSkipped` other messages. It
+ * pauses only at cold records.
  */
 export function* cutBehind(
   store: MessageStore,
@@ -103,7 +107,10 @@ export function* cutBehind(
   return { below, messages, ranges };
 }
 
-/** Returns the oldest of the newest `keep` matches below `limit`: 1 if there are fewer, and `limit` if `keep` is 0. */
+/**
+ * Returns the oldest of the newest `keep` matches below `limit`: 1 if there are fewer, and `limit`
+ * if `keep` is 0.
+ */
 export function* firstKept(
   { index, search }: MessageStore,
   wanted: SubjectFilter,

@@ -1,5 +1,6 @@
-// Defines what a leader knows about a consumer's clients apart from the Raft log: waiting pull requests, the pin and flow control. The
-// next leader continues from it (docs/internals/handover.md). Times are on this server's monotonic clock.
+// Defines what a leader knows about a consumer's clients apart from the Raft log: waiting pull
+// requests, the pin and flow control. The next leader continues from it
+// (docs/internals/handover.md). Times are on this server's monotonic clock.
 
 import type { KeptMessage, PassingMessage } from "../../broker/message.ts";
 import type { StreamName } from "./stream-name.ts";
@@ -16,18 +17,33 @@ export interface PullPriority {
   readonly priority: number;
 }
 
-/** No tally counts the request, because it entered the cluster at a leader or its client has moved. */
+/**
+ * No tally counts the request, because it entered the cluster at a leader or its client has moved.
+ */
 export const noEntry = "";
-/** A tally may count the request. It came through a gateway, or an earlier release has reported it. */
+/**
+ * A tally may count the request. It came through a gateway, or an earlier release has reported it.
+ */
 export const unknownEntry = "?";
-/** This server forwarded the request before it became the leader. It drops its tally, so followers see `noEntry`. */
+/**
+ * This server forwarded the request before it became the leader. It drops its tally, so followers
+ * see `noEntry`.
+ */
 export const ownEntry = ".";
 
-/** Says how far an entry server's tally covers a request, and the earlier ones with its reply subject. */
+/**
+ * Says how far an entry server's tally covers a request, and the earlier ones with its reply
+ * subject.
+ */
 export interface PullOrigin {
-  /** The ID of the server whose route carried the request, `noEntry`, `unknownEntry` or `ownEntry`. */
+  /**
+   * The ID of the server whose route carried the request, `noEntry`, `unknownEntry` or `ownEntry`.
+   */
   readonly entry: string;
-  /** What the reply subject is owed beyond that server's tally, because earlier requests took another way. */
+  /**
+   * What the reply subject is owed beyond that server's tally, because earlier requests took
+   * another way.
+   */
   readonly uncounted: number;
   readonly uncountedBytes: number;
   /**
@@ -65,12 +81,18 @@ export interface OpenPull {
   readonly origin: PullOrigin;
 }
 
-/** A reply subject whose requests have continued after a leader's failure. That leader may return with outdated copies until `untilMillis`. */
+/**
+ * A reply subject whose requests have continued after a leader's failure. That leader may return
+ * with outdated copies until `untilMillis`.
+ */
 export interface ContinuedReply {
   readonly kind: "continued";
   readonly consumer: string;
   readonly reply: string;
-  /** The copies of leaders up to this term are outdated. It is `anyTerm` until another leader fails, which may have newer requests. */
+  /**
+   * The copies of leaders up to this term are outdated. It is `anyTerm` until another leader fails,
+   * which may have newer requests.
+   */
   readonly outdatedTerm: number;
   readonly untilMillis: number;
 }
@@ -140,11 +162,17 @@ export interface Reporter {
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
   readonly omitsContinuedReplies: boolean;
-  /** After a pause of this process, and until a quorum confirms the leadership, a time up to a second before that pause. Otherwise Infinity. */
+  /**
+   * After a pause of this process, and until a quorum confirms the leadership, a time up to a
+   * second before that pause. Otherwise Infinity.
+   */
   pausedSince(): number;
   /** A change that is not urgent is reported within a second. */
   changed(item: Reportable, isUrgent: boolean): void;
-  /** Reports an urgent new item in this turn, before anything more is written to the link that it came from. */
+  /**
+   * Reports an urgent new item in this turn, before anything more is written to the link that it
+   * came from.
+   */
   reportBefore(item: Reportable, link: PassingMessage["origin"]): void;
 }
 
@@ -155,7 +183,10 @@ export function mayBeReplaced(reporter: Reporter | undefined): boolean {
 /** What a consumer's previous leader has left to it. */
 export interface Inheritance {
   readonly states: readonly ReceiverState[];
-  /** 0 after a handover. After a failure the states may be outdated, and entry servers get this long to correct them. */
+  /**
+   * 0 after a handover. After a failure the states may be outdated, and entry servers get this long
+   * to correct them.
+   */
   readonly settleMillis: number;
 }
 
@@ -163,7 +194,10 @@ export interface PassOnOptions {
   /** The requests were never reported, so there is no other copy. */
   readonly isLate?: boolean;
   readonly term?: number | undefined;
-  /** The ID of an entry server that resumes the requests itself, unless their subscriber is on another server. */
+  /**
+   * The ID of an entry server that resumes the requests itself, unless their subscriber is on
+   * another server.
+   */
   readonly entry?: string;
 }
 
@@ -182,11 +216,19 @@ export interface PullCluster {
   entryOf(request: PassingMessage, stream: StreamName): string;
   /** Whether a status would reach no client now. */
   isAway(account: string, reply: string): boolean;
-  /** Sends a status to the return address of a request that came through a service import. Returns false if no client listens there. */
+  /**
+   * Sends a status to the return address of a request that came through a service import. Returns
+   * false if no client listens there.
+   */
   endAtReturnAddress(account: string, pull: OpenPull): boolean;
-  /** Reports requests that the next leader continues. This server may be their entry server from now on. */
+  /**
+   * Reports requests that the next leader continues. This server may be their entry server from now
+   * on.
+   */
   readonly onHandedOver: (stream: StreamName, pulls: readonly OpenPull[]) => void;
-  /** Sends these messages to the consumer's next leader, unless there is none within `waitMillis`. */
+  /**
+   * Sends these messages to the consumer's next leader, unless there is none within `waitMillis`.
+   */
   passOnNotices(
     stream: StreamName,
     consumer: string,

@@ -1,5 +1,5 @@
-// Rebuilds a stream's duplicate window and schedules after a restart, from the store's checkpoint and the messages stored since, and
-// finds the rollups that a crash left unfinished.
+// Rebuilds a stream's duplicate window and schedules after a restart, from the store's checkpoint
+// and the messages stored since, and finds the rollups that a crash left unfinished.
 
 import type { ByteSource } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -24,12 +24,21 @@ import { ScheduleTimes, scheduleEntryBytes } from "./schedule/schedule-times.ts"
 import type { StreamDeps } from "./stream-deps.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
-/** After a crash, removed IDs and unfinished rollups are searched for among this many of the newest sequences, in this many bytes. */
+/**
+ * After a crash, removed IDs and unfinished rollups are searched for among this many of the newest
+ * sequences, in this many bytes.
+ */
 const maxSearchedSequences = 65_536;
 const maxSearchedBytes = 32 * 1024 * 1024;
-/** Only the last write can be incomplete. Its messages are assumed to be at most this much older than the stream's last one. */
+/**
+ * Only the last write can be incomplete. Its messages are assumed to be at most this much older
+ * than the stream's last one.
+ */
 const maxLastWriteMicros = 60_000_000;
-/** One step adds this many saved IDs, or reads messages of this total size. A message counts as at least `minMessageBytes`. */
+/**
+ * One step adds this many saved IDs, or reads messages of this total size. A message counts as at
+ * least `minMessageBytes`.
+ */
 const stepIds = 4096;
 const stepBytes = 1 << 19;
 const minMessageBytes = 512;
@@ -100,8 +109,9 @@ export function* recoverStreamState(
 }
 
 /**
- * Returns the purges that finish the rollups of an unreplicated stream. Tombstones are written after the messages of their batch, so a
- * crash can keep a rollup without them. Sourced messages are skipped: they keep the header even if it was ignored.
+ * Returns the purges that finish the rollups of an unreplicated stream. Tombstones are written
+ * after the messages of their batch, so a crash can keep a rollup without them. Sourced messages
+ * are skipped: they keep the header even if it was ignored.
  */
 function* findUnfinishedRollups(store: MessageStore, config: StreamConfig): Gradual<PurgeEntry[]> {
   const { state } = store;
@@ -149,7 +159,10 @@ function mayHaveEarlier(store: MessageStore, { subject, sequence }: MessageView)
   return attemptRead(() => store.subjectTotals(subject)?.first) !== sequence;
 }
 
-/** Fills the window in sequence order from three sources: the checkpoint, the journal and the messages after the checkpoint. */
+/**
+ * Fills the window in sequence order from three sources: the checkpoint, the journal and the
+ * messages after the checkpoint.
+ */
 class IdRecovery {
   lastId = "";
   readonly #store: MessageStore;
@@ -206,7 +219,8 @@ class IdRecovery {
       yield;
     }
     if (!this.#journaled.isAtEnd || unjournaled.length > 0) {
-      // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be reused.
+      // The journal lacks IDs, or has those of messages lost in a crash, whose sequences will be
+      // reused.
       this.#gone?.rewrite();
     }
     return (
@@ -295,7 +309,10 @@ class IdRecovery {
     return false;
   }
 
-  /** The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id. */
+  /**
+   * The last message is read regardless of its age, because publishers may name its ID in
+   * Nats-Expected-Last-Msg-Id.
+   */
   #readLastId(firstLocal: number): void {
     const store = this.#store;
     const { lastSequence } = store.state;
@@ -310,8 +327,9 @@ class IdRecovery {
   }
 
   /**
-   * The journal is synced up to a second after a removal, so a power failure can keep the removal and lose the ID. The record of the
-   * removed message is usually still stored, and has the ID. Returns false if a disk read failed.
+   * The journal is synced up to a second after a removal, so a power failure can keep the removal
+   * and lose the ID. The record of the removed message is usually still stored, and has the ID.
+   * Returns false if a disk read failed.
    */
   *#findUnjournaled(found: Uint8Array[]): Gradual<boolean> {
     const store = this.#store;

@@ -1,5 +1,6 @@
-// Removes messages from a stream and notifies the schedules and the consumers whose filter matches. Only apply.ts calls it.
-// A removal that fails to read a message does not throw. It is handed to `onUnfinished`, to be applied again later.
+// Removes messages from a stream and notifies the schedules and the consumers whose filter matches.
+// Only apply.ts calls it. A removal that fails to read a message does not throw. It is handed to
+// `onUnfinished`, to be applied again later.
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -12,9 +13,14 @@ import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
 
-/** Up to this many removals are reported to listeners individually. More are reported as one purge. */
+/**
+ * Up to this many removals are reported to listeners individually. More are reported as one purge.
+ */
 export const maxIndividualNotifications = 16;
-/** A wide purge reports its progress to the listeners after this many removals, or after passing this many sequences. */
+/**
+ * A wide purge reports its progress to the listeners after this many removals, or after passing
+ * this many sequences.
+ */
 const progressMessages = 2048;
 const progressSequences = 8192;
 
@@ -29,10 +35,16 @@ export class Removal {
   readonly #subject: TextBytes = new TextBytes();
   /** True while messages are being removed by a purge. */
   #isPurging = false;
-  /** The messages that a wide purge has removed since it last reported its progress, and the first of their sequences. */
+  /**
+   * The messages that a wide purge has removed since it last reported its progress, and the first
+   * of their sequences.
+   */
   #unreported = 0;
   #unreportedFrom: number = Number.POSITIVE_INFINITY;
-  /** The sequence that a wide purge has reached; 0 if no step has been applied since the last one ended. */
+  /**
+   * The sequence that a wide purge has reached; 0 if no step has been applied since the last one
+   * ended.
+   */
   #clearedBelow = 0;
 
   constructor(
@@ -62,7 +74,8 @@ export class Removal {
   }
 
   /**
-   * Removes all matching messages with a sequence less than `below` and returns their number. An empty filter means all subjects.
+   * Removes all matching messages with a sequence less than `below` and returns their number. An
+   * empty filter means all subjects.
    */
   purge(filter: string, below: number, isFew: boolean, isEviction = false): Removed {
     const { messages } = this.#store.state;
@@ -79,8 +92,8 @@ export class Removal {
   }
 
   /**
-   * Called before a rollup of all subjects is stored. A large stream is purged first, because emptying it is a single bulk
-   * operation.
+   * Called before a rollup of all subjects is stored. A large stream is purged first, because
+   * emptying it is a single bulk operation.
    */
   beforeFullRollup(sequence: number): void {
     if (this.#store.state.messages > maxIndividualNotifications) {
@@ -98,8 +111,8 @@ export class Removal {
   }
 
   /**
-   * Evicts the messages of a literal subject that are older than `sequence`. `isLast` means that this message is the subject's last
-   * one, which is not certain when a log is replayed.
+   * Evicts the messages of a literal subject that are older than `sequence`. `isLast` means that
+   * this message is the subject's last one, which is not certain when a log is replayed.
    */
   replace(subject: TextBytes, sequence: number, isLast: boolean): void {
     const store = this.#store;
@@ -167,7 +180,10 @@ export class Removal {
     }
   }
 
-  /** Runs a bulk removal, and reports its sequences once per listener. A message is matched once, however many share a filter. */
+  /**
+   * Runs a bulk removal, and reports its sequences once per listener. A message is matched once,
+   * however many share a filter.
+   */
   #adjustingBacklogs(remove: () => number): number {
     if (this.#groups.listenerCount === 0) {
       return remove();
@@ -207,7 +223,10 @@ export class Removal {
     }
   }
 
-  /** Reports the messages that were removed before a read failed, and hands on the entry that finishes the removal. */
+  /**
+   * Reports the messages that were removed before a read failed, and hands on the entry that
+   * finishes the removal.
+   */
   #interrupted(failure: unknown, retry: PurgeEntry | RemoveEntry, messagesBefore: number): Removed {
     const result = unavailableOrRethrow(failure);
     if (this.#store.state.messages < messagesBefore) {
@@ -268,7 +287,10 @@ export class Removal {
     return removed;
   }
 
-  /** Removes the oldest messages as one range. Unlike after a large purge, only their own IDs are recorded. */
+  /**
+   * Removes the oldest messages as one range. Unlike after a large purge, only their own IDs are
+   * recorded.
+   */
   #removeFew(below: number): number {
     const store = this.#store;
     const { firstSequence } = store.state;

@@ -1,5 +1,5 @@
-// Handles requests to delete one message or to purge a stream. The caller is notified when the removal is durable, or with an
-// error if some messages could not be read.
+// Handles requests to delete one message or to purge a stream. The caller is notified when the
+// removal is durable, or with an error if some messages could not be read.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
@@ -34,9 +34,15 @@ export interface RemovalTarget {
   whenDurable(onDone: OnStreamDone): void;
 }
 
-/** Bounds a window: the part of the stream whose matches are proposed together. A follower applies many windows in one turn. */
+/**
+ * Bounds a window: the part of the stream whose matches are proposed together. A follower applies
+ * many windows in one turn.
+ */
 const maxWindowCost = 512;
-/** Applying another entry costs about as much as this scan, plus one unit for each listener of the stream. */
+/**
+ * Applying another entry costs about as much as this scan, plus one unit for each listener of the
+ * stream.
+ */
 const baseEntryCost = 32;
 /** The further cost of logging and replicating it. */
 const loggingCost = 32;
@@ -52,7 +58,8 @@ export function removeRequested(
 ): boolean {
   const { store, timers } = target;
   const { failure } = store;
-  // The removal of an absent message is not proposed, because a later replay could delete a message stored since.
+  // The removal of an absent message is not proposed, because a later replay could delete a message
+  // stored since.
   const result = failure === null ? describeMessage(store, sequence, new MessageView()) : "absent";
   const isThere = result === "found";
   if (isThere) {
@@ -67,13 +74,17 @@ export function removeRequested(
   } else if (isFound) {
     target.whenDurable(onDone);
   } else if (erases && !target.isReplicated) {
-    // The client may be repeating a request that a crash interrupted between the removal and the erasure.
+    // The client may be repeating a request that a crash interrupted between the removal and the
+    // erasure.
     attemptRead(() => store.eraseRemoved?.(sequence));
   }
   return isFound || isUnread;
 }
 
-/** An unreplicated stream has no Raft log from which to repeat an erasure after a crash, so the caller waits until it is complete. */
+/**
+ * An unreplicated stream has no Raft log from which to repeat an erasure after a crash, so the
+ * caller waits until it is complete.
+ */
 function confirmErasure(target: RemovalTarget, sequence: number, onDone: OnStreamDone): void {
   const { store, tiering } = target;
   const finish = (problem: string | null): void => {
@@ -142,7 +153,10 @@ export function purgeRequested(
   });
 }
 
-/** Splits a purge that is too large for one turn into a series of entries. Messages stored after the purge began are kept. */
+/**
+ * Splits a purge that is too large for one turn into a series of entries. Messages stored after the
+ * purge began are kept.
+ */
 class WidePurge {
   /** "unavailable" once a step has failed to read a message. */
   removed: Removed = 0;
@@ -196,7 +210,9 @@ class WidePurge {
     return isShort ? null : new WidePurge(target, request, wanted);
   }
 
-  /** Searches for the next messages, or proposes their removal. Returns whether there is more to do. */
+  /**
+   * Searches for the next messages, or proposes their removal. Returns whether there is more to do.
+   */
   step(propose: Propose, changes: GradualChanges): boolean {
     const steps = this.#steps ?? this.#plan(propose, changes);
     this.#steps = steps;
@@ -213,7 +229,10 @@ class WidePurge {
     return false;
   }
 
-  /** Must directly follow a step. Returns true if that needs a load, at whose end `onLoaded` is called. */
+  /**
+   * Must directly follow a step. Returns true if that needs a load, at whose end `onLoaded` is
+   * called.
+   */
   awaitsLoad(onLoaded: () => void): boolean {
     const isWaiting = this.#isCold && this.#store.whenReadable(onLoaded) !== null;
     this.#mayWait = isWaiting || !this.#isCold;
@@ -224,7 +243,10 @@ class WidePurge {
     this.#steps?.return();
   }
 
-  /** The cached matches outlast the last step, because they also spare the leader the scans when it applies the entries. */
+  /**
+   * The cached matches outlast the last step, because they also spare the leader the scans when it
+   * applies the entries.
+   */
   releaseMatches(): void {
     this.#cachedMatches?.[Symbol.dispose]();
   }
@@ -255,7 +277,10 @@ class WidePurge {
     }
   }
 
-  /** The purge also works without the cache, so a leader that wants to step down does not wait for it. */
+  /**
+   * The purge also works without the cache, so a leader that wants to step down does not wait for
+   * it.
+   */
   *#cacheMatches(): Gradual<void> {
     const { sequence, shouldYield } = this.#request;
     const listing = this.#store.search.cacheMatches(this.#wanted, sequence - 1);
@@ -273,7 +298,8 @@ class WidePurge {
     const [store, wanted] = [this.#store, this.#wanted];
     const { keep, sequence, shouldYield } = this.#request;
     yield* this.#search(this.#cacheMatches());
-    // The boundary is a sequence and not a count, because limits and acknowledgements keep removing messages.
+    // The boundary is a sequence and not a count, because limits and acknowledgements keep removing
+    // messages.
     const limit = yield* this.#search(firstKept(store, wanted, keep, sequence));
     let removalsLeft = maxRemovalsPerStep;
     let costBefore = store.search.cost;
@@ -316,8 +342,9 @@ class WidePurge {
   }
 
   /**
-   * Every replica scans the range of an entry with a wildcard, so the entry ends where scanning on would cost more than another one.
-   * If this replica has lost a message, that may be a match, which the others find only by scanning.
+   * Every replica scans the range of an entry with a wildcard, so the entry ends where scanning on
+   * would cost more than another one. If this replica has lost a message, that may be a match,
+   * which the others find only by scanning.
    */
   get #maxSkipped(): number {
     return hasWildcard(this.#filter) && this.#store.lost === null
@@ -348,7 +375,10 @@ export function probePurge(store: MessageStore, filter: string): void {
   }
 }
 
-/** Returns the matching subjects, if one step of a walk finds them all and one step can remove their messages. */
+/**
+ * Returns the matching subjects, if one step of a walk finds them all and one step can remove their
+ * messages.
+ */
 function fewSubjects(store: MessageStore, wanted: SubjectFilter): string[] | null {
   const subjects: string[] = [];
   const position = new WalkPosition().allow(maxStepCost);

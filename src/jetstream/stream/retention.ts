@@ -1,5 +1,6 @@
-// Interest and work-queue retention: removes the messages that no consumer needs any more. It runs on the stream's leader.
-// Limits on count and size are in limit-planner.ts, and limits on age in expiry.ts.
+// Interest and work-queue retention: removes the messages that no consumer needs any more. It runs
+// on the stream's leader. Limits on count and size are in limit-planner.ts, and limits on age in
+// expiry.ts.
 
 import { unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -14,10 +15,16 @@ import { WaitingRemovals } from "./waiting-removals.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
-/** With more consumers, reading a message is cheaper than asking each of them whether it needs the sequence. */
+/**
+ * With more consumers, reading a message is cheaper than asking each of them whether it needs the
+ * sequence.
+ */
 const maxAskedListeners = 8;
 
-/** With more ranges waiting to be checked, they are merged into one that includes the sequences between them. */
+/**
+ * With more ranges waiting to be checked, they are merged into one that includes the sequences
+ * between them.
+ */
 const maxWaitingRanges = 256;
 
 interface Range {
@@ -52,7 +59,10 @@ export class Retention {
     isAcknowledged: false,
   };
   readonly #message: MessageView = new MessageView();
-  /** The disjoint ranges of the sweep that is under way, and those of the next one. Other changes get their turn in between. */
+  /**
+   * The disjoint ranges of the sweep that is under way, and those of the next one. Other changes
+   * get their turn in between.
+   */
   #sweeping: Range[] = [];
   #waiting: Range[] = [];
   #isSweepQueued = false;
@@ -73,7 +83,10 @@ export class Retention {
     return this.#deps.stored.config;
   }
 
-  /** Called when consumer `by` has finished with a message. Returns whether no other consumer needs it. */
+  /**
+   * Called when consumer `by` has finished with a message. Returns whether no other consumer needs
+   * it.
+   */
   isDone(sequence: number, by: StreamListener): boolean {
     switch (this.#config.retention) {
       case "limits":
@@ -102,7 +115,10 @@ export class Retention {
     }
   }
 
-  /** Removes the messages from `from` to `upTo` that no consumer other than `leaving` needs. Large removals take several turns. */
+  /**
+   * Removes the messages from `from` to `upTo` that no consumer other than `leaving` needs. Large
+   * removals take several turns.
+   */
   removeUnneeded(
     from: number,
     leaving: StreamListener | null,
@@ -152,13 +168,19 @@ export class Retention {
     });
   }
 
-  /** Call this while only some consumers are listening. Until `resume`, no message is removed that another one may need. */
+  /**
+   * Call this while only some consumers are listening. Until `resume`, no message is removed that
+   * another one may need.
+   */
   suspend(): void {
     this.#isSuspended = true;
     this.cancelRemovals();
   }
 
-  /** Call this once all consumers are listening. Removes what would have been removed meanwhile, or before a crash. */
+  /**
+   * Call this once all consumers are listening. Removes what would have been removed meanwhile, or
+   * before a crash.
+   */
   resume(): void {
     const { retention } = this.#config;
     const hasLostConsumer = this.#hasSkippedRemoval && retention === "interest";
@@ -169,7 +191,10 @@ export class Retention {
     }
   }
 
-  /** Ends the running `removeUnneeded` calls. Stopped consumers do not listen, so their messages would appear to be unneeded. */
+  /**
+   * Ends the running `removeUnneeded` calls. Stopped consumers do not listen, so their messages
+   * would appear to be unneeded.
+   */
   cancelRemovals(): void {
     this.#sweeping = [];
     this.#waiting = [];
@@ -192,9 +217,9 @@ export class Retention {
   }
 
   /**
-   * Appends to `found`, in order and within one turn's limits, the sequences of the range that no consumer other than
-   * `leaving` needs. Returns the sequence to continue from, or 0 when finished. A work queue keeps messages that match no
-   * consumer.
+   * Appends to `found`, in order and within one turn's limits, the sequences of the range that no
+   * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
+   * A work queue keeps messages that match no consumer.
    */
   #unneeded({ from, upTo }: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -220,7 +245,10 @@ export class Retention {
     }
   }
 
-  /** Saves reading the message in the usual cases: consumers without filters, or a work queue with a few. */
+  /**
+   * Saves reading the message in the usual cases: consumers without filters, or a work queue with a
+   * few.
+   */
   #isNeededOnAnySubject(sequence: number, leaving: StreamListener | null): boolean {
     const groups = this.#groups;
     if (!groups.isFiltering) {

@@ -1,5 +1,6 @@
-// Runs a stream's searches and counts. Each takes its first step at once if the turn has time, which usually finishes it. The rest take
-// turns within one job of the scheduler, so that a stream with thousands of them does not delay other streams.
+// Runs a stream's searches and counts. Each takes its first step at once if the turn has time,
+// which usually finishes it. The rest take turns within one job of the scheduler, so that a stream
+// with thousands of them does not delay other streams.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
@@ -7,7 +8,10 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { attemptRead } from "../store/unreadable.ts";
 
-/** The most unfinished scans of a stream. Beyond it, a request that needs one fails; a consumer's scan is always accepted. */
+/**
+ * The most unfinished scans of a stream. Beyond it, a request that needs one fails; a consumer's
+ * scan is always accepted.
+ */
 const maxScans = 8192;
 
 /** "unavailable" means that a message could not be read, or that the stream was closed. */
@@ -15,7 +19,10 @@ export type OnScanned<Result> = (result: Result | "unavailable") => void;
 
 /** An unfinished scan. Disposing of it cancels it silently. */
 export interface Scan extends Disposable {
-  /** Takes its next step out of turn, for a caller that waits for the result. Returns false once it has ended. */
+  /**
+   * Takes its next step out of turn, for a caller that waits for the result. Returns false once it
+   * has ended.
+   */
   advance(): boolean;
   /** Takes all remaining steps. */
   finish(): void;
@@ -41,7 +48,10 @@ export class Scans {
   readonly #store: MessageStore | null;
   /** The scans that can take a step, in the order of their next steps. */
   readonly #ready: Set<Running> = new Set();
-  /** All scans, oldest first. The oldest gets every other step; in strict rotation, a burst of requests would all time out together. */
+  /**
+   * All scans, oldest first. The oldest gets every other step; in strict rotation, a burst of
+   * requests would all time out together.
+   */
   readonly #scans: Set<Running> = new Set();
   #isOldestNext = false;
   #isScheduled = false;
@@ -54,8 +64,9 @@ export class Scans {
   }
 
   /**
-   * Calls `onDone` directly after the last step, so the result is still current. Returns null if that has happened already.
-   * With `loadsInBackground`, the scan pauses at cold records. Its steps must then do nothing but search and read.
+   * Calls `onDone` directly after the last step, so the result is still current. Returns null if
+   * that has happened already. With `loadsInBackground`, the scan pauses at cold records. Its steps
+   * must then do nothing but search and read.
    */
   run<Result>(
     work: Gradual<Result>,
@@ -82,7 +93,10 @@ export class Scans {
       : this.#add(jobs, work, step, onDone, progress);
   }
 
-  /** Like `run`, for work on the stream's own state. Its first step never waits, and no step does once the stream is closed. */
+  /**
+   * Like `run`, for work on the stream's own state. Its first step never waits, and no step does
+   * once the stream is closed.
+   */
   runNow<Result>(work: Gradual<Result>, onDone: OnScanned<Result>): Scan | null {
     const first = work.next();
     if (first.done !== true && !this.isEnded) {

@@ -1,4 +1,5 @@
-// Implements the view of a stream's applied state. An unreplicated stream has no entries in flight, so this is its only view.
+// Implements the view of a stream's applied state. An unreplicated stream has no entries in flight,
+// so this is its only view.
 
 import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro, microsPerMilli, microsPerSecond } from "../../base/time-units.ts";
@@ -115,7 +116,10 @@ export class StoredView implements RetentionView {
     this.#forget(this.#sinceMicros);
   }
 
-  /** On a follower, drops the IDs that were already outside the duplicate window when the last message was stored. */
+  /**
+   * On a follower, drops the IDs that were already outside the duplicate window when the last
+   * message was stored.
+   */
   forgetFollowed(): void {
     if (this.duplicates.size > 0) {
       const { lastSequence, lastTimeMicros } = this.#store.state;
@@ -173,7 +177,10 @@ export class StoredView implements RetentionView {
       : 0;
   }
 
-  /** If a later message is lost and awaiting repair, the result is unknown, so this throws UnreadableError. */
+  /**
+   * If a later message is lost and awaiting repair, the result is unknown, so this throws
+   * UnreadableError.
+   */
   lastSequenceOf(subject: string): number {
     const last = this.#lastFoundOf(subject);
     throwIfAwaited(this.#store, last + 1);

@@ -1,4 +1,5 @@
-// Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
+// Defines the interface through which consumers and the JetStream API use a stream. It is
+// implemented in stream.ts.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -32,7 +33,10 @@ export interface StreamAccess {
   readonly createdNanos: bigint;
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
-  /** The store's state without the publishes that a storage failure has rejected. Absent if the stream is offline. */
+  /**
+   * The store's state without the publishes that a storage failure has rejected. Absent if the
+   * stream is offline.
+   */
   readonly reportedState?: StoreState;
   /** Runs the searches and counts of `store.search`. */
   readonly scans: Scans;
@@ -49,44 +53,69 @@ export interface StreamAccess {
   readonly origins?: { backedUp(): object | undefined };
   /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */
   readonly isMigrationCopy?: boolean;
-  /** The wall time at which this replica saw the copy of a migration open; 0 or absent if it has not. */
+  /**
+   * The wall time at which this replica saw the copy of a migration open; 0 or absent if it has
+   * not.
+   */
   readonly migratedMillis?: number;
   /** Absent or null unless the stream is tiered. */
   readonly tiering?: { readonly status: TierStatus; flush(): Promise<string | null> } | null;
   /** Messages up to this sequence are durable and may be delivered. */
   readonly visibleSequence: number;
   /**
-   * Returns the number of matching messages stored since the listener was added. Like store.count, it includes messages that are
-   * not visible yet. Listeners with the same filter share one counter, so idle consumers cost nothing.
+   * Returns the number of matching messages stored since the listener was added. Like store.count,
+   * it includes messages that are not visible yet. Listeners with the same filter share one
+   * counter, so idle consumers cost nothing.
    */
   storedFor(listener: StreamListener): number;
   /**
-   * Returns, without a search, a lower bound for the listener's next matching sequence at or after `from`. Infinity if there is
-   * none.
+   * Returns, without a search, a lower bound for the listener's next matching sequence at or after
+   * `from`. Infinity if there is none.
    */
   earliestFor(listener: StreamListener, from: number): number;
   /** Wraps a callback so that an exception in it halts the stream instead of ending the process. */
   guarded<Argument = void>(work: (argument: Argument) => unknown): (argument: Argument) => unknown;
   /** Registers a listener until the result is disposed. */
   listen(listener: StreamListener): Disposable;
-  /** Sets whether the listener's `onStored` is called. A consumer with no waiting client turns it off and costs nothing. */
+  /**
+   * Sets whether the listener's `onStored` is called. A consumer with no waiting client turns it
+   * off and costs nothing.
+   */
   setAwake(listener: StreamListener, isAwake: boolean): void;
-  /** Reports that a consumer has finished with a message, so interest or work-queue retention may remove it. */
+  /**
+   * Reports that a consumer has finished with a message, so interest or work-queue retention may
+   * remove it.
+   */
   acknowledged(listener: StreamListener, sequence: number): void;
-  /** Calls back when the acknowledged messages no longer wait for the disk before their removal, which may be at once. */
+  /**
+   * Calls back when the acknowledged messages no longer wait for the disk before their removal,
+   * which may be at once.
+   */
   whenRemoved?(onRemoved: () => void): void;
   /**
-   * Called when a consumer is deleted (not merely stopped), while it is still registered. An interest stream removes the messages
-   * at or after `from` that no other consumer needs.
+   * Called when a consumer is deleted (not merely stopped), while it is still registered. An
+   * interest stream removes the messages at or after `from` that no other consumer needs.
    */
   retire(listener: StreamListener, from: number): void;
-  /** Removes the messages from `from` to `upTo` that no consumer needs under interest or work-queue retention. */
+  /**
+   * Removes the messages from `from` to `upTo` that no consumer needs under interest or work-queue
+   * retention.
+   */
   reconcile(from: number, upTo?: number): void;
-  /** Returns false if the message does not exist. `onDone` is called asynchronously, once the removal is durable. */
+  /**
+   * Returns false if the message does not exist. `onDone` is called asynchronously, once the
+   * removal is durable.
+   */
   removeMessage(sequence: number, erases: boolean, onDone: OnStreamDone): boolean;
-  /** `onDone` is called asynchronously, once all changes so far are durable. Absent if the stream is offline. */
+  /**
+   * `onDone` is called asynchronously, once all changes so far are durable. Absent if the stream is
+   * offline.
+   */
   whenDurable?(onDone: OnStreamDone): void;
-  /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
+  /**
+   * `onDone` is called asynchronously, once the purge is durable. A large purge takes several
+   * turns.
+   */
   purge(request: PurgeRequest, onDone: OnPurged): void;
   /** See `Ingest.isStale`, which applies to pull requests too. */
   readonly ingest?: { readonly isStale: ((origin: PassingMessage["origin"]) => boolean) | null };
@@ -96,5 +125,8 @@ export interface StreamAccess {
 
 /** `failure` is null on success. */
 export type OnStreamDone = (failure: ApiError | null) => void;
-/** If the purge has yielded, the matching messages below `restBelow` remain to be removed. Otherwise that is 0 or absent. */
+/**
+ * If the purge has yielded, the matching messages below `restBelow` remain to be removed. Otherwise
+ * that is 0 or absent.
+ */
 export type OnPurged = (failure: ApiError | null, removed: number, restBelow?: number) => void;

@@ -1,4 +1,5 @@
-// Defines the interface through which batches, schedules, mirrors, sources and direct gets use their stream.
+// Defines the interface through which batches, schedules, mirrors, sources and direct gets use
+// their stream.
 
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -18,7 +19,10 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   readonly committer: Committer;
   readonly publishing: Publishing;
   readonly isReplicated: boolean;
-  /** The message IDs in the duplicate window, the last message's ID, and the journal for IDs that no local message has. */
+  /**
+   * The message IDs in the duplicate window, the last message's ID, and the journal for IDs that no
+   * local message has.
+   */
   readonly ids: Pick<StoredView, "duplicates" | "gone" | "lastId">;
   readonly origins: {
     backedUp(): object | undefined;
@@ -30,14 +34,23 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   readonly waitingGets: WaitingGets;
   /** Returns null on a standalone server. */
   readonly assignments: () => Assignments | null;
-  /** Returns the configuration of another stream of the account, or null if this server knows no such stream. */
+  /**
+   * Returns the configuration of another stream of the account, or null if this server knows no
+   * such stream.
+   */
   readonly configOf: (stream: string) => StreamConfig | null;
   /** Stops the stream after an unexpected exception. */
   halt(error: unknown): void;
   /** All sequences below `next` count as deleted. */
   skipTo(next: number): void;
-  /** Also serves direct gets under another stream name, such as a mirror's origin, until the result is disposed. */
+  /**
+   * Also serves direct gets under another stream name, such as a mirror's origin, until the result
+   * is disposed.
+   */
   serveDirect(stream: string): Disposable;
-  /** Calls back asynchronously once everything stored so far is durable, or with an error if it never will be. */
+  /**
+   * Calls back asynchronously once everything stored so far is durable, or with an error if it
+   * never will be.
+   */
   whenDurable(onDone: OnStreamDone): void;
 }

@@ -26,9 +26,9 @@ import type { StreamAccess } from "./stream-access.ts";
 /** The storage limits of the account and the server, as they apply to one stream. */
 export interface StorageBudget {
   /**
-   * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is shrinking. Returns null if they
-   * do. The limits may be exceeded by `overdraftBytes`. A message that `isRemoval` may use the
-   * disk's reserve.
+   * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is
+   * shrinking. Returns null if they do. The limits may be exceeded by `overdraftBytes`. A message
+   * that `isRemoval` may use the disk's reserve.
    */
   mayStore(
     bytes: number,
@@ -51,9 +51,15 @@ export interface StreamEvents {
   onFailed(reason: string): void;
   /** Called for a message that is not stored. The cause is null unless it is a limit. */
   onRejected?(cause: RejectionCause | null): void;
-  /** Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or "unsupported". */
+  /**
+   * Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or
+   * "unsupported".
+   */
   onBatchAbandoned(batchId: string, reason: string): void;
-  /** Called when this server begins to upload for a tiered stream. If omitted, no consumers are saved in the bucket. */
+  /**
+   * Called when this server begins to upload for a tiered stream. If omitted, no consumers are
+   * saved in the bucket.
+   */
   onUploading?(): RestoreSupport;
 }
 
@@ -72,7 +78,10 @@ export interface StreamSettings {
   readonly maxPayload: number;
   /** The default byte limit for the response to a direct get. */
   readonly maxPending: number;
-  /** Limits on publishes waiting to become durable (`max_buffered_msgs`, `max_buffered_size`). Further publishes are rejected. */
+  /**
+   * Limits on publishes waiting to become durable (`max_buffered_msgs`, `max_buffered_size`).
+   * Further publishes are rejected.
+   */
   readonly maxBufferedMessages: number;
   readonly maxBufferedBytes: number;
   /** Limits the waiting publishes of all streams together. */
@@ -113,7 +122,10 @@ export type RecorderOf = (
   stream: Pick<StreamAccess, "account" | "name" | "config" | "createdNanos" | "store">,
 ) => EntryLog | null;
 
-/** What the leader of a tiered stream needs to save its consumers, and to find the stream's other copies. */
+/**
+ * What the leader of a tiered stream needs to save its consumers, and to find the stream's other
+ * copies.
+ */
 export interface RestoreSupport {
   consumers(): readonly ConsumerReading[];
   /** Returns null on a server without `tiered_storage`. */
@@ -144,13 +156,19 @@ export interface StreamDeps {
   readonly openIds?: OpenIds;
   /** Opens the journal for the stream's positions in its mirror or sources. Called at most once. */
   readonly openOrigins: () => StateJournal;
-  /** Looks up another stream of the account, also on other servers. If omitted, no other stream is known. */
+  /**
+   * Looks up another stream of the account, also on other servers. If omitted, no other stream is
+   * known.
+   */
   readonly configOf?: (stream: string) => StreamConfig | null;
   /** If omitted, the server is standalone. */
   readonly assignments?: () => Assignments | null;
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: TieredStorage | null;
-  /** Returns why no stream may begin to use the bucket now, or null. If omitted, there is never a reason. */
+  /**
+   * Returns why no stream may begin to use the bucket now, or null. If omitted, there is never a
+   * reason.
+   */
   readonly tierObstacle?: () => string | null;
   readonly hashOf: HashOf;
   readonly batchTotals: BatchTotals;

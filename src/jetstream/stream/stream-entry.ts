@@ -1,6 +1,6 @@
-// Defines the entries that describe every change to a stream. The committer carries them and apply.ts applies them. An entry
-// records all decisions, including sequences and timestamps, so applying it again to a stream that has since advanced changes
-// nothing.
+// Defines the entries that describe every change to a stream. The committer carries them and
+// apply.ts applies them. An entry records all decisions, including sequences and timestamps, so
+// applying it again to a stream that has since advanced changes nothing.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { RemoteObject, TierChange } from "../store/store-tier.ts";
@@ -37,13 +37,16 @@ export interface RemoveEntry {
   readonly kind: "remove";
   sequence: number;
   readonly erases: boolean;
-  /** The last consumer that needed the message acknowledged it, so no other consumer has to be notified. */
+  /**
+   * The last consumer that needed the message acknowledged it, so no other consumer has to be
+   * notified.
+   */
   readonly isAcknowledged: boolean;
 }
 
 /**
- * Removes all matching messages with a sequence less than `below`. If `below` is past the end, the stream continues at that
- * sequence.
+ * Removes all matching messages with a sequence less than `below`. If `below` is past the end, the
+ * stream continues at that sequence.
  */
 export interface PurgeEntry {
   readonly kind: "purge";
@@ -52,11 +55,17 @@ export interface PurgeEntry {
   readonly below: number;
   /** Whether few enough messages are removed to notify consumers of each one. */
   readonly isFew: boolean;
-  /** Limits pushed the messages out: consumers treat each like a single removal. Older servers ignore this. */
+  /**
+   * Limits pushed the messages out: consumers treat each like a single removal. Older servers
+   * ignore this.
+   */
   readonly isEviction?: boolean;
 }
 
-/** One step of a purge that is too large for one entry. It covers a range of sequences and does not notify consumers. */
+/**
+ * One step of a purge that is too large for one entry. It covers a range of sequences and does not
+ * notify consumers.
+ */
 export interface ClearEntry {
   readonly kind: "clear";
   /** An empty filter means all subjects. */
@@ -77,7 +86,10 @@ export interface ConfigureEntry {
   readonly config: StreamConfig;
 }
 
-/** Records the stream's position in its mirror origin or sources, where the stored messages do not show it. */
+/**
+ * Records the stream's position in its mirror origin or sources, where the stored messages do not
+ * show it.
+ */
 export interface OriginsEntry {
   readonly kind: "origins";
   /** In the format of source/origin-journal.ts. */
@@ -87,7 +99,10 @@ export interface OriginsEntry {
 /** Records a new uploader, or an object that it has uploaded. */
 export type TierEntry = TierChange & { readonly kind: "tier" };
 
-/** Adds an object whose messages the stream may not have yet. Snapshots and restores use it; a replicated leader never proposes it. */
+/**
+ * Adds an object whose messages the stream may not have yet. Snapshots and restores use it; a
+ * replicated leader never proposes it.
+ */
 export interface AdoptEntry {
   readonly kind: "adopt";
   readonly object: RemoteObject;
@@ -97,8 +112,8 @@ export interface AdoptEntry {
 }
 
 /**
- * The number of messages that an entry removed. "unavailable" means that the disk could not read some of them; later-removals.ts
- * then finishes the removal.
+ * The number of messages that an entry removed. "unavailable" means that the disk could not read
+ * some of them; later-removals.ts then finishes the removal.
  */
 export type Removed = number | "unavailable";
 

@@ -1,9 +1,11 @@
-// Defines the interface through which a stream notifies its consumers of stored and removed messages. It is all that a stream
-// knows of them.
+// Defines the interface through which a stream notifies its consumers of stored and removed
+// messages. It is all that a stream knows of them.
 
 import type { SubjectFilter } from "../store/subject-filter.ts";
 
-/** A count of undelivered messages that follows bulk removals, so that it never has to be repeated. */
+/**
+ * A count of undelivered messages that follows bulk removals, so that it never has to be repeated.
+ */
 export interface Backlog {
   /** Whether `removedMany` must be called when all messages below this sequence are removed. */
   reachesBelow(sequence: number): boolean;
@@ -14,21 +16,28 @@ export interface Backlog {
 export interface StreamListener {
   readonly filter: SubjectFilter;
   /**
-   * Messages up to this sequence are durable and may be delivered, and at least one new message matches the filter. Called at
-   * most once per turn and listener, however many messages were stored.
+   * Messages up to this sequence are durable and may be delivered, and at least one new message
+   * matches the filter. Called at most once per turn and listener, however many messages were
+   * stored.
    */
   onStored(lastSequence: number): void;
-  /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
+  /**
+   * A message was removed by something other than this listener's acknowledgement. `isPurged` is
+   * true if a purge removed it.
+   */
   onRemoved(sequence: number, isPurged?: boolean): void;
   /** Absent or null unless the listener counts its undelivered messages. */
   readonly backlog?: Backlog | null;
   /**
-   * Many messages were removed, and `backlog` has been adjusted. `isPrefix` means that all were before the first
-   * remaining one, and `isReported` that `onPurging` has covered all of them.
+   * Many messages were removed, and `backlog` has been adjusted. `isPrefix` means that all were
+   * before the first remaining one, and `isReported` that `onPurging` has covered all of them.
    */
   onPurged(isPrefix?: boolean, isReported?: boolean): void;
   /** A long purge has removed messages in this range, which may be empty. `onPurged` follows. */
   onPurging?(from: number, below: number): void;
-  /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */
+  /**
+   * Whether the listener still needs this message, which matches its filter. Used by interest and
+   * work-queue retention.
+   */
   needs(sequence: number): boolean;
 }

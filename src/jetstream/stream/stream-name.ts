@@ -1,4 +1,5 @@
-// Names a stream across domains and accounts, and derives the key by which the fabric holds its messages.
+// Names a stream across domains and accounts, and derives the key by which the fabric holds its
+// messages.
 
 import { fnvOfCodeUnits } from "../../base/fnv.ts";
 import { holdRole, maxHoldKey } from "../../base/holds.ts";
@@ -28,7 +29,10 @@ export function idOf({ domain, account, name }: StreamName): string {
   return `${storedName(domain)} ${storedName(account)} ${name}`;
 }
 
-/** A hash of the stream's id. Two streams with one key matter only if a stream import brings one message to both. */
+/**
+ * A hash of the stream's id. Two streams with one key matter only if a stream import brings one
+ * message to both.
+ */
 export function holdKeyOf(stream: StreamName): number {
   return 1 + (fnvOfCodeUnits(bytesAsLatin1(idOf(stream))) % maxHoldKey);
 }

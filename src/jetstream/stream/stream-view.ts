@@ -1,5 +1,6 @@
-// Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
-// All members except `lastSequence`, `lastMessageId`, `sequenceOfId` and the bytes in flight may throw UnreadableError.
+// Defines the read-only view of a stream that the admission rules use. It covers stored messages
+// and those still in flight. All members except `lastSequence`, `lastMessageId`, `sequenceOfId` and
+// the bytes in flight may throw UnreadableError.
 
 import type { TextBytes } from "../../base/text-bytes.ts";
 import type { IdHash } from "./publish/id-hash.ts";
@@ -8,7 +9,10 @@ export interface StreamView {
   readonly lastSequence: number;
   /** The ID of the last message, or "" if it had none. */
   readonly lastMessageId: string;
-  /** Returns the sequence of the message with this ID in the duplicate window, or 0 if there is none. */
+  /**
+   * Returns the sequence of the message with this ID in the duplicate window, or 0 if there is
+   * none.
+   */
   sequenceOfId(id: IdHash): number;
   /** Returns the last sequence on a subject, which may contain wildcards, or 0 if there is none. */
   lastSequenceOf(subject: string): number;
@@ -19,7 +23,10 @@ export interface StreamView {
   readonly messages: number;
   /** The size of the stream as its limits count it. */
   readonly bytes: number;
-  /** How much the entries in flight will change `bytes`. The store and the storage budget do not know of this yet. */
+  /**
+   * How much the entries in flight will change `bytes`. The store and the storage budget do not
+   * know of this yet.
+   */
   readonly bytesInFlight: number;
   /** An upper bound of `bytesInFlight` that ignores removals, and is therefore always cheap. */
   readonly addedBytesInFlight: number;

@@ -1,5 +1,5 @@
-// Assembles a stream from its components and manages its lifecycle. A stream knows consumers only as listeners, does not depend
-// on the JetStream API, and changes only through apply.ts.
+// Assembles a stream from its components and manages its lifecycle. A stream knows consumers only
+// as listeners, does not depend on the JetStream API, and changes only through apply.ts.
 
 import { assert } from "../../base/assert.ts";
 import { atOnce } from "../../base/gradual.ts";
@@ -347,7 +347,8 @@ export class Stream implements StreamCore {
   #start(): void {
     this.ages.lead();
     if (this.isReplicated) {
-      // Entries that were applied as a follower are committed, although the store may not have written them yet.
+      // Entries that were applied as a follower are committed, although the store may not have
+      // written them yet.
       this.#onDurable();
     }
     for (const purge of this.#unfinishedRollups) {
@@ -360,7 +361,8 @@ export class Stream implements StreamCore {
     this.#openSchedules();
     this.origins.start();
     this.#configureTiering();
-    // Last, because sources read their positions from messages that may have expired while the server was down.
+    // Last, because sources read their positions from messages that may have expired while the
+    // server was down.
     this.#expiry.start();
   }
 
@@ -390,10 +392,14 @@ export class Stream implements StreamCore {
     this.stop();
   }
 
-  /** The caller has validated and stored the configuration. `onDone` is called when it is applied and its limits are enforced. */
+  /**
+   * The caller has validated and stored the configuration. `onDone` is called when it is applied
+   * and its limits are enforced.
+   */
   update(config: StreamConfig, onDone: () => void = (): void => {}): void {
     this.propose({ kind: "configure", config });
-    // The update of a migration's copy may carry source positions. A replicated stream logs them before its next update.
+    // The update of a migration's copy may carry source positions. A replicated stream logs them
+    // before its next update.
     const awaitsPositions = isMigrationCopy(config.metadata) && !this.isReplicated;
     const onEnforced = awaitsPositions ? (): void => this.origins.whenDurable(onDone) : onDone;
     this.committer.whenApplied(() =>
@@ -401,7 +407,10 @@ export class Stream implements StreamCore {
     );
   }
 
-  /** Applies an entry that another leader committed, while the stream is not running here. No follow-up entries are proposed. */
+  /**
+   * Applies an entry that another leader committed, while the stream is not running here. No
+   * follow-up entries are proposed.
+   */
   replay(entry: StreamEntry): void {
     assert(!this.#isRunning, "entries cannot be replayed into a running stream");
     this.ages.followed(entry, this.config.mirror === null);
@@ -431,14 +440,20 @@ export class Stream implements StreamCore {
     this.guarded(() => this.#retention.resume())();
   }
 
-  /** After recovery of the consumers: removes what interest or work-queue retention would have removed. */
+  /**
+   * After recovery of the consumers: removes what interest or work-queue retention would have
+   * removed.
+   */
   reconcile(from = 1, upTo?: number): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {
       this.guarded(() => this.#retention.removeUnneeded(from, null, upTo))();
     }
   }
 
-  /** Stops the stream and closes the store. Publishes that become durable during the close are still acknowledged. */
+  /**
+   * Stops the stream and closes the store. Publishes that become durable during the close are still
+   * acknowledged.
+   */
   async close(): Promise<void> {
     this.stop();
     // A step of the clock that is noticed now is part of the store's last checkpoint.
@@ -562,7 +577,10 @@ export class Stream implements StreamCore {
     return this.failure === null ? this.#limits.propose(entry, onCommitted) : 0;
   }
 
-  /** Stops all changes after an exception, as after a disk failure, so that nothing half applied is stored or acknowledged. */
+  /**
+   * Stops all changes after an exception, as after a disk failure, so that nothing half applied is
+   * stored or acknowledged.
+   */
   halt(error: unknown): void {
     const trace = traceUnlessFatal(error);
     this.log.error(
@@ -708,7 +726,9 @@ export class Stream implements StreamCore {
     }
   }
 
-  /** Subscribes to the configured subjects while the stream is running, and unsubscribes otherwise. */
+  /**
+   * Subscribes to the configured subjects while the stream is running, and unsubscribes otherwise.
+   */
   #subscribe(): void {
     const { config, accountClient } = this;
     this.ingest.listenTo(accountClient, this.#isRunning ? config.subjects : null);

@@ -1,5 +1,6 @@
-// Lists the messages whose own TTL has expired. The store's index does that by their timestamps. Once those are known to be wrong,
-// this file scans the messages in steps and keeps a queue of corrected deadlines instead.
+// Lists the messages whose own TTL has expired. The store's index does that by their timestamps.
+// Once those are known to be wrong, this file scans the messages in steps and keeps a queue of
+// corrected deadlines instead.
 
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -34,7 +35,10 @@ export class TtlDeadlines {
     return next === 0 ? Number.POSITIVE_INFINITY : next + stepped;
   }
 
-  /** Drops some deadlines of removed messages. Until this returns true, `nextMicros` and `update` can take long. */
+  /**
+   * Drops some deadlines of removed messages. Until this returns true, `nextMicros` and `update`
+   * can take long.
+   */
   trim(): boolean {
     return this.#store.index.trimExpiries() && (this.#corrected?.trim() ?? true);
   }

@@ -1,5 +1,6 @@
-// Tracks which messages are durable and may therefore be delivered. Each message is stored with a ticket, and the store reports
-// the highest durable ticket. It also counts the messages and bytes that are still waiting.
+// Tracks which messages are durable and may therefore be delivered. Each message is stored with a
+// ticket, and the store reports the highest durable ticket. It also counts the messages and bytes
+// that are still waiting.
 
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { ApiError } from "../api-error.ts";

@@ -1,10 +1,14 @@
-// Delays the removal of an unreplicated stream's acknowledged messages while their cold records load. If the server crashes first, the
-// stream removes them when its consumers have been recovered.
+// Delays the removal of an unreplicated stream's acknowledged messages while their cold records
+// load. If the server crashes first, the stream removes them when its consumers have been
+// recovered.
 
 import { TicketQueue } from "../../base/ticket-queue.ts";
 import type { MessageStore } from "../store/message-store.ts";
 
-/** Acknowledged messages of a stream that wait for loads. Further ones are removed with blocking reads. */
+/**
+ * Acknowledged messages of a stream that wait for loads. Further ones are removed with blocking
+ * reads.
+ */
 const maxWaitingRemovals = 16_384;
 
 export class WaitingRemovals {

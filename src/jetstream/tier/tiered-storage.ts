@@ -1,5 +1,6 @@
-// Keeps what all tiered streams of a server share: the bucket, its settings, and the keys that seal objects. It also defines the
-// layout of the bucket. A server without a `tiered_storage` block has no instance.
+// Keeps what all tiered streams of a server share: the bucket, its settings, and the keys that seal
+// objects. It also defines the layout of the bucket. A server without a `tiered_storage` block has
+// no instance.
 
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
 import { MemoryBudget } from "../../base/memory-budget.ts";
@@ -38,7 +39,10 @@ export interface TieredStorageDeps {
 }
 
 const idBytes = 8;
-/** The IDs of owners that have diverged from one another begin with the same digits. A successor's begins with the rest. */
+/**
+ * The IDs of owners that have diverged from one another begin with the same digits. A successor's
+ * begins with the rest.
+ */
 const lineageDigits = 8;
 /** No account has this prefix, because a dot in a name is escaped. */
 const unusedPrefix = "midge.probe/";
@@ -74,8 +78,9 @@ export class TieredStorage {
   }
 
   /**
-   * Returns the archive for a stream's next "epoch" change: a new one if the stream has none, or else the current one with the
-   * next epoch. Its key is wrapped with the server's current key. Throws SealError if the server cannot unwrap it.
+   * Returns the archive for a stream's next "epoch" change: a new one if the stream has none, or
+   * else the current one with the next epoch. Its key is wrapped with the server's current key.
+   * Throws SealError if the server cannot unwrap it.
    */
   nextArchive(location: StreamName, current: Archive | null): Archive {
     const directory = current?.directory ?? `${streamPrefix(location)}${this.newId()}/`;
@@ -103,19 +108,26 @@ export class TieredStorage {
     return this.#deps.sealing.random.bytes(idBytes).toHex();
   }
 
-  /** Returns the ID under which a stream continues after it has diverged from its copy in the bucket. See `isForkOf`. */
+  /**
+   * Returns the ID under which a stream continues after it has diverged from its copy in the
+   * bucket. See `isForkOf`.
+   */
   forkedOwner(owner: string): string {
     return owner.slice(0, lineageDigits) + this.newId().slice(lineageDigits);
   }
 
-  /** Returns the ID under which a stream continues from a copy whose server is lost. See `isSuccessorOf`. */
+  /**
+   * Returns the ID under which a stream continues from a copy whose server is lost. See
+   * `isSuccessorOf`.
+   */
   succeedingOwner(owner: string): string {
     return owner.slice(lineageDigits) + this.newId().slice(lineageDigits);
   }
 
   /**
-   * Returns the sealer of an archive's data. It opens whatever was sealed for this archive, with or without compression, and also
-   * before the archive had a key. Throws SealError if the server cannot unwrap the key.
+   * Returns the sealer of an archive's data. It opens whatever was sealed for this archive, with or
+   * without compression, and also before the archive had a key. Throws SealError if the server
+   * cannot unwrap the key.
    */
   sealerOf(
     { directory, wrappedKey }: Pick<Archive, "directory" | "wrappedKey">,
@@ -129,7 +141,9 @@ export class TieredStorage {
   }
 }
 
-/** Whether two owners of an archive were once the same. A restored copy is not a fork of its source. */
+/**
+ * Whether two owners of an archive were once the same. A restored copy is not a fork of its source.
+ */
 export function isForkOf(owner: string, other: string): boolean {
   return owner !== other && other.startsWith(owner.slice(0, lineageDigits));
 }
@@ -155,7 +169,10 @@ export function objectKey(archive: Pick<Archive, "directory">, name: string): st
   return `${objectsPrefix(archive)}${name}`;
 }
 
-/** Escapes a name as "=" and hexadecimal digits, leaving only characters that all object stores and their tools accept. */
+/**
+ * Escapes a name as "=" and hexadecimal digits, leaving only characters that all object stores and
+ * their tools accept.
+ */
 function keySegment(name: string): string {
   return name.replace(/[^A-Za-z0-9_$-]/g, (character) => {
     const code = character.charCodeAt(0);

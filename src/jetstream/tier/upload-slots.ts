@@ -1,4 +1,5 @@
-// Bounds the uploads that all streams of a server run at once, and the memory that their objects take. Streams wait in order.
+// Bounds the uploads that all streams of a server run at once, and the memory that their objects
+// take. Streams wait in order.
 
 const maxUploads = 16;
 const maxUploadingBytes: number = 128 * 1024 * 1024;
@@ -14,7 +15,10 @@ export class UploadSlots {
   readonly #granted: Set<Request> = new Set();
   #bytes = 0;
 
-  /** `onGranted` may be called at once. Disposing of the result frees the slot, or withdraws the request. */
+  /**
+   * `onGranted` may be called at once. Disposing of the result frees the slot, or withdraws the
+   * request.
+   */
   take(bytes: number, onGranted: () => void): Disposable {
     const request = { bytes, onGranted };
     this.#waiting.add(request);

@@ -1,5 +1,5 @@
-// Wraps a socket so that both directions are S2 streams, behind the ordinary Socket interface. The caller decides when
-// compression starts.
+// Wraps a socket so that both directions are S2 streams, behind the ordinary Socket interface. The
+// caller decides when compression starts.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/server-error.ts";
@@ -8,9 +8,14 @@ import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { S2Chunks } from "../../wasm/s2-chunks.ts";
 
-/** The maximum input of one S2 chunk. One chunk may be buffered here until the socket accepts it. */
+/**
+ * The maximum input of one S2 chunk. One chunk may be buffered here until the socket accepts it.
+ */
 const maxChunkBytes = 128 * 1024;
-/** A few bytes can expand to megabytes, so decompression yields to the event loop after this much output. */
+/**
+ * A few bytes can expand to megabytes, so decompression yields to the event loop after this much
+ * output.
+ */
 const maxOutputBytesPerTurn = 4 * 1024 * 1024;
 
 const nothing: Uint8Array = new Uint8Array(0);
@@ -31,7 +36,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
   #plainBytes: number;
   /** The bytes that the socket has not accepted yet. */
   #unsent: Uint8Array = nothing;
-  /** The identifier is sent with the first chunk, because until then the peer may still expect unframed bytes. */
+  /**
+   * The identifier is sent with the first chunk, because until then the peer may still expect
+   * unframed bytes.
+   */
   #isIdentified = false;
   #isPaused = false;
   #isGiving = false;
@@ -40,13 +48,16 @@ export class CompressedSocket implements Socket, SocketHandlers {
   #later: Disposable | null = null;
   /** Set by `shutdown`. Null while writes are allowed. */
   #endReason: string | null = null;
-  /** Set when the underlying socket has closed. The handlers are notified after the remaining input is delivered. */
+  /**
+   * Set when the underlying socket has closed. The handlers are notified after the remaining input
+   * is delivered.
+   */
   #closing: { readonly error: Error | undefined } | null = null;
   #isClosed = false;
 
   /**
-   * Takes over `socket`, whose handlers so far were `handlers`. The next `plainBytes` bytes written were queued before
-   * compression started and are sent unchanged.
+   * Takes over `socket`, whose handlers so far were `handlers`. The next `plainBytes` bytes written
+   * were queued before compression started and are sent unchanged.
    */
   constructor(
     deps: CompressedSocketDeps,
@@ -121,7 +132,8 @@ export class CompressedSocket implements Socket, SocketHandlers {
     const { length } = this.#unsent;
     if (length > 0) {
       const taken = this.#socket.write(this.#unsent, 0, length);
-      // Copy the rest, because the chunk buffer is shared with other sockets. A socket that failed will report its close.
+      // Copy the rest, because the chunk buffer is shared with other sockets. A socket that failed
+      // will report its close.
       this.#unsent = taken === length ? nothing : this.#unsent.slice(Math.max(taken, 0));
     }
     return this.#unsent.length === 0;
@@ -231,7 +243,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#endWaiting();
   }
 
-  /** If the peer has already closed, a local close does not wait for the remaining input to be delivered. */
+  /**
+   * If the peer has already closed, a local close does not wait for the remaining input to be
+   * delivered.
+   */
   #endWaiting(): void {
     if (this.#closing !== null) {
       this.#notifyClosed(this.#closing.error);

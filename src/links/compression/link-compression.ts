@@ -1,5 +1,5 @@
-// Manages the compression of one link. It is negotiated by the first INFO of each side and starts at a point when neither side is
-// sending anything else.
+// Manages the compression of one link. It is negotiated by the first INFO of each side and starts
+// at a point when neither side is sending anything else.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -50,9 +50,10 @@ export class LinkCompression {
   }
 
   /**
-   * Negotiates with the mode from the peer's first INFO. True means that compression has started and `sendInfo` has written this
-   * server's INFO. The peer then sends another INFO that replaces its first, and nothing else may be written before that arrives.
-   * On failure, returns an error to send to the peer.
+   * Negotiates with the mode from the peer's first INFO. True means that compression has started
+   * and `sendInfo` has written this server's INFO. The peer then sends another INFO that replaces
+   * its first, and nothing else may be written before that arrives. On failure, returns an error to
+   * send to the peer.
    */
   agree(remote: string, isDialled: boolean, sendInfo: () => void): Result<boolean, string> {
     const selected = selectCompression(this.#options.mode, remote);
@@ -127,8 +128,8 @@ export class LinkCompression {
 }
 
 /**
- * Selects a link's compression mode from the modes that both servers advertise and, for s2_auto, from the round-trip time.
- * `advertised` is the other server's mode. An unknown mode is rejected.
+ * Selects a link's compression mode from the modes that both servers advertise and, for s2_auto,
+ * from the round-trip time. `advertised` is the other server's mode. An unknown mode is rejected.
  */
 export function selectCompression(
   own: CompressionMode,
@@ -151,8 +152,8 @@ export function selectCompression(
 }
 
 /**
- * Each threshold is the highest round-trip time for its level; 0 skips the level. Above the last threshold the best level is
- * used, or that threshold's own level if there are fewer than three.
+ * Each threshold is the highest round-trip time for its level; 0 skips the level. Above the last
+ * threshold the best level is used, or that threshold's own level if there are fewer than three.
  */
 export function modeByRoundTrip(
   roundTripMillis: number,

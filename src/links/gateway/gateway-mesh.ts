@@ -1,5 +1,6 @@
-// Manages this server's gateways: one outbound connection to each other cluster, and the inbound connections from them. Clusters
-// that are not configured are discovered through gossip from other clusters and from the servers of this one.
+// Manages this server's gateways: one outbound connection to each other cluster, and the inbound
+// connections from them. Clusters that are not configured are discovered through gossip from other
+// clusters and from the servers of this one.
 
 import type { Account } from "../../accounts/account.ts";
 import { digestToken } from "../../base/ids.ts";
@@ -44,9 +45,14 @@ export interface GatewayMeshDeps {
   readonly ownInfo: () => LinkInfo;
   /** Authenticates an inbound connection. */
   readonly isWelcome: (gateway: GatewaySession, connect: LinkConnect) => boolean | Promise<boolean>;
-  /** Whether a server of this cluster has the name. Server names must be unique across all clusters. */
+  /**
+   * Whether a server of this cluster has the name. Server names must be unique across all clusters.
+   */
   readonly isOwnName: (serverName: string) => boolean;
-  /** Starts dialling the second connection of an outbound gateway. Returns null if there is no system account. */
+  /**
+   * Starts dialling the second connection of an outbound gateway. Returns null if there is no
+   * system account.
+   */
   readonly dialSystem: (gateway: GatewaySession, cluster: RemoteCluster) => SystemGateway | null;
   readonly identities: PeerIdentities;
   readonly interest: UndecidedInterest;
@@ -207,7 +213,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#missingLog.update();
   }
 
-  /** Gives a gateway that may carry Raft frames its second connection. Returns null if nothing was dialled. */
+  /**
+   * Gives a gateway that may carry Raft frames its second connection. Returns null if nothing was
+   * dialled.
+   */
   #dialSystem(gateway: GatewaySession): SystemGateway | null {
     const { takesSystemGateway, hasReplicas } = gateway.info;
     const cluster = this.#clusters.get(gateway.cluster);
@@ -295,7 +304,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** Updates the remote cluster's server URLs and passes them on, because the other servers of this cluster must reach it too. */
+  /**
+   * Updates the remote cluster's server URLs and passes them on, because the other servers of this
+   * cluster must reach it too.
+   */
   #learnServers(cluster: RemoteCluster, info: LinkInfo): void {
     if (info.gatewayUrls.length > 0) {
       cluster.learn(info.gatewayUrls, true);
@@ -303,7 +315,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#deps.gossipToCluster(this.#gossipForCluster(cluster));
   }
 
-  /** Another server announces a cluster, or a server of that cluster has connected: it is dialled now if there is no gateway to it. */
+  /**
+   * Another server announces a cluster, or a server of that cluster has connected: it is dialled
+   * now if there is no gateway to it.
+   */
   learn({ gateway: name, gatewayUrls }: LinkInfo): void {
     if (name === this.#deps.options().name || this.#isStopped) {
       return;
@@ -333,7 +348,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       .map((cluster) => this.#gossipForCluster(cluster));
   }
 
-  /** The ID gets a prefix, because older servers would take an INFO with a real server ID for a new route. */
+  /**
+   * The ID gets a prefix, because older servers would take an INFO with a real server ID for a new
+   * route.
+   */
   #gossipForCluster(cluster: RemoteCluster): LinkInfo {
     const { serverId, serverName } = this.#deps.ownInfo();
     return { ...this.#gossipOf(cluster, `GW${serverId}`), serverName };
@@ -395,15 +413,18 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     return all.some((gateway) => gateway.cluster === cluster && gateway.info.hasReplicas);
   }
 
-  /** Whether that cluster is known not to share the meta group. Nothing is known about it while no gateway is connected. */
+  /**
+   * Whether that cluster is known not to share the meta group. Nothing is known about it while no
+   * gateway is connected.
+   */
   keepsOwnStreams(cluster: string): boolean {
     const all = [...this.outbound, ...this.#inbound];
     return all.some((gateway) => gateway.cluster === cluster) && !this.sharesStreams(cluster);
   }
 
   /**
-   * JetStream may have been enabled here. Closes the gateways whose peers now conflict; they are rejected when they reconnect.
-   * The others may now need their second connection.
+   * JetStream may have been enabled here. Closes the gateways whose peers now conflict; they are
+   * rejected when they reconnect. The others may now need their second connection.
    */
   checkStoreConflicts(): void {
     const own = this.#deps.ownInfo();
@@ -417,7 +438,10 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** One address for each configured cluster without an outbound gateway. Before dialling starts, that is all of them. */
+  /**
+   * One address for each configured cluster without an outbound gateway. Before dialling starts,
+   * that is all of them.
+   */
   get unreached(): readonly string[] {
     const { name: own, gateways } = this.#deps.options();
     const isReached = (name: string): boolean =>
@@ -480,8 +504,8 @@ export function dialTlsOf(
 }
 
 /**
- * Computes the six-character hash of a cluster name or server ID that routes replies across gateways. It is the same on every
- * server.
+ * Computes the six-character hash of a cluster name or server ID that routes replies across
+ * gateways. It is the same on every server.
  */
 export function gatewayHash(name: string, crypto: Pick<Crypto, "sha256">): string {
   return digestToken(crypto.sha256(utf8Bytes(name)), length);

@@ -1,5 +1,5 @@
-// Implements the protocol of one gateway connection. Messages flow from the dialling side, and subscription interest flows back
-// to it. The GatewayManager decides which connections exist.
+// Implements the protocol of one gateway connection. Messages flow from the dialling side, and
+// subscription interest flows back to it. The GatewayManager decides which connections exist.
 
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord, MessageCount } from "../../broker/connection/connection-record.ts";
@@ -117,7 +117,10 @@ export class GatewaySession extends MeshSession {
     this.divertAll(this.#backlogSlot);
   }
 
-  /** The kept frames of the system account take the same connection as its later ones, which would otherwise overtake them. */
+  /**
+   * The kept frames of the system account take the same connection as its later ones, which would
+   * otherwise overtake them.
+   */
   carrierOf(account: string): Connection {
     const system = this.#system;
     return system !== null && this.deps.broker.indexOf(accountOfField(account)) === system.account
@@ -149,7 +152,8 @@ export class GatewaySession extends MeshSession {
   }
 
   greet(): void {
-    // A response to that cluster must not precede the handshake, or the peer would close the connection.
+    // A response to that cluster must not precede the handshake, or the peer would close the
+    // connection.
     this.deps.broker.fabric.links.open(this.connection.slot, { ...this.linkOptions, peer: "" });
     if (this.dialTarget === null) {
       this.log("notice", "Processing inbound gateway connection");
@@ -191,14 +195,15 @@ export class GatewaySession extends MeshSession {
   #admit(info: LinkInfo): void {
     this.identify(info);
     this.deps.broker.fabric.links.open(this.connection.slot, this.linkOptions);
-    // Only the accepting side may send interest, so interest on an inbound connection goes to `onLine` to be rejected.
+    // Only the accepting side may send interest, so interest on an inbound connection goes to
+    // `onLine` to be rejected.
     this.register(null, { headers: info.headers, decidesSubscriptions: !this.isDialled });
   }
 
   protected onLine(line: string): boolean {
     const verb = line.slice(0, 2).toUpperCase();
-    // Servers before 2.9 send A- and A+ for the interest of a whole account. These are ignored, because peers are only sent what
-    // they subscribe to.
+    // Servers before 2.9 send A- and A+ for the interest of a whole account. These are ignored,
+    // because peers are only sent what they subscribe to.
     if (!this.isRegistered || /^A[+-]$/.test(verb)) {
       return this.isRegistered && this.isDialled;
     }

@@ -1,5 +1,5 @@
-// Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
-// is redialled whenever it closes.
+// Represents another cluster of the supercluster: its configured and learned addresses, and the one
+// outbound gateway to it, which is redialled whenever it closes.
 
 import type { Broker } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
@@ -115,7 +115,10 @@ export class RemoteCluster implements Disposable {
     this.#dialler.dial();
   }
 
-  /** The connection ended. `isIncompatible`: the two clusters cannot be linked as they are configured now. */
+  /**
+   * The connection ended. `isIncompatible`: the two clusters cannot be linked as they are
+   * configured now.
+   */
   dialAgain(isIncompatible = false): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
     this.#urls = shuffled(this.#urls, this.#deps);

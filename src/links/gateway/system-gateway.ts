@@ -1,5 +1,6 @@
-// Dials a second connection beside an outbound gateway, to the same server, and sends the system account's messages over it, so
-// that Raft frames do not wait behind client data. The gateway still carries all interest. When either closes, so does the other.
+// Dials a second connection beside an outbound gateway, to the same server, and sends the system
+// account's messages over it, so that Raft frames do not wait behind client data. The gateway still
+// carries all interest. When either closes, so does the other.
 
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -10,7 +11,10 @@ import type { LinkConnect } from "../link-connect.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 10_000;
-/** A new gateway waits for the second connection for this long, plus `maxWaitSetups` times the duration of its own handshake. */
+/**
+ * A new gateway waits for the second connection for this long, plus `maxWaitSetups` times the
+ * duration of its own handshake.
+ */
 const maxWaitMillis = 500;
 const maxWaitSetups = 4;
 
@@ -42,8 +46,9 @@ export class SystemGateway implements Disposable {
   }
 
   /**
-   * Call this while the gateway's first INFO is being handled. The gateway then learns no interest until the second connection is
-   * ready, so that the messages of the system account do not change connections and overtake each other.
+   * Call this while the gateway's first INFO is being handled. The gateway then learns no interest
+   * until the second connection is ready, so that the messages of the system account do not change
+   * connections and overtake each other.
    */
   suspendGateway(): void {
     const { clock, timers } = this.#deps;
@@ -86,7 +91,10 @@ export class SystemGateway implements Disposable {
     this.#endWait();
   }
 
-  /** Called when either connection has closed. Replicas notice lost frames only if the gateway's interest disappears too. */
+  /**
+   * Called when either connection has closed. Replicas notice lost frames only if the gateway's
+   * interest disappears too.
+   */
   left(closed: GatewaySession, reason: ClosedReason): void {
     const { connection } = this.#gateway;
     const session = this.#session;

@@ -1,5 +1,6 @@
-// Implements the session of a leaf node that connected to this server: it is sent INFO, authenticated by its CONNECT, and then
-// sent its permissions. It is the spoke and this server is the hub, unless its CONNECT says otherwise.
+// Implements the session of a leaf node that connected to this server: it is sent INFO,
+// authenticated by its CONNECT, and then sent its permissions. It is the spoke and this server is
+// the hub, unless its CONNECT says otherwise.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
@@ -168,8 +169,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.remoteName = connect.name;
     this.remoteCluster = connect.cluster;
     this.remoteDomain = connect.domain;
-    // For other accounts, `jetstream` only reflects what the configuration allows. nats-server never sets it for the system
-    // account.
+    // For other accounts, `jetstream` only reflects what the configuration allows. nats-server
+    // never sets it for the system account.
     this.hasRemoteStreams = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
     this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;

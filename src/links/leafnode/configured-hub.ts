@@ -1,5 +1,5 @@
-// Maintains the leaf node link to one configured remote: it dials the hub's addresses until one connects, and reconnects when the
-// link closes.
+// Maintains the leaf node link to one configured remote: it dials the hub's addresses until one
+// connects, and reconnects when the link closes.
 
 import type { Account } from "../../accounts/account.ts";
 import { backoffMillis } from "../../base/backoff.ts";
@@ -37,7 +37,10 @@ import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
 const defaultDialMillis = 1000;
-/** The default time allowed for the hub's first INFO. It doubles after each round of the addresses in which INFO was late. */
+/**
+ * The default time allowed for the hub's first INFO. It doubles after each round of the addresses
+ * in which INFO was late.
+ */
 const defaultInfoMillis = 1000;
 const maxInfoMillis = 8000;
 /** Failed attempts are logged as errors at first, and then only occasionally. */
@@ -83,13 +86,16 @@ export class ConfiguredHub implements Disposable {
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
   readonly #move: LinkMove;
-  /** The configured URLs and those advertised by the hub. The one in use, or tried last, is first. */
+  /**
+   * The configured URLs and those advertised by the hub. The one in use, or tried last, is first.
+   */
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
   /** The hub's latest INFO. */
   #lastInfo: LinkInfo | null = null;
   /**
-   * JetStream cannot be extended: the system account is linked to an ordinary account on the hub, or its user lacks permissions.
+   * JetStream cannot be extended: the system account is linked to an ordinary account on the hub,
+   * or its user lacks permissions.
    */
   #isBarred = false;
   /** The monotonic time at which the link was last up, or first dialled. */
@@ -115,7 +121,8 @@ export class ConfiguredHub implements Disposable {
       {
         addresses: () => this.#urls,
         dialTimeoutMillis: remote.dialTimeoutMillis || deps.dialTimeoutMillis || defaultDialMillis,
-        // A `reconnect` above the default asks for fewer attempts, so it turns the fast first retries off.
+        // A `reconnect` above the default asks for fewer attempts, so it turns the fast first
+        // retries off.
         ...(deps.reconnectMillis > steadyRetryMillis
           ? { minWaitMillis: deps.reconnectMillis }
           : {}),
@@ -145,8 +152,8 @@ export class ConfiguredHub implements Disposable {
   }
 
   /**
-   * Whether the link has been down long enough to move stream leaders away, if that is configured. It allows for one reconnect
-   * attempt.
+   * Whether the link has been down long enough to move stream leaders away, if that is configured.
+   * It allows for one reconnect attempt.
    */
   get isMissedByStreams(): boolean {
     const { migratesLeaders, migrateDelayMillis } = this.#remote;
@@ -323,7 +330,10 @@ export class ConfiguredHub implements Disposable {
     };
   }
 
-  /** Merges the URLs that the hub advertises. Configured URLs are kept, and the one in use stays first. */
+  /**
+   * Merges the URLs that the hub advertises. Configured URLs are kept, and the one in use stays
+   * first.
+   */
   #learn({ leafnodeUrls, websocketConnectUrls }: LinkInfo): void {
     const urls = isByWebsocket(this.#remote) ? websocketConnectUrls : leafnodeUrls;
     if (this.#remote.ignoresDiscovered || urls.length === 0) {
@@ -347,7 +357,9 @@ function isByWebsocket({ urls }: LeafnodeRemote): boolean {
   return urls.some(({ scheme }) => scheme === "ws" || scheme === "wss");
 }
 
-/** Whether TLS starts before anything else is sent. For WebSocket, that is the only way to use TLS. */
+/**
+ * Whether TLS starts before anything else is sent. For WebSocket, that is the only way to use TLS.
+ */
 function beginsSecured(remote: LeafnodeRemote): boolean {
   const { tls, urls } = remote;
   return isByWebsocket(remote)
@@ -366,14 +378,17 @@ function encryptionOf(remote: LeafnodeRemote): DialledContext["encryption"] {
 
 export const uncompressed: CompressionOptions = { mode: "off", thresholdsMillis: [] };
 
-/** nats-server compresses WebSocket frames, not their content, so link compression is off over WebSocket. */
+/**
+ * nats-server compresses WebSocket frames, not their content, so link compression is off over
+ * WebSocket.
+ */
 function compressionOf(remote: LeafnodeRemote): CompressionOptions {
   return isByWebsocket(remote) ? uncompressed : remote.compression;
 }
 
 /**
- * Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file or an nkey, and any user name
- * and password from the URL. The error message contains no secrets.
+ * Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file
+ * or an nkey, and any user name and password from the URL. The error message contains no secrets.
  */
 function hubCredentials(
   remote: LeafnodeRemote,

@@ -1,5 +1,5 @@
-// Implements the session of a leaf node link that this server dialled: it waits for the hub's INFO, sends CONNECT, and applies
-// the permissions that the hub then sends.
+// Implements the session of a leaf node link that this server dialled: it waits for the hub's INFO,
+// sends CONNECT, and applies the permissions that the hub then sends.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -23,7 +23,10 @@ import {
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** The time allowed from CONNECT to the INFO that confirms it, in addition to the time that the handshake has taken so far. */
+/**
+ * The time allowed from CONNECT to the INFO that confirms it, in addition to the time that the
+ * handshake has taken so far.
+ */
 const answerMillis = 2000;
 /** The extra delay before reconnecting to a hub that rejected this server's version. */
 const versionPauseMillis = 5000;
@@ -35,7 +38,10 @@ export interface DialledContext {
   readonly remote: LeafnodeRemote;
   readonly account: Account;
   readonly security: DialSecurity;
-  /** When TLS starts: after INFO if the hub requires it, always after INFO, or not at this stage ("done"). */
+  /**
+   * When TLS starts: after INFO if the hub requires it, always after INFO, or not at this stage
+   * ("done").
+   */
   readonly encryption: "if-required" | "always" | "done";
   /** The host name that was dialled. */
   readonly host: string;
@@ -51,8 +57,8 @@ export interface DialledContext {
   /** Called before the link is closed because the hub's INFO has not arrived in time. */
   onInfoLate(): void;
   /**
-   * `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. `isOutdated` means that this side
-   * closed the link in order to send a new CONNECT.
+   * `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies.
+   * `isOutdated` means that this side closed the link in order to send a new CONNECT.
    */
   ended(pauseMillis: number, isOutdated: boolean): void;
 }
@@ -68,7 +74,10 @@ interface GatedSession {
 export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   readonly #context: DialledContext;
   #hub: LinkInfo | null = null;
-  /** The hub's meta group according to its latest INFO, and the group that CONNECT asked to extend. "" means none. */
+  /**
+   * The hub's meta group according to its latest INFO, and the group that CONNECT asked to extend.
+   * "" means none.
+   */
   #hubGroup = "";
   #extendedGroup = "";
   #isSecured: boolean;
@@ -147,7 +156,10 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     return this.#context.extension() === "extended" ? this.#hubGroup : "";
   }
 
-  /** The plaintext INFO is used once the hub has shown its certificate. Its URLs are not: the hub repeats them over TLS. */
+  /**
+   * The plaintext INFO is used once the hub has shown its certificate. Its URLs are not: the hub
+   * repeats them over TLS.
+   */
   #secure(info: LinkInfo): void {
     const { connection } = this;
     const { security, host } = this.#context;
@@ -279,8 +291,9 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   }
 
   /**
-   * An operator who binds a dedicated callout account to a hub runs the service there. A link of the global account is for
-   * ordinary traffic, and so is one whose other end is the spoke: neither receives callout requests.
+   * An operator who binds a dedicated callout account to a hub runs the service there. A link of
+   * the global account is for ordinary traffic, and so is one whose other end is the spoke: neither
+   * receives callout requests.
    */
   #mustHideCallout(account: Account): boolean {
     const { authenticator, globalAccount } = this.deps.broker;
@@ -296,7 +309,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   }
 
   /**
-   * Closes the link if the JetStream extension agreed in CONNECT is out of date, so that it reconnects. Returns whether it did.
+   * Closes the link if the JetStream extension agreed in CONNECT is out of date, so that it
+   * reconnects. Returns whether it did.
    */
   endIfOutdated(): boolean {
     const wanted = this.#wantedGroup;
@@ -373,8 +387,9 @@ function advertisedPermissions(
 }
 
 /**
- * Feeds a hub's first bytes to the connection one line at a time, until its first INFO has been read. That INFO may start a TLS
- * handshake, and plaintext that follows it must never reach the parser, not even as the beginning of a line.
+ * Feeds a hub's first bytes to the connection one line at a time, until its first INFO has been
+ * read. That INFO may start a TLS handshake, and plaintext that follows it must never reach the
+ * parser, not even as the beginning of a line.
  */
 export function gateFirstInfo(connection: SocketHandlers, session: GatedSession): SocketHandlers {
   return {

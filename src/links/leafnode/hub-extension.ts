@@ -1,5 +1,6 @@
-// Reads from a leaf node's configuration whether it may extend the JetStream of its hub, and which hubs it waits for before
-// bootstrapping its own meta group. stream-extension.ts evaluates individual links.
+// Reads from a leaf node's configuration whether it may extend the JetStream of its hub, and which
+// hubs it waits for before bootstrapping its own meta group. stream-extension.ts evaluates
+// individual links.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
@@ -8,18 +9,26 @@ import { hostAndPort } from "../../formats/address.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** Without `will_extend`, a hub that has never responded is waited for only this long, because its domain may differ anyway. */
+/**
+ * Without `will_extend`, a hub that has never responded is waited for only this long, because its
+ * domain may differ anyway.
+ */
 const hubTimeoutMillis = 10_000;
 
 type Accounts = Pick<AccountRegistry, "system">;
 
-/** Whether this server's own configuration allows it to share a JetStream with a leaf node or hub. */
+/**
+ * Whether this server's own configuration allows it to share a JetStream with a leaf node or hub.
+ */
 export function allowsExtension({ jetStream, defaultJetStreamDomains }: Options): boolean {
   const isDefaultElsewhere = Object.values(defaultJetStreamDomains).includes("");
   return jetStream.extensionHint !== "no_extend" && !isDefaultElsewhere;
 }
 
-/** The remotes that link the system account. Denying imports of `$NRG.>`, nats-server's Raft traffic, opts out of extension. */
+/**
+ * The remotes that link the system account. Denying imports of `$NRG.>`, nats-server's Raft
+ * traffic, opts out of extension.
+ */
 export function systemRemotes(options: Options, { system }: Accounts): readonly LeafnodeRemote[] {
   const remotes = allowsExtension(options) ? (options.leafnodes?.remotes ?? []) : [];
   return remotes.filter(
@@ -28,7 +37,10 @@ export function systemRemotes(options: Options, { system }: Accounts): readonly 
   );
 }
 
-/** A standalone server joins its hub's JetStream cluster only if it is configured with `will_extend`. */
+/**
+ * A standalone server joins its hub's JetStream cluster only if it is configured with
+ * `will_extend`.
+ */
 export function requiresHub(options: Options, accounts: Accounts): boolean {
   const isWanted = options.jetStream.extensionHint === "will_extend";
   return isWanted && systemRemotes(options, accounts).length > 0;

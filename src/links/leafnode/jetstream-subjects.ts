@@ -1,6 +1,7 @@
-// Determines which JetStream subjects may cross a leaf node link. Normally only requests that name a domain do. If one side has
-// no JetStream but names the other's domain, or the leaf node extends its hub's JetStream, clients use the other side's streams
-// through requests relayed in the system account.
+// Determines which JetStream subjects may cross a leaf node link. Normally only requests that name
+// a domain do. If one side has no JetStream but names the other's domain, or the leaf node extends
+// its hub's JetStream, clients use the other side's streams through requests relayed in the system
+// account.
 
 import type { Extension } from "./stream-extension.ts";
 
@@ -8,7 +9,10 @@ import type { Extension } from "./stream-extension.ts";
 const ofAccounts: readonly string[] = ["$JS.API.>", "$KV.>", "$OBJ.>"];
 /** The subjects on which the servers of a JetStream cluster coordinate. */
 const ofClusters: readonly string[] = ["$JSC.>", "$NRG.>", "$MIDGE.>"];
-/** The same without `$MIDGE.IMPORT.>`, on which the servers of a nats-server cluster must agree before they form a meta group. */
+/**
+ * The same without `$MIDGE.IMPORT.>`, on which the servers of a nats-server cluster must agree
+ * before they form a meta group.
+ */
 const ofFormedClusters: readonly string[] = [
   "$JSC.>",
   "$NRG.>",
@@ -31,7 +35,10 @@ export interface StreamsLinked {
   readonly isSystem: boolean;
   /** The account uses the peer's JetStream, which has no domain. */
   readonly areThere: boolean;
-  /** The account has no JetStream here, and `default_js_domain` sends its requests to a peer in this server's domain. */
+  /**
+   * The account has no JetStream here, and `default_js_domain` sends its requests to a peer in this
+   * server's domain.
+   */
   readonly defaultsToOwnDomain?: boolean;
   /** This server's domain, which may be set without JetStream; "" if there is none. */
   readonly domain: string;

@@ -1,5 +1,5 @@
-// Builds the subject lists that control what may cross a leaf node link in each direction, from user permissions, the hub's INFO
-// and fixed denials. The fabric enforces them for messages.
+// Builds the subject lists that control what may cross a leaf node link in each direction, from
+// user permissions, the hub's INFO and fixed denials. The fabric enforces them for messages.
 
 import {
   allSubjects,
@@ -49,7 +49,8 @@ export function parseSubjectLists(advertised: JsonObject | null): SubjectLists {
   }
   const fields = new Fields(advertised);
   const allow = fields.strings("allow");
-  // An empty list allows nothing, as for a user that has only `allow_responses`. nats-server omits it.
+  // An empty list allows nothing, as for a user that has only `allow_responses`. nats-server omits
+  // it.
   return {
     allow: fields.has("allow") ? allow : null,
     deny: fields.strings("deny"),
@@ -65,7 +66,10 @@ export function denying(lists: SubjectLists, more: readonly string[]): SubjectLi
   return more.length === 0 ? lists : { ...lists, deny: [...lists.deny, ...more] };
 }
 
-/** Whether interest in a pattern may be advertised to the peer, even if only some of its subjects are allowed. */
+/**
+ * Whether interest in a pattern may be advertised to the peer, even if only some of its subjects
+ * are allowed.
+ */
 export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: string): boolean {
   const { allow, deny } = incoming;
   return (

@@ -1,5 +1,6 @@
-// Implements what both ends of a leaf node link share: binding it to one account, advertising interest, enforcing permissions and
-// detecting loops. The subclasses AcceptedLeafnode and DialledLeafnode implement the handshake.
+// Implements what both ends of a leaf node link share: binding it to one account, advertising
+// interest, enforcing permissions and detecting loops. The subclasses AcceptedLeafnode and
+// DialledLeafnode implement the handshake.
 
 import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
@@ -60,7 +61,9 @@ import { LinkImports } from "./link-imports.ts";
 import { isImportLine } from "./shared-imports.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** The dialling side waits this long before reconnecting after a loop or a permissions violation. */
+/**
+ * The dialling side waits this long before reconnecting after a loop or a permissions violation.
+ */
 const loopPauseMillis = 30_000;
 
 /** Replies that are routed back through a gateway. */
@@ -72,7 +75,10 @@ const alwaysAllowed = /^(?:\$LDS|_GR_|\$GR)\./;
 /** Responses through a gateway or a service import need no permission. */
 const routedResponse = /^_G?R_\./;
 
-/** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
+/**
+ * nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped
+ * without closing the link.
+ */
 const mqttPrefix = "$MQTT.";
 
 /** Followed by a notice about held messages, in hexadecimal. */
@@ -82,7 +88,9 @@ const maxNoticeBytes = 8 * 1024;
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes<LeafnodeSession>;
-  /** The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields. */
+  /**
+   * The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields.
+   */
   info(): LinkInfo;
   isSystemAccount(account: Account): boolean;
   streamsOf(account: Account): StreamsLinked;
@@ -101,7 +109,10 @@ export interface LeafnodeDeps extends LinkDeps {
 
 const key: Uint8Array = utf8Bytes(`${requestInfoHeader}:`);
 const lineFeed = 0x0a;
-/** The fields of a longer header are discarded, because re-encoding could make it several times as long. */
+/**
+ * The fields of a longer header are discarded, because re-encoding could make it several times as
+ * long.
+ */
 const maxClaimBytes = 32 * 1024;
 
 /** A cluster name must be a single word, because it appears in route protocol lines. */
@@ -136,7 +147,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   #takesHeaders = false;
   /** The peer announced `midge_imports`. Only the dialling side knows this. */
   protected peerNegotiatesImports = false;
-  /** Both ends announced `midge_holds`, so the hub can hold messages for the streams of the leaf node. */
+  /**
+   * Both ends announced `midge_holds`, so the hub can hold messages for the streams of the leaf
+   * node.
+   */
   protected takesHolds = false;
   /** Null until the link is joined to its account. */
   #imports: LinkImports | null = null;
@@ -163,7 +177,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.connection.kind === "websocket" ? "LEAFNODE_WS" : "LEAFNODE";
   }
 
-  /** Servers that share one JetStream replicate over their system account, in messages of any size. */
+  /**
+   * Servers that share one JetStream replicate over their system account, in messages of any size.
+   */
   get isExemptFromServerLimits(): boolean {
     const { account } = this;
     return account !== null && this.own.isSystemAccount(account) && this.extension !== "apart";
@@ -194,7 +210,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.isSpoke || !this.own.isClustered;
   }
 
-  /** Whether the leaf node needs `allow_responses` to reach an inbox. That permits a response only on the link of its request. */
+  /**
+   * Whether the leaf node needs `allow_responses` to reach an inbox. That permits a response only
+   * on the link of its request.
+   */
   get needsLinkOfRequest(): boolean {
     const { responses, incoming, outgoing } = this.#inForce;
     return responses !== null && !allowsAll(this.isSpoke ? outgoing : incoming, "_INBOX.>");
@@ -228,10 +247,16 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     refusal?: AuthRefusal,
   ): void;
 
-  /** Whether the permissions that were agreed on when the link was established are no longer the right ones. */
+  /**
+   * Whether the permissions that were agreed on when the link was established are no longer the
+   * right ones.
+   */
   protected abstract hasOutdatedPermissions(account: Account): boolean;
 
-  /** Limits apply at once. Permissions are exchanged only at the start, so the link is closed and the dialling side reconnects. */
+  /**
+   * Limits apply at once. Permissions are exchanged only at the start, so the link is closed and
+   * the dialling side reconnects.
+   */
   renew(): void {
     const { account } = this;
     if (account === null || !this.isRegistered) {
@@ -277,7 +302,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     };
   }
 
-  /** Binds the link to its account. From now on messages flow and local interest is advertised to the peer. */
+  /**
+   * Binds the link to its account. From now on messages flow and local interest is advertised to
+   * the peer.
+   */
   protected join(
     account: Account,
     { permissions, headers, protocol, isIsolated }: JoiningDetails,
@@ -350,7 +378,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return { domain: this.remoteDomain, areThere: this.hasRemoteStreams, extension };
   }
 
-  /** The JetStream subjects that the peer must not send, even if it assumes that both sides share a JetStream. */
+  /**
+   * The JetStream subjects that the peer must not send, even if it assumes that both sides share a
+   * JetStream.
+   */
   protected keptBeyond(account: Account): readonly string[] {
     const streams = this.own.streamsOf(account);
     return streams.isSystem ? deniedBothWays(streams, this.#remoteStreams) : [];
@@ -411,7 +442,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return false;
   }
 
-  /** The link itself is reported as the requester, because the peer's claims about the requester are not trusted. */
+  /**
+   * The link itself is reported as the requester, because the peer's claims about the requester are
+   * not trusted.
+   */
   override get requester(): Requester | null {
     const { account, connection } = this;
     const { roundTripMillis } = connection;
@@ -486,7 +520,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     } else if (this.#isForbiddenInterest(subject)) {
       this.#violate("Subscription", subject);
     } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
-      // Interest in denied JetStream subjects is ignored, or the servers of another meta group would appear reachable.
+      // Interest in denied JetStream subjects is ignored, or the servers of another meta group
+      // would appear reachable.
       const { index } = this.account;
       const link = this.connection.slot;
       const interest = { link, account: index, subject, queue, cluster: "" };
@@ -499,7 +534,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return true;
   }
 
-  /** A leaf node knows its permissions, so it must not ask for a denied subject. A wildcard is filtered per message. */
+  /**
+   * A leaf node knows its permissions, so it must not ask for a denied subject. A wildcard is
+   * filtered per message.
+   */
   #isForbiddenInterest(subject: string): boolean {
     const isChecked = !this.isSpoke && !/[*>]/.test(subject) && !alwaysAllowed.test(subject);
     return isChecked && !allowsOutgoing(this.#inForce, subject);
@@ -509,7 +547,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.end(violation.authorization);
   }
 
-  /** The system account is exempt, because it relays the JetStream requests of all other accounts. */
+  /**
+   * The system account is exempt, because it relays the JetStream requests of all other accounts.
+   */
   protected override sanitized(message: LinkMessage, account: Account): LinkMessage {
     return message.reply === "" || this.own.isSystemAccount(account)
       ? message
@@ -533,7 +573,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (mapped === message.subject && this.#importGroup === "") {
       return message;
     }
-    // The peer has not chosen among the queue groups of the new subject, so all of them get the message.
+    // The peer has not chosen among the queue groups of the new subject, so all of them get the
+    // message.
     const groups = this.deps.broker.fabric.match(account.index, mapped).map(({ queue }) => queue);
     const queues = [...new Set(groups.filter((queue) => queue !== ""))];
     return { ...message, subject: mapped, queues, isMappedFromHub: this.isSpoke };
@@ -557,7 +598,8 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   protected override onDenied(subject: string): void {
-    // A hub has advertised what it may be sent, so it treats this as a violation. A spoke only drops the message.
+    // A hub has advertised what it may be sent, so it treats this as a violation. A spoke only
+    // drops the message.
     if (!this.isSpoke) {
       this.#violate("Publish", subject);
     }
@@ -612,9 +654,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 }
 
 /**
- * Rewrites the Nats-Request-Info header received over a leaf node link, so that the peer can claim only the link's own account.
- * The caller decides which links need this. Returns the block with at most one Nats-Request-Info line, which names this account.
- * A bare line feed also ends a line, as it does for some clients.
+ * Rewrites the Nats-Request-Info header received over a leaf node link, so that the peer can claim
+ * only the link's own account. The caller decides which links need this. Returns the block with at
+ * most one Nats-Request-Info line, which names this account. A bare line feed also ends a line, as
+ * it does for some clients.
  */
 export function withAccountOfLink(block: Uint8Array, account: string): Uint8Array {
   const kept: Uint8Array[] = [];
@@ -640,8 +683,8 @@ function hasBytes({ length }: Uint8Array): boolean {
 }
 
 /**
- * Drops other spellings of `acc`, because some parsers ignore case. Also drops nested values: servers send none, and they could
- * be too deep to encode.
+ * Drops other spellings of `acc`, because some parsers ignore case. Also drops nested values:
+ * servers send none, and they could be too deep to encode.
  */
 function claimed(value: Uint8Array): JsonObject {
   const parsed = value.length > maxClaimBytes ? null : parseJsonObject(utf8Text(value));

@@ -1,4 +1,5 @@
-// Tracks the established leaf node links, accepted and dialled, and each account's loop detection subject.
+// Tracks the established leaf node links, accepted and dialled, and each account's loop detection
+// subject.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Random } from "../../ports/random.ts";
@@ -70,7 +71,10 @@ export class Leafnodes<Link extends JoinedLink> {
     return count;
   }
 
-  /** Finds an earlier accepted link from the same server for the same accounts. Such a link is dead or configured twice. */
+  /**
+   * Finds an earlier accepted link from the same server for the same accounts. Such a link is dead
+   * or configured twice.
+   */
   twinOf(session: Link): Link | null {
     for (const other of this.#joined) {
       const isTwin =
@@ -87,7 +91,10 @@ export class Leafnodes<Link extends JoinedLink> {
     return null;
   }
 
-  /** Whether the dialled server, or its cluster, is already connected to this account as a spoke, which would form a loop. */
+  /**
+   * Whether the dialled server, or its cluster, is already connected to this account as a spoke,
+   * which would form a loop.
+   */
   isBelow({ remoteCluster, remoteName }: Link, account: Account): boolean {
     return [...this.#joined].some(
       (other) =>
@@ -98,7 +105,10 @@ export class Leafnodes<Link extends JoinedLink> {
     );
   }
 
-  /** The subject advertised on all leaf node links of the account. A server that receives its own has found a loop. */
+  /**
+   * The subject advertised on all leaf node links of the account. A server that receives its own
+   * has found a loop.
+   */
   loopSubjectOf(account: Account): string {
     const subject =
       this.#loopSubjects.get(account) ?? `$LDS.${this.#random.bytes(loopSubjectBytes).toHex()}`;

@@ -1,6 +1,7 @@
-// Applies an account's imports and mappings to one leaf node link, and keeps them current across reloads and JWT updates.
-// The link is treated like a client of the account: its interest gets shadow subscriptions in the exporting accounts, and
-// it is asked for the sources of mappings. For an import that the other end applies too, it is treated like a route.
+// Applies an account's imports and mappings to one leaf node link, and keeps them current across
+// reloads and JWT updates. The link is treated like a client of the account: its interest gets
+// shadow subscriptions in the exporting accounts, and it is asked for the sources of mappings. For
+// an import that the other end applies too, it is treated like a route.
 
 import type { Account } from "../../accounts/account.ts";
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
@@ -17,8 +18,8 @@ export interface ImportingLink {
   readonly isDialled: boolean;
   send(line: string): void;
   /**
-   * Asked on the dialling side: the peer's name for the exporting account, if another link of this server carries all of
-   * `subject` between that account and the same peer. Otherwise null.
+   * Asked on the dialling side: the peer's name for the exporting account, if another link of this
+   * server carries all of `subject` between that account and the same peer. Otherwise null.
    */
   exporterAtPeer(exporter: string, subject: string): string | null;
   /** The account's imports have changed. */
@@ -62,7 +63,10 @@ export class LinkImports implements Disposable {
     this.negotiate();
   }
 
-  /** Takes an `IMPORT` line from the peer. Many may arrive together, so they take effect at the end of the turn. */
+  /**
+   * Takes an `IMPORT` line from the peer. Many may arrive together, so they take effect at the end
+   * of the turn.
+   */
   receive(line: string): void {
     this.#shared.receive(line);
     if (!this.#isNegotiationDue) {

@@ -1,14 +1,17 @@
-// Negotiates which imports both ends of a leaf node link define between two linked accounts. Both ends would apply such
-// an import, and each message would arrive twice.
+// Negotiates which imports both ends of a leaf node link define between two linked accounts. Both
+// ends would apply such an import, and each message would arrive twice.
 //
 //   IMPORT+ <key>     IMPORT- <key>
 //
-// The dialling side offers its imports, because only it knows that the exporting account is linked too. The accepting side
-// repeats the offers that it also defines. Only Midge servers that announce `midge_imports` are sent these lines.
+// The dialling side offers its imports, because only it knows that the exporting account is linked
+// too. The accepting side repeats the offers that it also defines. Only Midge servers that announce
+// `midge_imports` are sent these lines.
 
 import { utf8Length } from "../../base/text.ts";
 
-/** The total length of the keys that one side offers or remembers. Further imports are not shared. */
+/**
+ * The total length of the keys that one side offers or remembers. Further imports are not shared.
+ */
 const maxKeyBytes = 1024 * 1024;
 const maxKeyLength = 16 * 1024;
 const verbLength = "IMPORT+ ".length;

@@ -1,5 +1,6 @@
-// Decides whether a leaf node extends the JetStream of its hub. If it does, the hub's meta group manages its streams, and clients
-// on both sides see all streams. The leaf node decides, because it knows both sides, and announces the result in CONNECT.
+// Decides whether a leaf node extends the JetStream of its hub. If it does, the hub's meta group
+// manages its streams, and clients on both sides see all streams. The leaf node decides, because it
+// knows both sides, and announces the result in CONNECT.
 
 import type { LinkInfo } from "../../protocol/server-info.ts";
 
@@ -15,8 +16,8 @@ export interface OwnStreams {
 }
 
 /**
- * Two meta groups are never merged, so a server that already has one extends only that group. `leadsToSystem` is true for the
- * system account's link and for other links to the same hub.
+ * Two meta groups are never merged, so a server that already has one extends only that group.
+ * `leadsToSystem` is true for the system account's link and for other links to the same hub.
  */
 export function extensionOf(
   own: OwnStreams,

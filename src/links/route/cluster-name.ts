@@ -1,5 +1,6 @@
-// Keeps the cluster name. A server without a configured name generates one, and gives it up for a peer's configured name or for a
-// generated one that sorts later. All servers therefore agree, in whatever order they connect.
+// Keeps the cluster name. A server without a configured name generates one, and gives it up for a
+// peer's configured name or for a generated one that sorts later. All servers therefore agree, in
+// whatever order they connect.
 
 import { newNuid } from "../../base/ids.ts";
 import { compareText } from "../../base/text.ts";
@@ -17,13 +18,19 @@ export class ClusterName {
     this.text = configured ?? (hasCluster ? newNuid(random) : "");
   }
 
-  /** Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be rejected. */
+  /**
+   * Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be
+   * rejected.
+   */
   yieldsTo(text: string, isDynamic: boolean): boolean {
     return this.isDynamic && (!isDynamic || compareText(this.text, text) < 0);
   }
 }
 
-/** A standalone leaf node uses its server name as its cluster name. Returns null for any other server. */
+/**
+ * A standalone leaf node uses its server name as its cluster name. Returns null for any other
+ * server.
+ */
 export function clusterOfLeafnode(
   { cluster, clusterName, leafnodes }: Options,
   serverName: string,

@@ -1,5 +1,5 @@
-// Tracks the accounts that have dedicated routes: the system account, the configured ones, and those that another server gave
-// dedicated routes at run time.
+// Tracks the accounts that have dedicated routes: the system account, the configured ones, and
+// those that another server gave dedicated routes at run time.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
@@ -45,7 +45,10 @@ export class DedicatedAccounts {
     }
   }
 
-  /** Gives an account dedicated routes, and removes the interest received for it over the shared ones. */
+  /**
+   * Gives an account dedicated routes, and removes the interest received for it over the shared
+   * ones.
+   */
   move(name: string, shared: readonly RouteSession[]): void {
     const { accounts, fabric } = this.#deps;
     this.#moved.add(name);

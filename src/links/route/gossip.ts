@@ -1,5 +1,5 @@
-// Implements route gossip: whether a new server is announced to the others, with which gossip mode and at which address, and the
-// lists of peers that Midge servers exchange.
+// Implements route gossip: whether a new server is announced to the others, with which gossip mode
+// and at which address, and the lists of peers that Midge servers exchange.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
@@ -31,7 +31,10 @@ export function isGossiped({ dialTarget }: RouteSession, info: LinkInfo): boolea
   );
 }
 
-/** The announcement of the server behind `added`. `isReportedConfigured` is true if the recipient is at a configured route. */
+/**
+ * The announcement of the server behind `added`. `isReportedConfigured` is true if the recipient is
+ * at a configured route.
+ */
 export function gossipOf(
   added: RouteSession,
   info: LinkInfo,
@@ -49,7 +52,10 @@ export function gossipOf(
   };
 }
 
-/** The advertised address of the server, or else the address that it connected from, as nats-server does it. */
+/**
+ * The advertised address of the server, or else the address that it connected from, as nats-server
+ * does it.
+ */
 function addressIn({ connection }: RouteSession, info: LinkInfo): string {
   const { port } = info;
   return info.ip || `nats-route://${hostAndPort({ host: connection.host, port })}/`;
@@ -60,8 +66,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * The best address for dialling a server directly. A specific listen address is preferred to the address of the
- * connection, which may be that of a load balancer.
+ * The best address for dialling a server directly. A specific listen address is preferred to the
+ * address of the connection, which may be that of a load balancer.
  */
 export function directAddress(
   { connection }: RouteSession,
@@ -73,7 +79,10 @@ export function directAddress(
   return advertised ?? { host: isUsable ? host : connection.host, port };
 }
 
-/** Whether a configured route already names this server, by its own host name or by the address at which others see it. */
+/**
+ * Whether a configured route already names this server, by its own host name or by the address at
+ * which others see it.
+ */
 export function isAmong(
   routes: readonly LinkUrl[],
   { host, port }: LinkInfo,
@@ -84,9 +93,10 @@ export function isAmong(
 }
 
 /**
- * Lists the servers that this one has routes to, each as "ID HOST:PORT NAME". The name is last because it may contain spaces. A
- * server that is on a peer's list and has no route here is known to be up, so it is dialled and reported as missing. nats-server
- * and older Midge versions send no lists.
+ * Lists the servers that this one has routes to, each as "ID HOST:PORT NAME". The name is last
+ * because it may contain spaces. A server that is on a peer's list and has no route here is known
+ * to be up, so it is dialled and reported as missing. nats-server and older Midge versions send no
+ * lists.
  */
 export function writePeerList(servers: Iterable<RoutedServer>): readonly string[] {
   return [...servers]
@@ -104,7 +114,10 @@ export function readPeerList(entries: readonly string[]): readonly AnnouncedServ
   });
 }
 
-/** The listed servers that have no route here, by id. An entry with the name of a routed server is its earlier run. */
+/**
+ * The listed servers that have no route here, by id. An entry with the name of a routed server is
+ * its earlier run.
+ */
 export function missingServers(
   servers: ReadonlyMap<string, RoutedServer>,
   own: { readonly serverId: string; readonly serverName: string },

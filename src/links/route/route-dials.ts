@@ -1,5 +1,6 @@
-// Manages the addresses at which this server dials routes: the configured ones and those learned from other servers. After every
-// change of the mesh, `update` makes each target dial the connections that are missing.
+// Manages the addresses at which this server dials routes: the configured ones and those learned
+// from other servers. After every change of the mesh, `update` makes each target dial the
+// connections that are missing.
 
 import type { NetworkError } from "../../base/server-error.ts";
 import { Timer } from "../../base/timer.ts";
@@ -83,7 +84,8 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
 
   addressesChanged(): void {
     for (const target of this.#syncTargets()) {
-      // A name may briefly omit a running server, so an address that led to one is kept as a learned address.
+      // A name may briefly omit a running server, so an address that led to one is kept as a
+      // learned address.
       if (target.serverId === "") {
         this.#remove(target);
       }
@@ -91,7 +93,10 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
     this.update();
   }
 
-  /** Creates a target for every configured address. Returns the targets that are no longer configured. */
+  /**
+   * Creates a target for every configured address. Returns the targets that are no longer
+   * configured.
+   */
   #syncTargets(): readonly RouteTarget[] {
     const former = new Set([...this.#targets.values()].filter(({ isConfigured }) => isConfigured));
     for (const url of [...this.#configured.values()].flatMap(({ addresses }) => addresses)) {
@@ -117,15 +122,18 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
     return mesh.routedIds.length > 0 && this.#someFamily(route, (targets) => targets.every(isDone));
   }
 
-  /** The IPv4 and the IPv6 addresses of a name lead to the same servers, so one family is enough. */
+  /**
+   * The IPv4 and the IPv6 addresses of a name lead to the same servers, so one family is enough.
+   */
   #someFamily(route: ConfiguredRoute, condition: (targets: RouteTarget[]) => boolean): boolean {
     const families = Map.groupBy(this.#targetsOf(route), ({ url }) => url.ip?.includes(":"));
     return [...families.values()].some(condition);
   }
 
   /**
-   * The configured routes that may lead to servers that have not been found yet. A new JetStream meta group is not
-   * bootstrapped while there are any, because those servers could bootstrap a second one.
+   * The configured routes that may lead to servers that have not been found yet. A new JetStream
+   * meta group is not bootstrapped while there are any, because those servers could bootstrap a
+   * second one.
    */
   unanswered(urls: readonly LinkUrl[]): readonly LinkUrl[] {
     return urls.filter((url) => {
@@ -141,10 +149,12 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
 
   #isAnswered(route: ConfiguredRoute): boolean {
     const hasRoutes = this.#deps.mesh().routedIds.length > 0;
-    // A server that starts later at an address that refuses connections will find this one through the same name.
+    // A server that starts later at an address that refuses connections will find this one through
+    // the same name.
     const isChecked = ({ hasAnswered, awaitsRoute, isExploring, outcome }: RouteTarget): boolean =>
       hasAnswered && !awaitsRoute ? !isExploring : outcome === "refused";
-    // Reaching itself through a name or a load balancer does not show that this server is the only one.
+    // Reaching itself through a name or a load balancer does not show that this server is the only
+    // one.
     const isProof = ({ hasAnswered, awaitsRoute, isOwnListener, serverId }: RouteTarget): boolean =>
       hasAnswered &&
       !awaitsRoute &&
@@ -174,7 +184,9 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
     }
   }
 
-  /** Server names are unique, so learned addresses of earlier servers with this name are obsolete. */
+  /**
+   * Server names are unique, so learned addresses of earlier servers with this name are obsolete.
+   */
   forgetFormer(serverId: string, serverName: string): void {
     for (const target of [...this.#targets.values()]) {
       const isFormer = target.serverName === serverName && target.serverId !== serverId;
@@ -194,7 +206,10 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
 
   // --- changes of the mesh
 
-  /** A server has appeared and may be at any configured address: those without a route are dialled now. */
+  /**
+   * A server has appeared and may be at any configured address: those without a route are dialled
+   * now.
+   */
   dialNow(): void {
     for (const route of this.#configured.values()) {
       if (!(this.#isStopped || this.isConnected(route))) {
@@ -266,8 +281,9 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
 }
 
 /**
- * Represents one URL of `cluster.routes` and the addresses that it resolves to. A host name may stand for many servers, as a
- * Kubernetes headless service does, and its addresses change, so the name is resolved repeatedly.
+ * Represents one URL of `cluster.routes` and the addresses that it resolves to. A host name may
+ * stand for many servers, as a Kubernetes headless service does, and its addresses change, so the
+ * name is resolved repeatedly.
  */
 class ConfiguredRoute implements Disposable {
   readonly url: LinkUrl;

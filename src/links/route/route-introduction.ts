@@ -1,5 +1,5 @@
-// Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted one. RouteMesh handles
-// everything after that.
+// Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted
+// one. RouteMesh handles everything after that.
 
 import { goQuote } from "../../formats/go-quote.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
@@ -74,7 +74,10 @@ export class RouteIntroduction {
     }
   }
 
-  /** If this server adopts the peer's cluster name, its other routes are closed so that they reconnect and learn it. */
+  /**
+   * If this server adopts the peer's cluster name, its other routes are closed so that they
+   * reconnect and learn it.
+   */
   agreesOnName(theirs: string, isDynamic: boolean, serverId: string): boolean {
     const { name, onNameChanged } = this.#deps;
     if (theirs === name.text) {

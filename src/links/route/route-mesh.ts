@@ -1,5 +1,6 @@
-// Tracks which servers of the cluster this server has routes to, and over which connections. It admits connections, resolves
-// duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
+// Tracks which servers of the cluster this server has routes to, and over which connections. It
+// admits connections, resolves duplicates, and tells RouteDials what is missing. The sessions own
+// the wire protocol.
 
 import type { Account } from "../../accounts/account.ts";
 import { Timer } from "../../base/timer.ts";
@@ -42,7 +43,10 @@ import type { RouteManager, RoutePoolSlot, RouteSession } from "./route-session.
 import type { MeshView, RouteDialTarget, RouteNeeds } from "./route-target.ts";
 import { RoutedServer } from "./routed-server.ts";
 
-/** Ordinary gossip gets this long to connect a listed server, so that both sides do not dial at once. */
+/**
+ * Ordinary gossip gets this long to connect a listed server, so that both sides do not dial at
+ * once.
+ */
 const listedServerDelayMillis = 200;
 /** A server that dialled this one gets this long to dial the rest of its connections. */
 const stalledPoolMillis = 1000;
@@ -69,7 +73,10 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly hashOf: (serverId: string) => string;
   /** One INFO for each cluster that this server has a gateway to. */
   readonly knownClusters: () => readonly LinkInfo[];
-  /** Handles gossip about another cluster. Returns false if this server has no gateway configuration. */
+  /**
+   * Handles gossip about another cluster. Returns false if this server has no gateway
+   * configuration.
+   */
   readonly onGateway: (info: LinkInfo) => boolean;
 }
 
@@ -202,7 +209,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     );
   }
 
-  /** Older Midge versions may wait 30 s before they redial one of their connections, so this server completes the set. */
+  /**
+   * Older Midge versions may wait 30 s before they redial one of their connections, so this server
+   * completes the set.
+   */
   #dialStalled(earlier: readonly RoutedServer[]): void {
     for (const { id, info, address } of this.#undialled.filter((one) => earlier.includes(one))) {
       const url = parseLinkUrl(hostAndPort(address), 0);
@@ -318,7 +328,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       route.reject(error);
       return;
     }
-    // Without a pool, another Midge server's dial competes for the only index, so that simultaneous dials have one winner.
+    // Without a pool, another Midge server's dial competes for the only index, so that simultaneous
+    // dials have one winner.
     const unpooled = hasMeshFeature(info, "orderedDials") ? 0 : server.freePoolIndex();
     const requested = server.hasPool ? info.routePoolIndex : unpooled;
     const wanted = route.isDialled ? server.freePoolIndex() : requested;
@@ -343,7 +354,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     return supersedes(route, other, this.#deps.ownInfo());
   }
 
-  /** Server names are unique, so an earlier server with this name has probably stopped, perhaps without closing its routes. */
+  /**
+   * Server names are unique, so an earlier server with this name has probably stopped, perhaps
+   * without closing its routes.
+   */
   #checkPreviousServer({ serverId, serverName }: LinkInfo): void {
     for (const { info, routes } of this.#servers.values()) {
       if (info.serverName === serverName && info.serverId !== serverId) {
@@ -403,7 +417,10 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#update();
   }
 
-  /** `kept` is the connection that has the pool index. If the other server dialled again, it may have lost that one. */
+  /**
+   * `kept` is the connection that has the pool index. If the other server dialled again, it may
+   * have lost that one.
+   */
   #closeSurplus(route: RouteSession, kept: RouteSession | undefined): void {
     route.log("debug", `Detected duplicate remote route ${goQuote(route.info.serverId)}`);
     if (route.isDialled) {
@@ -426,7 +443,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       this.#gossipToOthers(route, info);
     }
     if (route.poolSlot?.index === 0) {
-      // Gossip on an earlier connection may have been lost, for example because the peer closed that one as a duplicate.
+      // Gossip on an earlier connection may have been lost, for example because the peer closed
+      // that one as a duplicate.
       for (const cluster of this.#deps.knownClusters()) {
         route.sendInfo(cluster);
       }
@@ -557,13 +575,18 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#update();
   }
 
-  /** Closes all routes so that they reconnect, because the options negotiated for them have changed. */
+  /**
+   * Closes all routes so that they reconnect, because the options negotiated for them have changed.
+   */
   renew(): void {
     this.#dedicated.apply();
     this.#closeAll(closedReason.routeRemoved, () => true);
   }
 
-  /** JetStream may have been enabled here. Closes the routes whose peers now conflict; they are rejected when they reconnect. */
+  /**
+   * JetStream may have been enabled here. Closes the routes whose peers now conflict; they are
+   * rejected when they reconnect.
+   */
   checkStoreConflicts(): void {
     if (this.#servers.size > 0) {
       const own = this.#deps.ownInfo();
@@ -668,23 +691,27 @@ function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInf
 }
 
 /**
- * Whether `added` replaces `existing`, a connection to the same server that has the pool index which `added` asks for. Both servers
- * must reach the same decision: if each closed a different connection, both would be lost.
+ * Whether `added` replaces `existing`, a connection to the same server that has the pool index
+ * which `added` asks for. Both servers must reach the same decision: if each closed a different
+ * connection, both would be lost.
  */
 function supersedes(added: RouteSession, existing: RouteSession, own: LinkInfo): boolean {
   if (added.isDialled) {
-    // The other server has not been sent an INFO on it, so it can be closed without any effect there.
+    // The other server has not been sent an INFO on it, so it can be closed without any effect
+    // there.
     return false;
   }
   const ordersDials = hasMeshFeature(added.info, "orderedDials");
   const { serverId, routePoolSize, routeAccount } = added.info;
   if (existing.provenMillis === null) {
-    // Both servers dialled at once. The connection dialled by the server with the lower id wins. nats-server and older
-    // Midge versions always keep the connection that they dialled, so this server yields to them.
+    // Both servers dialled at once. The connection dialled by the server with the lower id wins.
+    // nats-server and older Midge versions always keep the connection that they dialled, so this
+    // server yields to them.
     return existing.isDialled && (!ordersDials || serverId < own.serverId);
   }
-  // The other server requests a pool index only if that index is free on its side when it receives our INFO. If it had
-  // confirmed the existing connection before then, it has lost that connection since.
+  // The other server requests a pool index only if that index is free on its side when it receives
+  // our INFO. If it had confirmed the existing connection before then, it has lost that connection
+  // since.
   const requestsIndexAfterInfo = ordersDials || (routePoolSize > 0 && routeAccount === "");
   return requestsIndexAfterInfo && existing.provenMillis < added.connection.startMillis;
 }

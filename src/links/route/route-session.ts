@@ -1,5 +1,5 @@
-// Implements the protocol of one route connection, from CONNECT and INFO to its close. The RouteManager decides which connections
-// exist and whether another is accepted.
+// Implements the protocol of one route connection, from CONNECT and INFO to its close. The
+// RouteManager decides which connections exist and whether another is accepted.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -13,14 +13,19 @@ import { type MeshManager, MeshSession } from "../mesh-session.ts";
 import type { PeerLiveness } from "../peer-liveness.ts";
 import type { RouteDialTarget } from "./route-target.ts";
 
-/** The time allowed for a PONG from a server that may have lost the connection without closing it. */
+/**
+ * The time allowed for a PONG from a server that may have lost the connection without closing it.
+ */
 const livenessTimeoutMillis = 2000;
 
 /** Manages the routes of this server. */
 export interface RouteManager extends MeshManager<RouteSession> {
   /** The CONNECT to send to a dialled server. */
   connectTo(dialTarget: RouteDialTarget): LinkConnect;
-  /** Called on the first PONG after admission, which shows that the peer has accepted the connection too. */
+  /**
+   * Called on the first PONG after admission, which shows that the peer has accepted the connection
+   * too.
+   */
   proven(route: RouteSession): void;
 }
 
@@ -28,7 +33,10 @@ export interface RouteManager extends MeshManager<RouteSession> {
 export interface RoutePoolSlot {
   /** The index in the shared pool; -1 for a dedicated route. */
   readonly index: number;
-  /** The share of accounts whose interest is advertised on this connection. Null if none is assigned to it. */
+  /**
+   * The share of accounts whose interest is advertised on this connection. Null if none is assigned
+   * to it.
+   */
   readonly share: AccountShare | null;
   /** The account of a dedicated route. */
   readonly account: Account | null;
@@ -46,7 +54,10 @@ export class RouteSession extends MeshSession {
   /** Why this server dialled the connection. Null if the other server dialled. */
   readonly dialTarget: RouteDialTarget | null;
   poolSlot: RoutePoolSlot | null = null;
-  /** When the other server first answered a PING, which shows that it has admitted the connection too. */
+  /**
+   * When the other server first answered a PING, which shows that it has admitted the connection
+   * too.
+   */
   provenMillis: number | null = null;
   #isCheckingLiveness = false;
   protected readonly manager: RouteManager;
@@ -85,7 +96,8 @@ export class RouteSession extends MeshSession {
     if (this.dialTarget === null) {
       this.sendGreeting();
     } else {
-      // The dialling side sends its INFO later, when it knows which server answered and has chosen a pool index.
+      // The dialling side sends its INFO later, when it knows which server answered and has chosen
+      // a pool index.
       this.log("debug", "Route connect msg sent");
       this.connection.write(linkConnectLine(this.manager.connectTo(this.dialTarget), false));
     }
@@ -129,7 +141,10 @@ export class RouteSession extends MeshSession {
     return this.poolSlot !== null && this.manager.interest(this, line);
   }
 
-  /** Used when the peer acts as if this connection were gone. Closes it unless a PONG or other input arrives soon. */
+  /**
+   * Used when the peer acts as if this connection were gone. Closes it unless a PONG or other input
+   * arrives soon.
+   */
   checkLiveness(): void {
     if (!this.#isCheckingLiveness && !this.connection.isSuspended) {
       this.#isCheckingLiveness = true;

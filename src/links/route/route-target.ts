@@ -1,5 +1,6 @@
-// Represents one address at which routes are dialled. It remembers which server answered there, detects load balancers, and runs
-// one dialler for each connection that is missing. RouteDials decides which targets exist.
+// Represents one address at which routes are dialled. It remembers which server answered there,
+// detects load balancers, and runs one dialler for each connection that is missing. RouteDials
+// decides which targets exist.
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
@@ -21,10 +22,15 @@ import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 const dialTimeoutMillis = 1000;
 /** A load balancer is dialled until this many consecutive connections have found no new server. */
 const balancerProbes = 12;
-/** The same for an address that is not the answering server's own: it may be a load balancer, or just NAT. */
+/**
+ * The same for an address that is not the answering server's own: it may be a load balancer, or
+ * just NAT.
+ */
 const indirectProbes = 3;
 const probeIntervalMillis = 10;
-/** The server that dialled the first connection gets this long to dial the rest of the pool itself. */
+/**
+ * The server that dialled the first connection gets this long to dial the rest of the pool itself.
+ */
 const peerHeadStartMillis = 250;
 
 /** Why a connection was dialled. */
@@ -54,7 +60,10 @@ export interface MeshView {
   /** Whether both servers have accepted a route between them. */
   isConfirmed(serverId: string): boolean;
   readonly routedIds: readonly string[];
-  /** True if a routed server reports a route to this server, or to any if `serverId` is null, and there is none here. */
+  /**
+   * True if a routed server reports a route to this server, or to any if `serverId` is null, and
+   * there is none here.
+   */
   isMissing(serverId: string | null): boolean;
 }
 
@@ -90,7 +99,9 @@ export class RouteTarget implements Disposable {
   readonly #diallers: Map<string, Dialler> = new Map();
   /** Accounts whose connection is open and has not completed the handshake. */
   readonly #joining: Set<string> = new Set();
-  /** Accounts whose connection was closed since the last update. They are redialled with back-off. */
+  /**
+   * Accounts whose connection was closed since the last update. They are redialled with back-off.
+   */
   readonly #closed: Set<string> = new Set();
   readonly #seenIds: Set<string> = new Set();
   #isIndirect = false;
@@ -143,7 +154,8 @@ export class RouteTarget implements Disposable {
   /** Another server has announced that this server is at the address. */
   announced(serverId: string, serverName: string): void {
     if (!this.isBalanced && this.#deps.mesh().needsOf(this.serverId) !== null) {
-      // Either the routed server has gone without a trace, or the address is shared. Dialling it shows which.
+      // Either the routed server has gone without a trace, or the address is shared. Dialling it
+      // shows which.
       this.#isIndirect = true;
       this.#redundantDials = 0;
       return;
@@ -162,7 +174,10 @@ export class RouteTarget implements Disposable {
     this.#redundantDials += 1;
   }
 
-  /** Another server answered. `isIndirect` is true if it listens on a different address than the one dialled. */
+  /**
+   * Another server answered. `isIndirect` is true if it listens on a different address than the one
+   * dialled.
+   */
   reached({ serverId, serverName }: LinkInfo, isIndirect: boolean): void {
     const mesh = this.#deps.mesh();
     const isOther = serverId !== this.serverId && serverName !== this.serverName;
@@ -253,8 +268,8 @@ export class RouteTarget implements Disposable {
     }
     if (!this.isBalanced) {
       const needs = mesh.needsOf(this.serverId) ?? { accounts: [""], isDialledHere: true };
-      // JetStream's bootstrap waits for an answer at every configured address, even if the server announced there has dialled
-      // all routes itself.
+      // JetStream's bootstrap waits for an answer at every configured address, even if the server
+      // announced there has dialled all routes itself.
       const needsProbe = this.isExploring || (this.isConfigured && !this.hasAnswered);
       return needsProbe && needs.accounts.length === 0
         ? { accounts: [""], isDialledHere: true }

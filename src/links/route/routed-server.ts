@@ -1,5 +1,5 @@
-// Represents another server of the cluster and the routes to it: the shared pool, by index, and one dedicated route for each
-// account that has its own.
+// Represents another server of the cluster and the routes to it: the shared pool, by index, and one
+// dedicated route for each account that has its own.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";

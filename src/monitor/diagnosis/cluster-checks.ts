@@ -59,7 +59,10 @@ export function partition(one: string, other: string): Finding {
   };
 }
 
-/** A list of routes may name servers that do not exist, which matters only while a server is missing. */
+/**
+ * A list of routes may name servers that do not exist, which matters only while a server is
+ * missing.
+ */
 export function unresolvedRoute(host: string, isServerMissing: boolean): Finding {
   return {
     check: "name_lookup",

@@ -1,10 +1,13 @@
-// Lists the other servers of the cluster, including those that are down. It combines the members of the meta group with the servers
-// that this server has, or recently had, a route to.
+// Lists the other servers of the cluster, including those that are down. It combines the members of
+// the meta group with the servers that this server has, or recently had, a route to.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
 
-/** A server outside the meta group cannot be removed by an operator, so it is forgotten after being down for this long. */
+/**
+ * A server outside the meta group cannot be removed by an operator, so it is forgotten after being
+ * down for this long.
+ */
 const maxDownMillis = 24 * 60 * 60 * 1000;
 const maxRememberedServers = 1000;
 
@@ -17,7 +20,10 @@ export interface RosterEntry {
   readonly lastSeenMillis: number;
   /** The time since that contact. */
   readonly silentMillis?: number;
-  /** Set for a member of the meta group that answers on its routes, but no longer takes part in replication. */
+  /**
+   * Set for a member of the meta group that answers on its routes, but no longer takes part in
+   * replication.
+   */
   readonly isJetStreamStopped?: boolean;
   /** Set for a server that is not up: whether it belongs to the meta group. */
   readonly isMember?: boolean;
@@ -27,7 +33,10 @@ interface RoutedServer {
   readonly serverId: string;
   readonly listener: string;
   lastSeenMillis: number;
-  /** Whether this run of the server has ever been in the meta group. It may keep running after its removal. */
+  /**
+   * Whether this run of the server has ever been in the meta group. It may keep running after its
+   * removal.
+   */
   readonly wasMember: boolean;
   readonly isRefusedCopy: boolean;
 }
@@ -42,7 +51,10 @@ export class ClusterRoster {
   readonly #clock: Pick<Clock, "wallMillis">;
   /** By server name. */
   readonly #routed: Map<string, RoutedServer> = new Map();
-  /** The count of route changes at which all known servers were connected and had joined the meta group, if there is one. */
+  /**
+   * The count of route changes at which all known servers were connected and had joined the meta
+   * group, if there is one.
+   */
   #completeAt: number | null = null;
 
   constructor(view: ServerView, clock: Pick<Clock, "wallMillis">) {
@@ -50,7 +62,10 @@ export class ClusterRoster {
     this.#clock = clock;
   }
 
-  /** Call this regularly: a server outside the meta group is remembered only if a call has seen its route. */
+  /**
+   * Call this regularly: a server outside the meta group is remembered only if a call has seen its
+   * route.
+   */
   observe(): void {
     const now = this.#clock.wallMillis();
     if (this.#completeAt !== this.#view.routedServerChanges()) {
@@ -127,7 +142,8 @@ export class ClusterRoster {
     const connected = new Map(routes.map((route) => [route.connection.name, route]));
     const listeners = new Set(routes.map(({ listener = "" }) => listener));
     for (const [name, { listener, lastSeenMillis, wasMember, isRefusedCopy }] of this.#routed) {
-      // A server without a configured name has a new name after each restart, but the same listener.
+      // A server without a configured name has a new name after each restart, but the same
+      // listener.
       const isReplaced = listeners.has(listener);
       const isRemoved = wasMember && members.size > 0 && !members.has(name);
       const isExpired = now - lastSeenMillis > maxDownMillis;

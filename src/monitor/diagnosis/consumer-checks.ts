@@ -1,4 +1,5 @@
-// Checks whether a consumer makes progress. The sample must come from the leader, because followers do not know its clients.
+// Checks whether a consumer makes progress. The sample must come from the leader, because followers
+// do not know its clients.
 
 import { plural } from "../../base/plural.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
@@ -7,7 +8,10 @@ import type { BusyKey, KeyOrderStatus } from "../../jetstream/public/status.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 
-/** A busy consumer is often at max_ack_pending. Even with a very short ack_wait, it gets this time to acknowledge a message. */
+/**
+ * A busy consumer is often at max_ack_pending. Even with a very short ack_wait, it gets this time
+ * to acknowledge a message.
+ */
 const minStalledMillis = 2000;
 /** One retry is normal. A message that is delivered this often keeps failing. */
 const failingDeliveries = 3;
@@ -30,7 +34,10 @@ export interface ConsumerSample {
   readonly lastDeliveryMillis: number;
   /** The wall time of the last acknowledgement; 0 if there has been none. */
   readonly lastAckMillis: number;
-  /** The oldest unacknowledged message. Its ack wait restarts with a redelivery, a NAK or a progress acknowledgement. */
+  /**
+   * The oldest unacknowledged message. Its ack wait restarts with a redelivery, a NAK or a progress
+   * acknowledgement.
+   */
   readonly oldestPending: {
     readonly sinceMillis: number;
     readonly ackWaitMillis: number;
@@ -55,7 +62,10 @@ export function* checkConsumer(
   }
 }
 
-/** Whether the unacknowledged messages may still be processed normally. The consumer's ack_wait says how long that may take. */
+/**
+ * Whether the unacknowledged messages may still be processed normally. The consumer's ack_wait says
+ * how long that may take.
+ */
 function hasWorkInProgress(
   { oldestPending, lastAckMillis }: ConsumerSample,
   wallMillis: number,
@@ -149,7 +159,10 @@ function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {
   }
 }
 
-/** Findings can be read without a login, so they identify a key by the sequence of its message and never by its text. */
+/**
+ * Findings can be read without a login, so they identify a key by the sequence of its message and
+ * never by its text.
+ */
 function sequencesOf(keys: readonly BusyKey[]): string {
   const describe = ({ sequence, seconds, backlogged }: BusyKey): string =>
     `sequence ${sequence} (${goDuration(seconds * nanosPerSecond)}, ${backlogged} held back)`;

@@ -13,7 +13,10 @@ export interface Diagnostic {
   readonly advice: string;
 }
 
-/** The names of the checks of a running server. They are label values in /metrics, so they must not change. */
+/**
+ * The names of the checks of a running server. They are label values in /metrics, so they must not
+ * change.
+ */
 export const checkNames = [
   "server_down",
   "server_unchecked",
@@ -84,7 +87,10 @@ export const nearLimit = 0.9;
 /** From the most to the least severe. */
 export const severities: readonly Diagnostic["severity"][] = ["error", "warning", "note"];
 
-/** Reads the `findings` of a response. A check that only a later release knows is classified as "health". */
+/**
+ * Reads the `findings` of a response. A check that only a later release knows is classified as
+ * "health".
+ */
 export function readFindings(response: Fields): readonly Finding[] {
   return Array.from(objectsIn(response, "findings"), (fields) => {
     const [check, severity] = [fields.string("check", ""), fields.string("severity", "")];

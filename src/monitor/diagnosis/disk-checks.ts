@@ -8,7 +8,10 @@ import type { Finding } from "./diagnostic.ts";
 
 const almostFullPercent = 95;
 const fullBytes = 1024 * 1024;
-/** With less free space than this, the volume is taken to be the reason why JetStream has stopped writing. */
+/**
+ * With less free space than this, the volume is taken to be the reason why JetStream has stopped
+ * writing.
+ */
 const stoppingBytes = 64 * 1024 * 1024;
 
 /** Less set-aside data than this takes no space worth an alert. */

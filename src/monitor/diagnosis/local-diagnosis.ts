@@ -1,5 +1,5 @@
-// Runs all checks on the state of this server. The dashboard and the doctor command merge the results of all servers, and /metrics
-// counts them.
+// Runs all checks on the state of this server. The dashboard and the doctor command merge the
+// results of all servers, and /metrics counts them.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
@@ -63,8 +63,8 @@ import {
 import { checkDeletions, checkTier, checkTierKey, checkTierSettings } from "./tier-checks.ts";
 
 /**
- * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks this many entries, or stores
- * them `laggingMillis` later than its distance explains.
+ * Under load, a healthy follower is always a few entries behind. It counts as lagging if it lacks
+ * this many entries, or stores them `laggingMillis` later than its distance explains.
  */
 const laggingEntries = 1000;
 const laggingMillis = 1000;
@@ -96,7 +96,8 @@ export class LocalDiagnosis {
 
   *run(onFinding: (finding: Finding) => void): Gradual<void> {
     const health = yield* gradualHealthz(this.#view, { ...plainHealthz, hasDetails: true });
-    // A server that reaches fewer servers than another does cannot tell whether a stream has a leader.
+    // A server that reaches fewer servers than another does cannot tell whether a stream has a
+    // leader.
     const isCutOff = (this.#fitness?.unreached ?? 0) > 0;
     yield* forEachInBatches(this.#findings(health.body), scanBatchSize, (finding) => {
       if (finding !== null && !(isCutOff && finding.check === "stream_no_quorum")) {
@@ -312,7 +313,8 @@ export class LocalDiagnosis {
 
   #tierFindings(named: StreamName, { access: { tiering, config } }: ApiStream): Iterable<Finding> {
     const delay = this.#view.options().jetStream.tieredStorage?.maxUploadDelayMillis ?? 0;
-    // A mirror's messages have their origin's times, so their age does not show how long they have waited.
+    // A mirror's messages have their origin's times, so their age does not show how long they have
+    // waited.
     const maxDelay = config.mirror === null ? delay : Number.POSITIVE_INFINITY;
     return tiering ? checkTier(named, tiering.status, maxDelay) : [];
   }
@@ -343,7 +345,10 @@ function located(finding: Finding, where: string): Finding {
   return { ...finding, subject: finding.subject + where };
 }
 
-/** Covers every stream of the cluster, because a stream whose replicas are all down has no server to report it. */
+/**
+ * Covers every stream of the cluster, because a stream whose replicas are all down has no server to
+ * report it.
+ */
 function* quorumFindings(
   status: ClusterStatus,
   down: readonly RosterEntry[],

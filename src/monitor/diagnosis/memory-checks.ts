@@ -21,7 +21,9 @@ export function* checkMemory(status: MemoryStatus): Iterable<Finding> {
   }
 }
 
-/** Describes the memory of a server from the text of its metrics. Older releases have none for it. */
+/**
+ * Describes the memory of a server from the text of its metrics. Older releases have none for it.
+ */
 export function* memoryNote(metrics: string): Iterable<Diagnostic> {
   const uses: { use: string; bytes: number }[] = [];
   let limitBytes = 0;

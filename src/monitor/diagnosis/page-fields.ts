@@ -1,4 +1,5 @@
-// Reads nested objects, arrays and times from monitoring responses. Missing objects and arrays are treated as empty.
+// Reads nested objects, arrays and times from monitoring responses. Missing objects and arrays are
+// treated as empty.
 
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { parseGoTime } from "../../formats/go-time.ts";

@@ -1,5 +1,5 @@
-// Reports the limits and permissions that have rejected clients within the last minute, and accounts that are about to run out of
-// storage.
+// Reports the limits and permissions that have rejected clients within the last minute, and
+// accounts that are about to run out of storage.
 
 import { plural } from "../../base/plural.ts";
 import type { RejectionCause, RejectionSeries } from "../../base/recent-rejections.ts";
@@ -11,10 +11,16 @@ import {
 } from "../../jetstream/public/status.ts";
 import { type CheckName, type Finding, nearLimit } from "./diagnostic.ts";
 
-/** A mistyped password is not a problem of the server. A misconfigured client retries, and soon reaches this count. */
+/**
+ * A mistyped password is not a problem of the server. A misconfigured client retries, and soon
+ * reaches this count.
+ */
 const minDenials = 5;
 
-/** An exhausted resource is an error, because it affects correct clients. A client that exceeds its own limits is a warning. */
+/**
+ * An exhausted resource is an error, because it affects correct clients. A client that exceeds its
+ * own limits is a warning.
+ */
 type Rule = readonly [
   check: CheckName,
   severity: Finding["severity"],
@@ -216,7 +222,10 @@ function* findingOf(
   }
 }
 
-/** If every stream has `max_bytes` and none is tiered, the streams are known to fit, and the account may be full without rejecting anything. */
+/**
+ * If every stream has `max_bytes` and none is tiered, the streams are known to fit, and the account
+ * may be full without rejecting anything.
+ */
 export function* checkAccountStorage(
   account: ApiAccount,
   catalog: StreamCatalog,

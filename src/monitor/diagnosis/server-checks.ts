@@ -1,5 +1,5 @@
-// Checks one server's health, limits and certificates. The inputs are the responses of /varz and /healthz, so the checks also work
-// for nats-server.
+// Checks one server's health, limits and certificates. The inputs are the responses of /varz and
+// /healthz, so the checks also work for nats-server.
 
 import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
@@ -191,7 +191,10 @@ export function* checkConnections(varz: Fields): Iterable<Finding> {
   }
 }
 
-/** Findings can be read without a login, so this one does not name the user or the account that is open. */
+/**
+ * Findings can be read without a login, so this one does not name the user or the account that is
+ * open.
+ */
 export function openListener(peer: string, host: string): Finding {
   return {
     check: "no_authentication",

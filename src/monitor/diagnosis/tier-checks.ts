@@ -1,4 +1,5 @@
-// Checks tiered storage: ignored settings, failing requests to the bucket, limits on remote bytes, late uploads and damaged objects.
+// Checks tiered storage: ignored settings, failing requests to the bucket, limits on remote bytes,
+// late uploads and damaged objects.
 
 import { plural } from "../../base/plural.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
@@ -16,7 +17,9 @@ import {
 import type { Finding } from "./diagnostic.ts";
 import { about, type StreamName } from "./stream-checks.ts";
 
-/** An upload is late when its oldest message has waited this much longer than `max_upload_delay`. */
+/**
+ * An upload is late when its oldest message has waited this much longer than `max_upload_delay`.
+ */
 const lateMillis = 60_000;
 const maxNamedObjects = 3;
 const bucketAdvice =

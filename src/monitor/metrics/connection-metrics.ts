@@ -47,7 +47,9 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   }
 }
 
-/** The per-connection series have the same names, so a response has either those or these totals. */
+/**
+ * The per-connection series have the same names, so a response has either those or these totals.
+ */
 function* connectionTotals(
   scrape: Scrape,
   lists: readonly Iterable<ConnectionRecord>[],
@@ -172,7 +174,10 @@ function* accountDetailMetrics(scrape: Scrape): Generator<string> {
   );
 }
 
-/** All route connections to one server form one row, so that its series stay the same when connections are replaced. */
+/**
+ * All route connections to one server form one row, so that its series stay the same when
+ * connections are replaced.
+ */
 function* routeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const routes = view.routes();

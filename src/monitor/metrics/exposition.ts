@@ -1,10 +1,14 @@
-// Formats metrics as text, in OpenMetrics 1.0 or the classic Prometheus format. It defines no metrics itself.
+// Formats metrics as text, in OpenMetrics 1.0 or the classic Prometheus format. It defines no
+// metrics itself.
 
 import type { HistogramView } from "../../base/histogram.ts";
 import { maxOf } from "../../base/lists.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
 
-/** A metric with one value per row; a null value omits the sample. Samples of a counter end in `_total`, which its name does not. */
+/**
+ * A metric with one value per row; a null value omits the sample. Samples of a counter end in
+ * `_total`, which its name does not.
+ */
 export type Column<Row> = readonly [
   help: string,
   value: (row: Row) => number | null,
@@ -41,9 +45,9 @@ export class Exposition {
   }
 
   /**
-   * Yields one metric family per column, with one sample per row, in chunks of several lines. All rows are read in one pass
-   * before the first line is written, so that the values are from about the same time. A null row is skipped; it lets a long
-   * search for rows be interrupted.
+   * Yields one metric family per column, with one sample per row, in chunks of several lines. All
+   * rows are read in one pass before the first line is written, so that the values are from about
+   * the same time. A null row is skipped; it lets a long search for rows be interrupted.
    */
   *table<Row extends object>(
     prefix: string,

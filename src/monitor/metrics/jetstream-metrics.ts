@@ -1,5 +1,5 @@
-// Produces the JetStream metrics: server totals, accounts, streams with their mirrors and sources, consumers, replicas and sync
-// times.
+// Produces the JetStream metrics: server totals, accounts, streams with their mirrors and sources,
+// consumers, replicas and sync times.
 
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import type {
@@ -369,7 +369,10 @@ function* groupMetrics(
   yield* replicaTable(scrape, "midge_raft_meta_replica_", others);
 }
 
-/** Covers only streams whose leader is this server, because only the leader knows the replicas' progress. */
+/**
+ * Covers only streams whose leader is this server, because only the leader knows the replicas'
+ * progress.
+ */
 function* replicaMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
   const replicas = below(rows, (row) =>
     row.replicas.map((replica): Replica => [replica, row.labels]),
@@ -432,7 +435,10 @@ function consumerColumns(scrape: Scrape): Columns<ConsumerRow> {
   };
 }
 
-/** Only the leader of a consumer with ordering per key reports these. Keys are not labels, because their number is unbounded. */
+/**
+ * Only the leader of a consumer with ordering per key reports these. Keys are not labels, because
+ * their number is unbounded.
+ */
 const keyOrderColumns: Columns<KeyOrderStatus> = {
   keys_in_flight: ["Keys with an unacknowledged message", (one) => one.keysInFlight],
   held_messages: ["Messages held back because their key is busy", (one) => one.backlogged],

@@ -1,5 +1,5 @@
-// Keeps the state of one /metrics response while it is generated: the requested options, the server view, and the number of rows
-// omitted because of the limit.
+// Keeps the state of one /metrics response while it is generated: the requested options, the server
+// view, and the number of rows omitted because of the limit.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Query } from "../query.ts";
@@ -11,7 +11,10 @@ const defaultLimit = 1000;
 const prefixPattern = /^[A-Za-z_:][\w:]*$/;
 
 export interface MetricsOptions {
-  /** Replaces the `gnatsd` and `jetstream` prefixes, like the Prometheus NATS exporter's flag; "" keeps them. */
+  /**
+   * Replaces the `gnatsd` and `jetstream` prefixes, like the Prometheus NATS exporter's flag; ""
+   * keeps them.
+   */
   readonly prefix: string;
   /** Maximum number of rows of each kind. */
   readonly limit: number;
@@ -56,7 +59,8 @@ export class Scrape {
     this.exposition = exposition;
     this.core = options.prefix || "gnatsd";
     this.jetStream = options.prefix || "jetstream";
-    // Use the name: the server id changes on every start, which would begin a new series for every metric.
+    // Use the name: the server id changes on every start, which would begin a new series for every
+    // metric.
     this.serverLabel = labelled({ server_id: view.identity().name });
   }
 

@@ -1,4 +1,5 @@
-// Produces the server-wide metrics. Most are the numbers of /varz and /subsz, named as the Prometheus NATS exporter names them.
+// Produces the server-wide metrics. Most are the numbers of /varz and /subsz, named as the
+// Prometheus NATS exporter names them.
 
 import { bigNanosPerMilli, millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
@@ -137,7 +138,10 @@ function* throttlingMetrics(scrape: Scrape): Generator<string> {
   );
 }
 
-/** The default pagination of an endpoint, which the exporter reports like any other number in the response. */
+/**
+ * The default pagination of an endpoint, which the exporter reports like any other number in the
+ * response.
+ */
 export function* windowMetrics(scrape: Scrape, prefix: string): Generator<string> {
   for (const [key, value] of Object.entries(windowOf(0, 0))) {
     yield scrape.single(`${prefix}_${key}`, `Default ${key} of the endpoint's list`, value);
@@ -169,7 +173,10 @@ function* processMetrics(scrape: Scrape): Generator<string> {
   );
 }
 
-/** Exports an endpoint's numbers, and the strings in `labelKeys` as labels, each named after its JSON path. */
+/**
+ * Exports an endpoint's numbers, and the strings in `labelKeys` as labels, each named after its
+ * JSON path.
+ */
 function* pageMetrics(scrape: Scrape, prefix: string, page: unknown): Generator<string> {
   const numbers: string[] = [];
   for (const [name, value] of flattened(prefix, page)) {
@@ -207,7 +214,10 @@ function millis(nanos: bigint): number {
   return Number(nanos / bigNanosPerMilli);
 }
 
-/** Produces the metrics that the alert rules use: the number of findings of each check, and which servers of the cluster are up. */
+/**
+ * Produces the metrics that the alert rules use: the number of findings of each check, and which
+ * servers of the cluster are up.
+ */
 export function* diagnosisMetrics(
   { exposition, serverLabel }: Scrape,
   diagnosis: LocalDiagnosis,

@@ -1,4 +1,5 @@
-// Renders /accountz: the list of accounts, or the details of one account with its exports, imports and mappings.
+// Renders /accountz: the list of accounts, or the details of one account with its exports, imports
+// and mappings.
 
 import type { ServiceExport, StreamExport } from "../../accounts/exports.ts";
 import type { ImportsAndExports, ServiceImport, StreamImport } from "../../accounts/imports.ts";
@@ -29,8 +30,8 @@ const responseTypes = { single: "Singleton", stream: "Streamed", chunked: "Chunk
 const thresholdMillis = 120_000;
 
 /**
- * Midge serves the JetStream API inside each account and needs no import. Tools expect the one that nats-server has, so it is
- * shown for all accounts whenever JetStream is enabled.
+ * Midge serves the JetStream API inside each account and needs no import. Tools expect the one that
+ * nats-server has, so it is shown for all accounts whenever JetStream is enabled.
  */
 const jetStreamApi = "$JS.API.>";
 const jetStreamExport: SystemExport = {
@@ -170,7 +171,10 @@ function mappingsBody(mappings: readonly MappingOptions[]): Record<string, reado
   return body;
 }
 
-/** Lists destinations by ascending weight, with cumulative weights. Any remainder up to 100 maps to the original subject. */
+/**
+ * Lists destinations by ascending weight, with cumulative weights. Any remainder up to 100 maps to
+ * the original subject.
+ */
 function choicesBody(
   source: string,
   members: readonly MappingDestination[],
@@ -191,7 +195,10 @@ function choicesBody(
     });
 }
 
-/** Adds the implicit system imports and exports to an account's configured ones, for display in /accountz. */
+/**
+ * Adds the implicit system imports and exports to an account's configured ones, for display in
+ * /accountz.
+ */
 function withSystemExports(
   importsAndExports: ImportsAndExports,
   system: string,

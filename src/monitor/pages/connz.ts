@@ -88,7 +88,10 @@ export function orderOf(sort: string, nowNanos: bigint): ConnectionOrder {
   return ordersAt(nowNanos).get(sort) ?? rising((one) => one.id);
 }
 
-/** Visits the connections that pass the filters. Yields regularly, because there may be too many to scan in one turn. */
+/**
+ * Visits the connections that pass the filters. Yields regularly, because there may be too many to
+ * scan in one turn.
+ */
 export function eachConnection(
   view: ServerView,
   options: ConnzOptions,

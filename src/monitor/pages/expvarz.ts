@@ -1,4 +1,5 @@
-// Renders /debug/vars in the format of Go's expvar. Only the memory fields that are meaningful for Midge are included.
+// Renders /debug/vars in the format of Go's expvar. Only the memory fields that are meaningful for
+// Midge are included.
 
 import { goJson } from "../../formats/go-json.ts";
 import type { ServerView } from "../server-view.ts";

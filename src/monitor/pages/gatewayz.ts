@@ -1,4 +1,5 @@
-// Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's interest there.
+// Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's
+// interest there.
 
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../formats/go-time.ts";
@@ -6,7 +7,8 @@ import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.
 import { connectionStats, type SubscriptionListing, security, subscriptionBody } from "./connz.ts";
 
 /**
- * Gateways are always in interest-only mode. Tools expect this mode's name, and the threshold at which it used to be switched on.
+ * Gateways are always in interest-only mode. Tools expect this mode's name, and the threshold at
+ * which it used to be switched on.
  */
 const interestMode = { interest_mode: "Interest-Only", interest_only_threshold: 1000 };
 

@@ -1,4 +1,5 @@
-// Renders /healthz: whether the server accepts clients, and whether its streams and consumers are available and writable.
+// Renders /healthz: whether the server accepts clients, and whether its streams and consumers are
+// available and writable.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
@@ -48,7 +49,10 @@ export interface HealthBody {
   readonly status: string;
   readonly error?: string;
   readonly errors?: readonly object[];
-  /** Data loss that no replica can repair. It does not make the server unhealthy, because a restart would not help. */
+  /**
+   * Data loss that no replica can repair. It does not make the server unhealthy, because a restart
+   * would not help.
+   */
   readonly warnings?: readonly object[];
 }
 
@@ -92,8 +96,8 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
 }
 
 /**
- * Missing routes and gateways count only with `details`. A probe of plain /healthz would otherwise take both ends of one
- * broken link out of service.
+ * Missing routes and gateways count only with `details`. A probe of plain /healthz would otherwise
+ * take both ends of one broken link out of service.
  */
 export function* gradualHealthz(view: ServerView, options: HealthzOptions): Gradual<Health> {
   const health = yield* localHealth(view, options);
@@ -109,7 +113,10 @@ export function* gradualHealthz(view: ServerView, options: HealthzOptions): Grad
   };
 }
 
-/** Only the complete check fails. The narrower ones serve as liveness and readiness probes, and other logins still work. */
+/**
+ * Only the complete check fails. The narrower ones serve as liveness and readiness probes, and
+ * other logins still work.
+ */
 function issuersWithoutKeys(view: ServerView, options: HealthzOptions): Problem[] {
   const { isServerOnly, isEnabledOnly, isMetaOnly, account } = options;
   const isComplete = !(isServerOnly || isEnabledOnly || isMetaOnly) && account === "";
@@ -196,7 +203,8 @@ function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Healt
   const jetStream = view.jetStream();
   if (jetStream === null) {
     const { withdrawal } = view.peerIdentities();
-    // A liveness probe would restart a refused copy until it finds the original down, and takes its place.
+    // A liveness probe would restart a refused copy until it finds the original down, and takes its
+    // place.
     if (withdrawal !== null && options.isEnabledOnly) {
       return well;
     }
@@ -227,7 +235,10 @@ function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Healt
   return { code, body: warnings.length === 0 ? body : { ...body, warnings } };
 }
 
-/** A replica that is waiting for lost messages is unhealthy: taking another server down now could take their last copy. */
+/**
+ * A replica that is waiting for lost messages is unhealthy: taking another server down now could
+ * take their last copy.
+ */
 function addLoss(account: string, { access }: ApiStream, { errors, warnings }: Problems): void {
   const { integrity } = access.store;
   if (integrity?.lost.size) {
@@ -247,8 +258,9 @@ function addLoss(account: string, { access }: ApiStream, { errors, warnings }: P
 }
 
 /**
- * A server that cannot decrypt a stream's remote messages is unhealthy, which stops a key rotation before it reaches the other
- * servers. Trouble in the bucket is only a warning, because it would take all servers out of service at once.
+ * A server that cannot decrypt a stream's remote messages is unhealthy, which stops a key rotation
+ * before it reaches the other servers. Trouble in the bucket is only a warning, because it would
+ * take all servers out of service at once.
  */
 function addUnreadable(account: string, { access }: ApiStream, problems: Problems): void {
   const { tier } = access.store;

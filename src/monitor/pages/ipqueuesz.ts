@@ -1,4 +1,5 @@
-// Provides empty responses for endpoints of features that Midge does not have, because tools poll them anyway.
+// Provides empty responses for endpoints of features that Midge does not have, because tools poll
+// them anyway.
 
 /** Midge has no internal queues between modules. */
 export function ipqueuesz(): object {

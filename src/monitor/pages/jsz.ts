@@ -1,4 +1,5 @@
-// Renders the JetStream endpoints: /jsz, with totals and the details of accounts, streams and consumers, and /raftz.
+// Renders the JetStream endpoints: /jsz, with totals and the details of accounts, streams and
+// consumers, and /raftz.
 
 import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import { sorted } from "../../base/gradual-sort.ts";
@@ -319,8 +320,9 @@ function streamBody(
 }
 
 /**
- * Selects the consumers that /jsz and /metrics report on this server. Dashboards sum these values over all servers, so a follower
- * reports what it does in nats-server: no pending count, and nothing about a consumer that is configured with one replica.
+ * Selects the consumers that /jsz and /metrics report on this server. Dashboards sum these values
+ * over all servers, so a follower reports what it does in nats-server: no pending count, and
+ * nothing about a consumer that is configured with one replica.
  */
 export function* reportedConsumers(stream: ApiStream): Generator<ApiConsumer> {
   for (const consumer of stream.consumers()) {
@@ -337,8 +339,8 @@ export function reportedConsumerCount(stream: ApiStream): number {
 }
 
 /**
- * Adjusts JetStream's stats for the monitoring endpoints, which show the store directory as configured, not as an absolute path.
- * Returns null if JetStream is disabled.
+ * Adjusts JetStream's stats for the monitoring endpoints, which show the store directory as
+ * configured, not as an absolute path. Returns null if JetStream is disabled.
  */
 export function reportedJetStreamStats(view: ServerView): JetStreamStats | null {
   const stats = view.jetStreamStats();
@@ -365,8 +367,8 @@ function shortest(relativePath: string): string {
 }
 
 /**
- * Renders /raftz: the Raft groups that this server is a member of. Keyed by account, then by group name. "" selects the system
- * account, or all groups. Returns null on a standalone server.
+ * Renders /raftz: the Raft groups that this server is a member of. Keyed by account, then by group
+ * name. "" selects the system account, or all groups. Returns null on a standalone server.
  */
 export function raftz(view: ServerView, account: string, group: string): object | null {
   const cluster = view.jetStream()?.context.cluster ?? null;

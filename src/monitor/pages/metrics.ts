@@ -1,4 +1,5 @@
-// Renders /metrics for Prometheus-compatible collectors. The response is generated while it is being sent.
+// Renders /metrics for Prometheus-compatible collectors. The response is generated while it is
+// being sent.
 
 import type { HistogramView } from "../../base/histogram.ts";
 import type { MqttAccountStatus } from "../../mqtt/mqtt-broker.ts";

@@ -23,7 +23,10 @@ const style =
   "body{font-family:system-ui,sans-serif;margin:2rem}a{display:block;margin:.4rem;color:#223}" +
   "code{color:#999;font-size:12px}";
 
-/** Links are relative so that they work behind a proxy. A browser resolves them against the parent of `basePath`. */
+/**
+ * Links are relative so that they work behind a proxy. A browser resolves them against the parent
+ * of `basePath`.
+ */
 export function relativeRootPath(basePath: string): string {
   const directory = basePath.slice(basePath.lastIndexOf("/") + 1);
   return directory === "" ? "." : `./${directory}`;

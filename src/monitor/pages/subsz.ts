@@ -60,7 +60,9 @@ interface Found {
   readonly list: readonly InterestStats[];
 }
 
-/** Without a test subject, collects only as many as the page needs, because there may be millions. */
+/**
+ * Without a test subject, collects only as many as the page needs, because there may be millions.
+ */
 function* subscriptionsFound(
   view: ServerView,
   accounts: readonly string[],
@@ -86,7 +88,10 @@ function* subscriptionsFound(
   return { total, list };
 }
 
-/** Only the subscription count is available per account; the other statistics are kept for the whole graph. */
+/**
+ * Only the subscription count is available per account; the other statistics are kept for the whole
+ * graph.
+ */
 function statsOf(view: ServerView, accounts: readonly string[]): InterestStatistics {
   const counts = accounts.map((name) => view.accountTraffic(name)?.subscriptions ?? 0);
   return { ...noStats, subscriptions: counts.reduce((sum, count) => sum + count, 0) };

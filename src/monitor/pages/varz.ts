@@ -1,4 +1,5 @@
-// Renders /varz: general server information. Features that Midge does not implement are shown as disabled.
+// Renders /varz: general server information. Features that Midge does not implement are shown as
+// disabled.
 
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis, loginTimeoutMillis } from "../../config/options/auth-timeout.ts";

@@ -1,5 +1,6 @@
-// Keeps the QoS 1 and 2 messages of one session until the client has acknowledged them. Deliveries are numbered consecutively, and
-// the packet identifier follows from the number, so every server that resumes the session uses the same one.
+// Keeps the QoS 1 and 2 messages of one session until the client has acknowledged them. Deliveries
+// are numbered consecutively, and the packet identifier follows from the number, so every server
+// that resumes the session uses the same one.
 
 import { type Message, messageBytes } from "./message.ts";
 import type { Terms } from "./subscription.ts";
@@ -15,7 +16,10 @@ const shortConnectedShare = 1 / 64;
 /** Estimates of the memory that a delivery and a message use besides their contents. */
 const deliveryOverheadBytes = 96;
 const messageOverheadBytes = 160;
-/** The array is compacted when this many finished deliveries are at its front, and they are at least half of it. */
+/**
+ * The array is compacted when this many finished deliveries are at its front, and they are at least
+ * half of it.
+ */
 const compactionThreshold = 64;
 
 export const packetIdCount = 0xffff;
@@ -105,7 +109,10 @@ export class DeliveryQueue {
     return this.#items[number - this.#base] ?? null;
   }
 
-  /** Appends a delivery whatever the limits. Null takes up the number of a finished one, when a queue is restored. */
+  /**
+   * Appends a delivery whatever the limits. Null takes up the number of a finished one, when a
+   * queue is restored.
+   */
   add(delivery: Delivery | null): void {
     this.#items.push(delivery);
     if (delivery !== null) {
@@ -142,8 +149,9 @@ export class DeliveryQueue {
   }
 
   /**
-   * Returns the deliveries that another member of their shared group may get when this session ends. That excludes those with QoS 2
-   * before the number `unsent`, which the client may have received.
+   * Returns the deliveries that another member of their shared group may get when this session
+   * ends. That excludes those with QoS 2 before the number `unsent`, which the client may have
+   * received.
    */
   transferable(unsent: number): readonly Delivery[] {
     return this.list().filter(

@@ -1,5 +1,6 @@
-// Translates between the properties of a version 5 message and NATS headers. A user property becomes a header of the same name
-// if a header can carry it unchanged, and otherwise travels in base64.
+// Translates between the properties of a version 5 message and NATS headers. A user property
+// becomes a header of the same name if a header can carry it unchanged, and otherwise travels in
+// base64.
 
 import { textOfBytes, utf8Bytes, utf8Length } from "../../base/text.ts";
 import type { Publication } from "../packet/client-packets.ts";
@@ -93,8 +94,8 @@ function line(name: string, value: string): string {
 }
 
 /**
- * Encodes a message's properties for a version 5 subscriber. Headers that a packet cannot carry are left out. `correlation` is
- * used if the message has no correlation data.
+ * Encodes a message's properties for a version 5 subscriber. Headers that a packet cannot carry are
+ * left out. `correlation` is used if the message has no correlation data.
  */
 export function encodedPropertiesOf(
   message: Message,

@@ -1,5 +1,6 @@
-// Defines an application message, and its form as a NATS message. The QoS, the retain flag and the expiry travel in headers; the
-// other properties of version 5 are kept as header lines, which message-properties.ts translates.
+// Defines an application message, and its form as a NATS message. The QoS, the retain flag and the
+// expiry travel in headers; the other properties of version 5 are kept as header lines, which
+// message-properties.ts translates.
 
 import { utf8Length } from "../../base/text.ts";
 import { mqttAckPrefix } from "../../subjects/reserved.ts";
@@ -19,7 +20,9 @@ export interface Message {
   readonly expiresAtMillis: number;
 }
 
-/** A message as it was read from NATS. Its payload is a view that the receiver must copy to keep. */
+/**
+ * A message as it was read from NATS. Its payload is a view that the receiver must copy to keep.
+ */
 export interface ArrivedMessage extends Message {
   /** The session log in which the publisher's server stores the message, or "". */
   readonly log: string;
@@ -30,12 +33,18 @@ export const header = {
   retain: "Nmqtt-Retain",
   expiry: "Nmqtt-Expiry",
   log: "Nmqtt-Log",
-  /** The response topic as a subject, if the reply subject is taken by the acknowledgement of a stream. */
+  /**
+   * The response topic as a subject, if the reply subject is taken by the acknowledgement of a
+   * stream.
+   */
   reply: "Nmqtt-Reply",
   messageId: "Nats-Msg-Id",
 } as const;
 
-/** The prefix of the reply subjects and message ids that the server adds for a capturing stream. MQTT clients see neither. */
+/**
+ * The prefix of the reply subjects and message ids that the server adds for a capturing stream.
+ * MQTT clients see neither.
+ */
 export const ackInboxPrefix: string = mqttAckPrefix;
 /** Ends such a reply subject if the message is repeated for the stream. */
 export const repeatSuffix = ".again";

@@ -1,5 +1,5 @@
-// Reads the messages that the fabric hands to MQTT subscriptions. All subscribers of one message share the work of reading it and
-// the copy that their queues keep.
+// Reads the messages that the fabric hands to MQTT subscriptions. All subscribers of one message
+// share the work of reading it and the copy that their queues keep.
 
 import { textOfBytes } from "../../base/text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -15,7 +15,10 @@ import {
   repeatSuffix,
 } from "./message.ts";
 
-/** Whether the row is a consumer's delivery of a stored message, or a repetition for a stream. Neither counts as a new message. */
+/**
+ * Whether the row is a consumer's delivery of a stored message, or a repetition for a stream.
+ * Neither counts as a new message.
+ */
 export function isCopy(row: PassingMessage): boolean {
   const reply = row.hasReply ? row.reply : "";
   return (

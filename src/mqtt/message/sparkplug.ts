@@ -1,5 +1,5 @@
-// Implements what Sparkplug B asks of an "aware" server: it retains birth messages as certificates, and sets the timestamp of an
-// NDEATH message to the time at which it is published.
+// Implements what Sparkplug B asks of an "aware" server: it retains birth messages as certificates,
+// and sets the timestamp of an NDEATH message to the time at which it is published.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Message } from "./message.ts";
@@ -25,7 +25,10 @@ export function certificateOf(message: Message): Message | null {
     : null;
 }
 
-/** Returns an NDEATH message with a new timestamp. Other messages, and payloads that are empty or not Protocol Buffers, stay as they are. */
+/**
+ * Returns an NDEATH message with a new timestamp. Other messages, and payloads that are empty or
+ * not Protocol Buffers, stay as they are.
+ */
 export function withDeathTime(message: Message, nowMillis: number): Message {
   const { payload } = message;
   if (payload.length === 0 || !isOfType(message.subject, "NDEATH")) {

@@ -1,4 +1,5 @@
-// Defines an MQTT subscription, and how several that match one message are combined into one delivery.
+// Defines an MQTT subscription, and how several that match one message are combined into one
+// delivery.
 
 import { subscriptionOption } from "../packet/client-packets.ts";
 import { lowerQos, type Qos, qosIn } from "../packet/codes.ts";
@@ -28,7 +29,10 @@ export function isNoLocal({ options }: Subscription): boolean {
   return (options & subscriptionOption.noLocal) !== 0;
 }
 
-/** Returns the terms of one subscription, combined with those of the client's `other` matching subscriptions. */
+/**
+ * Returns the terms of one subscription, combined with those of the client's `other` matching
+ * subscriptions.
+ */
 export function termsOf(
   message: Message,
   { options, id, queue }: Subscription,

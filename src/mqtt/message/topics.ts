@@ -1,9 +1,12 @@
-// Maps MQTT topics and filters to NATS subjects and back. The mapping is that of nats-server, plus escapes for spaces and for
-// levels that would be NATS wildcards.
+// Maps MQTT topics and filters to NATS subjects and back. The mapping is that of nats-server, plus
+// escapes for spaces and for levels that would be NATS wildcards.
 
 import { isValidString } from "../packet/packet-reader.ts";
 
-/** The prefix of the subjects that the MQTT service itself uses. MQTT clients can neither publish nor subscribe there. */
+/**
+ * The prefix of the subjects that the MQTT service itself uses. MQTT clients can neither publish
+ * nor subscribe there.
+ */
 export const internalPrefix = "$MQTT.";
 /** The most levels that a filter may have. */
 export const maxFilterLevels = 256;
@@ -27,7 +30,10 @@ const escapes: Readonly<Record<string, string>> = {
 const capacity = 4096;
 const longestKey = 256;
 
-/** Remembers the results of a function of a topic or subject, because a device sends the same few again and again. */
+/**
+ * Remembers the results of a function of a topic or subject, because a device sends the same few
+ * again and again.
+ */
 export class RecentResults<Result extends object | string | null> {
   readonly #compute: (key: string) => Result;
   readonly #results: Map<string, Result> = new Map();
@@ -140,12 +146,17 @@ const wildcardTokens: ReadonlyMap<string, string> = new Map([
   ["#", ">"],
 ]);
 
-/** Returns the NATS patterns of a filter's subject. There are two for `a/#`, which also matches `a`. */
+/**
+ * Returns the NATS patterns of a filter's subject. There are two for `a/#`, which also matches `a`.
+ */
 export function patternsOf(subject: string): readonly string[] {
   return subject.endsWith(".>") ? [subject, subject.slice(0, -2)] : [subject];
 }
 
-/** Whether a subject that matches the pattern is withheld, because a leading wildcard does not match a topic that begins with $. */
+/**
+ * Whether a subject that matches the pattern is withheld, because a leading wildcard does not match
+ * a topic that begins with $.
+ */
 export function isHiddenFrom(pattern: string, subject: string): boolean {
   return subject[0] === "$" && pattern[0] !== "$";
 }

@@ -1,4 +1,5 @@
-// Decodes and validates the packets that a client sends. Each function reads one whole packet, or throws PacketError.
+// Decodes and validates the packets that a client sends. Each function reads one whole packet, or
+// throws PacketError.
 
 import {
   malformed,
@@ -89,7 +90,10 @@ const ofDisconnect = [property.sessionExpiry, property.reasonString, property.se
 const publishResults = [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
 const releaseResults = [0x00, 0x92];
 
-/** Checks that a client may send this type of packet after CONNECT. AUTH is not among them without enhanced authentication. */
+/**
+ * Checks that a client may send this type of packet after CONNECT. AUTH is not among them without
+ * enhanced authentication.
+ */
 export function checkClientType(type: number): void {
   if (type === packetType.connect) {
     throw protocolError("received a second CONNECT packet");
@@ -101,7 +105,10 @@ export function checkClientType(type: number): void {
   }
 }
 
-/** Checks the flags in the first byte of any packet but PUBLISH. In MQTT 3.1, a repeated packet has the DUP flag. */
+/**
+ * Checks the flags in the first byte of any packet but PUBLISH. In MQTT 3.1, a repeated packet has
+ * the DUP flag.
+ */
 export function checkFlags(first: number, isLegacy = false): void {
   const type = first >> 4;
   const isTwo =
@@ -123,7 +130,10 @@ export interface Protocol {
   readonly version: Version;
   /** MQTT 3.1, which is served like 3.1.1. */
   readonly isLegacy: boolean;
-  /** The client is a broker that asks, in Mosquitto's way, for retain flags and for no echo of its own messages. */
+  /**
+   * The client is a broker that asks, in Mosquitto's way, for retain flags and for no echo of its
+   * own messages.
+   */
   readonly isBridge: boolean;
 }
 
@@ -189,7 +199,10 @@ export function readConnect(reader: PacketReader, version: Version): Connect {
   };
 }
 
-/** Reads a client identifier or user name. As in nats-server, the return code for 3.1.1 shows which of them is not valid UTF-8. */
+/**
+ * Reads a client identifier or user name. As in nats-server, the return code for 3.1.1 shows which
+ * of them is not valid UTF-8.
+ */
 function readNamed(reader: PacketReader, version: Version, code: PacketError["code"]): string {
   const text = version === 5 ? reader.string() : reader.binary();
   if (!isValidString(text)) {
@@ -217,7 +230,10 @@ export function readPublish(reader: PacketReader, version: Version): Publish {
   };
 }
 
-/** Reads the rest of PUBACK, PUBREC, PUBREL or PUBCOMP after the packet identifier, and returns the reason code. */
+/**
+ * Reads the rest of PUBACK, PUBREC, PUBREL or PUBCOMP after the packet identifier, and returns the
+ * reason code.
+ */
 export function readResult(reader: PacketReader, version: Version): number {
   const code = version === 5 && reader.remaining > 0 ? reader.byte() : reasonCode.success;
   if (version === 5 && reader.remaining > 0) {

@@ -1,4 +1,5 @@
-// Defines the packet types, protocol versions and reason codes of MQTT, and the error that rejects a packet.
+// Defines the packet types, protocol versions and reason codes of MQTT, and the error that rejects
+// a packet.
 
 /** The protocol level in CONNECT: 4 is MQTT 3.1.1. */
 export type Version = 4 | 5;
@@ -52,7 +53,10 @@ export const reasonCode = {
 } as const;
 export type ReasonCode = (typeof reasonCode)[keyof typeof reasonCode];
 
-/** A packet breaks the protocol. The connection is closed with this reason code; the message is for the log. */
+/**
+ * A packet breaks the protocol. The connection is closed with this reason code; the message is for
+ * the log.
+ */
 export class PacketError extends Error {
   readonly code: ReasonCode;
 

@@ -4,7 +4,9 @@ import { utf8Length, writeText } from "../../base/text.ts";
 
 /** A larger frame gets a buffer of its own. */
 const sharedBytes = 64 * 1024;
-/** The views of frames up to this length are kept, because creating one costs more than filling it. */
+/**
+ * The views of frames up to this length are kept, because creating one costs more than filling it.
+ */
 const longestKeptView = 1024;
 const lineEnd = "\r\n";
 

@@ -1,4 +1,5 @@
-// Finds the boundaries and kinds of the packets of a rate-limited client. They are validated when their turn comes.
+// Finds the boundaries and kinds of the packets of a rate-limited client. They are validated when
+// their turn comes.
 
 import type { FrameKind, Framing } from "../../broker/rate/framing.ts";
 import { packetType, reasonCode } from "./codes.ts";

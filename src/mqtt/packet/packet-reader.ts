@@ -1,5 +1,5 @@
-// Splits a connection's input into packets and reads their fields. Every read is checked against the end of the packet and throws
-// PacketError.
+// Splits a connection's input into packets and reads their fields. Every read is checked against
+// the end of the packet and throws PacketError.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { textAt, utf8Length } from "../../base/text.ts";
@@ -26,13 +26,16 @@ export class PacketReader {
   #mayFree = false;
   /** The number of bytes that the incomplete packet lacks, or 0 if that is not known. */
   #missing = 0;
-  /** The chunk whose beginning completed a packet. It is read in place from `start` after that packet. */
+  /**
+   * The chunk whose beginning completed a packet. It is read in place from `start` after that
+   * packet.
+   */
   #later: { readonly chunk: Uint8Array; readonly start: number; readonly mayFree: boolean } | null =
     null;
 
   /**
-   * Adds input, after `next` has returned false. The chunk is kept, and only what completes an earlier packet is copied. If
-   * `mayFree` is set, its memory is freed as soon as it has been read.
+   * Adds input, after `next` has returned false. The chunk is kept, and only what completes an
+   * earlier packet is copied. If `mayFree` is set, its memory is freed as soon as it has been read.
    */
   add(chunk: Uint8Array, mayFree = false): void {
     if (this.#inputEnd === this.#packetEnd) {
@@ -79,7 +82,10 @@ export class PacketReader {
     }
   }
 
-  /** Drops the packets that have been read, so that a few bytes of the next one do not keep a large buffer. */
+  /**
+   * Drops the packets that have been read, so that a few bytes of the next one do not keep a large
+   * buffer.
+   */
   #dropRead(): false {
     const bytes = this.#bytes;
     if (this.#packetEnd > 0) {
@@ -103,7 +109,9 @@ export class PacketReader {
     return isAll ? this.#bytes : this.#bytes.subarray(this.#packetStart, end);
   }
 
-  /** Makes the next packet the one that begins this many bytes after the start of the current one. */
+  /**
+   * Makes the next packet the one that begins this many bytes after the start of the current one.
+   */
   skip(length: number): void {
     this.#packetEnd = this.#packetStart + length;
   }

@@ -4,7 +4,10 @@ import { byteCharacter, utf8Bytes, utf8Length } from "../../base/text.ts";
 import { packetType, reasonCode, type Version } from "./codes.ts";
 import { twoBytes, variableInteger } from "./properties.ts";
 
-/** The return codes of a 3.1.1 CONNACK, by reason code. Other failures have none, and the connection is just closed. */
+/**
+ * The return codes of a 3.1.1 CONNACK, by reason code. Other failures have none, and the connection
+ * is just closed.
+ */
 const returnCodes: Readonly<Record<number, number>> = {
   [reasonCode.success]: 0,
   [reasonCode.unsupportedVersion]: 1,

@@ -1,5 +1,6 @@
-// Runs an MQTT connection from its authentication on: it finds or creates the client's session, dispatches its packets, and on
-// close detaches the session. A will is stored in the session log, and published by the server whose entry ends the connection.
+// Runs an MQTT connection from its authentication on: it finds or creates the client's session,
+// dispatches its packets, and on close detaches the session. A will is stored in the session log,
+// and published by the server whose entry ends the connection.
 
 import { userKeyOf } from "../../auth/identity.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -53,7 +54,10 @@ export class AcceptedClient implements Device, ConnectedClient {
   #terms: ConnectTerms | null;
   #expirySeconds: number;
   #will: Will | null;
-  /** The session log has had a session for this connection: a persistent one, or one that only keeps the will. */
+  /**
+   * The session log has had a session for this connection: a persistent one, or one that only keeps
+   * the will.
+   */
   #isLogged = false;
   /** The kind of session that the connection had, once it remains only to publish its backlog. */
   #retiredFrom: "clean" | "stored" | null = null;
@@ -120,7 +124,9 @@ export class AcceptedClient implements Device, ConnectedClient {
     }
   }
 
-  /** The will is dropped, because it could arrive after the first messages of the new connection. */
+  /**
+   * The will is dropped, because it could arrive after the first messages of the new connection.
+   */
   onMoved(): void {
     this.#will = null;
     this.end(reasonCode.sessionTakenOver);
@@ -168,7 +174,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     return isForeign;
   }
 
-  /** Another server may have just stored a session with this client id, so the log is read to its end first. */
+  /**
+   * Another server may have just stored a session with this client id, so the log is read to its
+   * end first.
+   */
   #attachIfOwn(store: SessionStore): void {
     if (!isRestricted(this.session)) {
       this.#attach(store);
@@ -186,7 +195,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     });
   }
 
-  /** A clean session is written to the log only if it has a will, or has to end or take over a stored session. */
+  /**
+   * A clean session is written to the log only if it has a will, or has to end or take over a
+   * stored session.
+   */
   #attach(store: SessionStore): void {
     const { connection } = this.session;
     const client = this.clientId;
@@ -239,8 +251,8 @@ export class AcceptedClient implements Device, ConnectedClient {
   }
 
   /**
-   * A client may send its packets and close without waiting for CONNACK. They are read in the turn that writes CONNACK, because its
-   * socket answers that with a reset.
+   * A client may send its packets and close without waiting for CONNACK. They are read in the turn
+   * that writes CONNACK, because its socket answers that with a reset.
    */
   #acknowledge(): void {
     this.session.resume(() => {
@@ -351,14 +363,18 @@ export class AcceptedClient implements Device, ConnectedClient {
       correlation === null
         ? null
         : subjectOfTopic(packet.properties.text(property.responseTopic) ?? "");
-    // A client that responds with the properties of the request names its own topic as the response topic.
+    // A client that responds with the properties of the request names its own topic as the response
+    // topic.
     if (correlation !== null && reply !== null && reply !== outgoing?.message.subject) {
       this.receiver.sender.requests.add(reply, correlation);
     }
     return outgoing;
   }
 
-  /** A persistent session sends its QoS 2 messages again on the new connection, and they must not be published twice. */
+  /**
+   * A persistent session sends its QoS 2 messages again on the new connection, and they must not be
+   * published twice.
+   */
   #onRetiredPublish(reader: PacketReader): Outgoing | null {
     const { version, connection } = this.session;
     const packet = readPublish(reader, version);
@@ -393,7 +409,10 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#receiver?.subscriptions.leaveGroups();
   }
 
-  /** Gives up the session after a takeover. The connection still publishes the messages that a rate limit has delayed. */
+  /**
+   * Gives up the session after a takeover. The connection still publishes the messages that a rate
+   * limit has delayed.
+   */
   retire(cancelsWill: boolean): void {
     this.#will = cancelsWill ? null : this.#will;
     this.#receiver?.subscriptions.stopReceiving();

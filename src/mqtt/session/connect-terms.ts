@@ -1,4 +1,5 @@
-// Derives the terms of a connection from its CONNECT packet and the server's options, and encodes what CONNACK says about them.
+// Derives the terms of a connection from its CONNECT packet and the server's options, and encodes
+// what CONNACK says about them.
 
 import { claimOf } from "../../auth/claim.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
@@ -20,7 +21,10 @@ export const noClientLimits: ClientLimits = {
   topicAliases: 0,
 };
 
-/** The announced Maximum Packet Size leaves this much of max_payload for the headers that the server adds to a message. */
+/**
+ * The announced Maximum Packet Size leaves this much of max_payload for the headers that the server
+ * adds to a message.
+ */
 const addedHeaderBytes = 256;
 
 export interface ConnectTerms {

@@ -1,4 +1,5 @@
-// Declares what the parts of an accepted MQTT connection know about it: the terms of its CONNECT, and its session.
+// Declares what the parts of an accepted MQTT connection know about it: the terms of its CONNECT,
+// and its session.
 
 import type { Admission } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -23,9 +24,15 @@ export interface AdmittedClient extends Client {
   readonly admission: Admission;
   readonly version: Version;
   readonly protocol: Protocol;
-  /** Stops reading packets until `resume` has been called as often as this. The connection is closed if that takes too long. */
+  /**
+   * Stops reading packets until `resume` has been called as often as this. The connection is closed
+   * if that takes too long.
+   */
   wait(): void;
-  /** `first` runs directly before the next packet is read. It requires that nothing else is waited for. */
+  /**
+   * `first` runs directly before the next packet is read. It requires that nothing else is waited
+   * for.
+   */
   resume(first?: () => void): void;
   /** Closes the connection. A version 5 client is sent the code. `text` is logged. */
   end(code: ReasonCode, text?: string): void;
@@ -42,6 +49,9 @@ export interface Device {
   readonly stored: StoredSession | null;
   /** The connection is closed, or has lost its session to another one. */
   readonly hasEnded: boolean;
-  /** Sets whether the fabric may write this client's common QoS 0 messages itself. After "never", other calls have no effect. */
+  /**
+   * Sets whether the fabric may write this client's common QoS 0 messages itself. After "never",
+   * other calls have no effect.
+   */
   setFastPath(state: FastPath): void;
 }

@@ -1,4 +1,5 @@
-// Keeps the MQTT state of one account on this server: its connected clients, and its storage, which is opened on first use.
+// Keeps the MQTT state of one account on this server: its connected clients, and its storage, which
+// is opened on first use.
 
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -37,7 +38,10 @@ import type { StreamAcks } from "./stream-acks.ts";
 const verifyMillis = 1000;
 /** The most retained messages from NATS publishers that wait for the streams to be opened. */
 export const maxEarlyRetained = 1024;
-/** A client id is rejected when it has displaced its own connection this many times, each within `flapMillis`. */
+/**
+ * A client id is rejected when it has displaced its own connection this many times, each within
+ * `flapMillis`.
+ */
 export const maxQuickTakeovers = 10;
 const flapMillis = 1000;
 /** The topics below $SYS/broker/ are computed no more often than this. */
@@ -49,7 +53,9 @@ const olderPeerMillis = 5 * tickMillis;
 export interface ConnectedClient extends SessionOwner {
   readonly clientId: string;
   readonly connectedAtMillis: number;
-  /** How many connections with this client id were displaced in quick succession before this one. */
+  /**
+   * How many connections with this client id were displaced in quick succession before this one.
+   */
   takeovers: number;
   /** Null for a clean session, and until the session has been attached. */
   readonly stored: StoredSession | null;
@@ -64,7 +70,9 @@ export interface ConnectedClient extends SessionOwner {
   /** Called when the storage has been opened, or cannot be. */
   onOpened(isAvailable: boolean): void;
   onStoredChange(): void;
-  /** The client has connected to another server, and the session log does not know this connection. */
+  /**
+   * The client has connected to another server, and the session log does not know this connection.
+   */
   onMoved(): void;
   end(code: ReasonCode): void;
 }
@@ -72,7 +80,10 @@ export interface ConnectedClient extends SessionOwner {
 /** A new connection waits no longer than this for the one that it replaces. */
 const maxTakeoverDelayMillis = 100;
 const pollMillis = 2;
-/** The older connection has read what was waiting in its socket after this many turns without a pause. */
+/**
+ * The older connection has read what was waiting in its socket after this many turns without a
+ * pause.
+ */
 const readingTurns = 2;
 
 interface TakeoversDeps<Client> {
@@ -121,7 +132,10 @@ export class MqttAccount implements Disposable {
   #lost = 0;
   #stats: { readonly atMillis: number; readonly messages: readonly Message[] } | null = null;
 
-  /** `onReset` is called when the streams were deleted or replaced. The caller then disposes of this object. */
+  /**
+   * `onReset` is called when the streams were deleted or replaced. The caller then disposes of this
+   * object.
+   */
   constructor(deps: MqttDeps, account: Account, streamAcks: StreamAcks, onReset: () => void) {
     const { timers, clock, broker } = deps;
     this.#deps = deps;
@@ -193,7 +207,10 @@ export class MqttAccount implements Disposable {
     this.warn(text);
   }
 
-  /** While a peer has not reported its level, for example because it is down, the last entry of the log decides. */
+  /**
+   * While a peer has not reported its level, for example because it is down, the last entry of the
+   * log decides.
+   */
   #entryLimits(): QueueLimits | undefined {
     const deps = this.#deps;
     const isKnown =
@@ -244,7 +261,10 @@ export class MqttAccount implements Disposable {
     }
   }
 
-  /** Gives another server time to store that the client has disconnected there. A takeover before that would publish its will. */
+  /**
+   * Gives another server time to store that the client has disconnected there. A takeover before
+   * that would publish its will.
+   */
   afterFormerServer(clientId: string, action: () => void): void {
     const session = this.store?.state.sessions.get(clientId);
     if (session?.will && session.owner !== null && session.owner.server !== this.server) {
@@ -265,7 +285,10 @@ export class MqttAccount implements Disposable {
     }
   }
 
-  /** The session log settles which of two connections that it knows stays. Otherwise the later CONNECT wins. */
+  /**
+   * The session log settles which of two connections that it knows stays. Otherwise the later
+   * CONNECT wins.
+   */
   #onNotice({ server, applied, arrivals, knowsLimits }: Notice): void {
     if (!knowsLimits) {
       this.#olderPeerUntilMillis = this.#deps.clock.monotonicMillis() + olderPeerMillis;
@@ -286,7 +309,10 @@ export class MqttAccount implements Disposable {
 
   // --- opening the storage
 
-  /** Finds or creates the streams and loads the sessions. Once they are open, it checks that they are still the same. */
+  /**
+   * Finds or creates the streams and loads the sessions. Once they are open, it checks that they
+   * are still the same.
+   */
   open(): void {
     if (!this.#isLookingUp) {
       this.#isLookingUp = true;
@@ -402,7 +428,10 @@ export class MqttAccount implements Disposable {
     });
   }
 
-  /** Whether a message would miss the sessions of another account, because this server has not loaded them yet. */
+  /**
+   * Whether a message would miss the sessions of another account, because this server has not
+   * loaded them yet.
+   */
   reachesLoadingAccount(subject: string): boolean {
     return this.streamAcks.capturing.mayReach(this.#account, subject, this.#deps.isLoading);
   }
@@ -467,7 +496,8 @@ export class MqttAccount implements Disposable {
     }
     const owned = store.state.owned.get(this.server) ?? [];
     this.#notices?.announce();
-    // A session stays attached without a connection if JetStream rejected the entry that detached it.
+    // A session stays attached without a connection if JetStream rejected the entry that detached
+    // it.
     for (const { client, owner, expirySeconds, queue } of store.writer.isIdle ? owned : []) {
       if (!this.clients.has(client)) {
         const connection = owner?.connection ?? 0;
@@ -487,7 +517,10 @@ export class MqttAccount implements Disposable {
 
   // --- messages without a connection
 
-  /** The topics below $SYS/broker/, with Mosquitto's names and the values of this account on this server. */
+  /**
+   * The topics below $SYS/broker/, with Mosquitto's names and the values of this account on this
+   * server.
+   */
   get stats(): readonly Message[] {
     const { clock, broker, startedMillis } = this.#deps;
     const atMillis = clock.monotonicMillis();
@@ -543,7 +576,10 @@ export class MqttAccount implements Disposable {
     );
   }
 
-  /** Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS publisher. */
+  /**
+   * Publishes on behalf of the server. Persistent sessions get the message as they do from a NATS
+   * publisher.
+   */
   publish(message: Message, onDone: () => void = () => undefined): void {
     const headers = utf8Bytes(headerBlockOf(message, this.#deps.clock.wallMillis()));
     this.#client.publish(message.subject, message.payload, { reply: message.reply, headers });
@@ -565,8 +601,9 @@ export class MqttAccount implements Disposable {
 }
 
 /**
- * Delays a takeover until the older connection's input has been read. A client that publishes, disconnects and connects again at
- * once would otherwise lose its last packets, because the new CONNECT can overtake them.
+ * Delays a takeover until the older connection's input has been read. A client that publishes,
+ * disconnects and connects again at once would otherwise lose its last packets, because the new
+ * CONNECT can overtake them.
  */
 class Takeovers<Client extends { readonly clientId: string }> {
   readonly #deps: TakeoversDeps<Client>;

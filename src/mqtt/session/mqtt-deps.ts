@@ -35,15 +35,24 @@ export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"
   hasRemoteStreams(account: Account): boolean;
   /** Whether they are not in this server's cluster either. */
   hasStreamsOnHub(account: Account): boolean;
-  /** Whether the cluster is known to have no JetStream for the account. It then does not reply to API requests. */
+  /**
+   * Whether the cluster is known to have no JetStream for the account. It then does not reply to
+   * API requests.
+   */
   lacksJetStream(account: Account): boolean;
   /** False if the account's links to its hub deny the subject. */
   mayReachHub(account: Account, subject: string): boolean;
-  /** Calls back when the other servers of the cluster have processed this server's subscription interest, or have not replied. */
+  /**
+   * Calls back when the other servers of the cluster have processed this server's subscription
+   * interest, or have not replied.
+   */
   flushRoutes(onDone: () => void): void;
   /** The numbers of replicas to try for a new stream, in order. */
   replicas(): readonly number[];
-  /** Whether all JetStream servers of the cluster apply the `limits` of a log entry. Null if some have not reported their level. */
+  /**
+   * Whether all JetStream servers of the cluster apply the `limits` of a log entry. Null if some
+   * have not reported their level.
+   */
   peersKnowLimits(): boolean | null;
 }
 
@@ -55,9 +64,15 @@ export interface MqttDeps extends MqttServerDeps {
   readonly startedMillis: number;
   /** Returns the retained messages of an account, if this server has opened them. */
   retainedOf(account: string): RetainedMessages | undefined;
-  /** Whether the account has MQTT streams that this server has yet to read. It begins to read them if necessary. */
+  /**
+   * Whether the account has MQTT streams that this server has yet to read. It begins to read them
+   * if necessary.
+   */
   isLoading(account: Account): boolean;
-  /** Makes the acknowledgement of the message that this connection is publishing wait for one more write, if there is one. */
+  /**
+   * Makes the acknowledgement of the message that this connection is publishing wait for one more
+   * write, if there is one.
+   */
   awaitWrite(origin: SlotIndex): OnStored | undefined;
 }
 

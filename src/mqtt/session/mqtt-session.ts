@@ -1,5 +1,6 @@
-// Presents an MQTT connection to the broker as a client. It reads CONNECT, passes the credentials to the common admission path, and
-// keeps the slot's options and the connection's deadline up to date. AcceptedClient takes over after authentication.
+// Presents an MQTT connection to the broker as a client. It reads CONNECT, passes the credentials
+// to the common admission path, and keeps the slot's options and the connection's deadline up to
+// date. AcceptedClient takes over after authentication.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
@@ -65,14 +66,23 @@ export const maxConnectBytes: number = 384 * 1024;
 const packetOverheadBytes = 0xffff + 8;
 /** The time allowed for CONNECT if the server requires no authentication. */
 const openConnectMillis = 30_000;
-/** A client waits for storage for this many times js_api_timeout, because opening the streams takes several requests. */
+/**
+ * A client waits for storage for this many times js_api_timeout, because opening the streams takes
+ * several requests.
+ */
 const waitFactor = 3;
-/** A longer wait for the rate limit could outlast the client's own timeout, and then take over the session from its next attempt. */
+/**
+ * A longer wait for the rate limit could outlast the client's own timeout, and then take over the
+ * session from its next attempt.
+ */
 const maxWillWaitMillis = 2000;
 
 const slotFlags: ConnectOptions = { ...connectDefaults, verbose: false, pedantic: false };
 
-/** The broker's reasons for closing a connection, with their reason codes. In each direction, the first row that matches applies. */
+/**
+ * The broker's reasons for closing a connection, with their reason codes. In each direction, the
+ * first row that matches applies.
+ */
 const closeReasons: readonly (readonly [ClosedReason, ReasonCode])[] = [
   [closedReason.protocolViolation, reasonCode.protocolError],
   [closedReason.authenticationViolation, reasonCode.notAuthorized],
@@ -135,7 +145,10 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   /** CONNECT has been read far enough to respond to it. */
   #hasVersion = false;
   #accepted: AcceptedClient | null = null;
-  /** Set while the session cannot begin, because its will has not been counted against the rate limits. */
+  /**
+   * Set while the session cannot begin, because its will has not been counted against the rate
+   * limits.
+   */
   #pending: { readonly accepted: AcceptedClient; readonly willBytes: number } | null = null;
   #refusedUser = "";
   /** The server generated the client id. */
@@ -248,7 +261,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     const { connection } = this;
     // The caller may be inside another connection's input, which the fabric must finish first.
     if (first !== undefined) {
-      // The wait lasts until `first` has run, because a connection that was put off may be resumed earlier in the turn.
+      // The wait lasts until `first` has run, because a connection that was put off may be resumed
+      // earlier in the turn.
       this.deps.timers.endOfTurn(() => {
         first();
         if (this.#endWait()) {
@@ -402,7 +416,10 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     }
   }
 
-  /** A will counts as a message now, because no connection is left to slow down when it is published. */
+  /**
+   * A will counts as a message now, because no connection is left to slow down when it is
+   * published.
+   */
   waitsToBegin(): boolean {
     if (this.#pending === null) {
       return false;

@@ -1,12 +1,15 @@
-// Passes QoS 1 and 2 messages on to the MQTT service of a linked nats-server. Its subscriptions with QoS ignore such a message on
-// the published subject, and expect a copy in its stream instead.
+// Passes QoS 1 and 2 messages on to the MQTT service of a linked nats-server. Its subscriptions
+// with QoS ignore such a message on the published subject, and expect a copy in its stream instead.
 
 import { utf8Bytes } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { header, type Message } from "../message/message.ts";
 
-/** A nats-server subscribes to this once it serves MQTT in the account. Its stream alone is no sign, because an import keeps that. */
+/**
+ * A nats-server subscribes to this once it serves MQTT in the account. Its stream alone is no sign,
+ * because an import keeps that.
+ */
 const presence = "$MQTT.JSA.*.SP.*.*";
 const streamPrefix = "$MQTT.msgs.";
 /** The interest is looked up again after this time. */

@@ -1,5 +1,6 @@
-// Reads a connection's packets for its session. While a published message passes through the fabric, the fabric's outcomes go to
-// the connection unchanged, so flushing and back-pressure work as for a NATS client.
+// Reads a connection's packets for its session. While a published message passes through the
+// fabric, the fabric's outcomes go to the connection unchanged, so flushing and back-pressure work
+// as for a NATS client.
 
 import { containedError } from "../../base/input-guard.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -20,7 +21,10 @@ const plainPublish: number = packetType.publish << 4;
 const puback: number = packetType.puback << 4;
 /** This many acknowledgements are handled before the connection checks its time budget. */
 const ackBatchSize = 64;
-/** The most input that is offered to the fabric's fast path at once. Larger packets gain nothing from it. */
+/**
+ * The most input that is offered to the fabric's fast path at once. Larger packets gain nothing
+ * from it.
+ */
 const runBytes = 128 * 1024;
 
 export interface PacketHandler {
@@ -29,13 +33,21 @@ export interface PacketHandler {
   readonly maxPacketBytes: number;
   /** No packet may be read now. The handler calls the connection's `resumeInput` later. */
   readonly isWaiting: boolean;
-  /** Called before packets are read. True if a rate limit suspends the connection before its session begins, or if it was closed. */
+  /**
+   * Called before packets are read. True if a rate limit suspends the connection before its session
+   * begins, or if it was closed.
+   */
   waitsToBegin(): boolean;
   /** Checks the first byte of a packet, which may be incomplete. Throws PacketError. */
   checkType(first: number): void;
-  /** Handles the reader's current packet. Returns a message to publish, or null. Throws PacketError. */
+  /**
+   * Handles the reader's current packet. Returns a message to publish, or null. Throws PacketError.
+   */
   onPacket(reader: PacketReader): Outgoing | null;
-  /** Returns a message that had to wait for storage, and is published before the next packet is read. */
+  /**
+   * Returns a message that had to wait for storage, and is published before the next packet is
+   * read.
+   */
   takeDeferred(): Outgoing | null;
   onPublished(outgoing: Outgoing, subject: string | null): void;
   end(code: ReasonCode, text: string): void;
@@ -43,7 +55,10 @@ export interface PacketHandler {
 
 export class PacketInput implements MeteredDecoder {
   readonly keepsChunks = true;
-  /** The subject of the message in the fabric, after mappings; null if it was denied. The session sets it when it decides an op. */
+  /**
+   * The subject of the message in the fabric, after mappings; null if it was denied. The session
+   * sets it when it decides an op.
+   */
   subject: string | null = null;
   readonly #handler: PacketHandler;
   readonly #fabric: Fabric;
@@ -150,7 +165,10 @@ export class PacketInput implements MeteredDecoder {
     return this.#reader.next(this.#handler.maxPacketBytes);
   }
 
-  /** Publishes the current packet and those after it, as far as they are common ones with QoS 0. Returns null if it is not. */
+  /**
+   * Publishes the current packet and those after it, as far as they are common ones with QoS 0.
+   * Returns null if it is not.
+   */
   #publishRun(slot: SlotIndex): Outcome | null {
     const reader = this.#reader;
     const { mqtt } = this.#fabric;

@@ -1,6 +1,6 @@
-// Handles the messages that one client publishes. Each becomes an HPUB on the connection's slot, so permissions, mappings, limits
-// and counters are those of a NATS client. Acknowledgements are sent in order, each when every stream and session that
-// takes its message has stored it.
+// Handles the messages that one client publishes. Each becomes an HPUB on the connection's slot, so
+// permissions, mappings, limits and counters are those of a NATS client. Acknowledgements are sent
+// in order, each when every stream and session that takes its message has stored it.
 
 import { utf8Length } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -30,15 +30,22 @@ import type { Device } from "./device.ts";
 import type { PendingAck } from "./stream-acks.ts";
 
 /**
- * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients receive it as the Receive Maximum.
+ * The most QoS 2 messages of one client that may await PUBREL. Version 5 clients receive it as the
+ * Receive Maximum.
  */
 export const maxUnreleasedMessages = 8192;
 /** The most topic aliases that a client may define. */
 export const maxIncomingAliases = 64;
-/** A client is not read while this many of its packets, or this many bytes of them, wait for storage. */
+/**
+ * A client is not read while this many of its packets, or this many bytes of them, wait for
+ * storage.
+ */
 export const maxWaitingPackets = 1024;
 export const maxWaitingBytes: number = 4 * 1024 * 1024;
-/** A subject and reply subject may together be this long. It replaces max_control_line, because topics may have 65,535 bytes. */
+/**
+ * A subject and reply subject may together be this long. It replaces max_control_line, because
+ * topics may have 65,535 bytes.
+ */
 export const maxPublishLineBytes: number = 192 * 1024;
 
 /** PINGRESP follows the acknowledgements of earlier packets, unless they take longer than this. */
@@ -59,9 +66,14 @@ interface Response {
   writes: number;
   /** No packet is read until the response has been sent. */
   isBlocking: boolean;
-  /** The session log has, or is getting, the message or its receipt under this packet identifier. */
+  /**
+   * The session log has, or is getting, the message or its receipt under this packet identifier.
+   */
   isLogged: boolean;
-  /** The subject under which the unreleased message is queued when the other writes have completed, or null. */
+  /**
+   * The subject under which the unreleased message is queued when the other writes have completed,
+   * or null.
+   */
   releaseSubject: string | null;
 }
 
@@ -86,7 +98,10 @@ export class Publisher {
   /** The response to the message that is in the fabric. */
   #current: Response | null = null;
   #deferred: (() => Outgoing | null) | null = null;
-  /** By packet identifier: the receipts of QoS 2 messages, and unreleased messages that may not have reached their receivers. */
+  /**
+   * By packet identifier: the receipts of QoS 2 messages, and unreleased messages that may not have
+   * reached their receivers.
+   */
   #unreleased: Map<number, Message> | null;
   #aliases: string[] | null = null;
 
@@ -95,7 +110,10 @@ export class Publisher {
     this.#unreleased = device.stored?.unreleased ? new Map(device.stored.unreleased) : null;
   }
 
-  /** Returns the message to pass to the fabric, after which the caller calls `onPublished`. Throws PacketError. */
+  /**
+   * Returns the message to pass to the fabric, after which the caller calls `onPublished`. Throws
+   * PacketError.
+   */
   onPublish(packet: Publish): Outgoing | null {
     const { mqttAccount } = this.#device;
     const { deps } = this.#device.session;
@@ -123,7 +141,10 @@ export class Publisher {
     );
   }
 
-  /** A QoS 1 or 2 message waits until this server has loaded the sessions of the accounts that import it. */
+  /**
+   * A QoS 1 or 2 message waits until this server has loaded the sessions of the accounts that
+   * import it.
+   */
   #publish(message: Message, response: Response | null): Outgoing | null {
     const { mqttAccount, session } = this.#device;
     if (message.qos === 0 || !mqttAccount.reachesLoadingAccount(message.subject)) {
@@ -134,7 +155,9 @@ export class Publisher {
     return null;
   }
 
-  /** Ends a wait of the session, which then publishes the message before it reads another packet. */
+  /**
+   * Ends a wait of the session, which then publishes the message before it reads another packet.
+   */
   #resumeWith(message: Message, response: Response | null): void {
     const { mqttAccount, session } = this.#device;
     if (!session.connection.isClosed && mqttAccount.reachesLoadingAccount(message.subject)) {
@@ -227,7 +250,10 @@ export class Publisher {
     });
   }
 
-  /** `subject` is the one after mappings: "" if a mapping dropped the message, and null if it was denied. */
+  /**
+   * `subject` is the one after mappings: "" if a mapping dropped the message, and null if it was
+   * denied.
+   */
   onPublished(outgoing: Omit<Outgoing, "frame">, subject: string | null): void {
     const { message, block, response, pending } = outgoing;
     const { mqttAccount, session } = this.#device;
@@ -266,7 +292,10 @@ export class Publisher {
     return this.#current === null ? undefined : this.#write(this.#current);
   }
 
-  /** Queues a message for the account's persistent sessions. An empty subject means that it was not published. */
+  /**
+   * Queues a message for the account's persistent sessions. An empty subject means that it was not
+   * published.
+   */
   #queue(message: Message, subject: string, response: Response): void {
     const { mqttAccount, stored, clientId } = this.#device;
     const { store } = mqttAccount;
@@ -282,7 +311,8 @@ export class Publisher {
       response.releaseSubject = subject;
       this.#block(response);
     } else if (subject !== "") {
-      // Unlike "publish", these operations are ignored if the client has moved to another server and repeats the message there.
+      // Unlike "publish", these operations are ignored if the client has moved to another server
+      // and repeats the message there.
       response.isLogged = true;
       store.writer.submit({
         operation: {
@@ -299,7 +329,10 @@ export class Publisher {
 
   // --- QoS 2
 
-  /** The message is published before PUBREC. Its receipt keeps a retransmission from being published again. */
+  /**
+   * The message is published before PUBREC. Its receipt keeps a retransmission from being published
+   * again.
+   */
   #onExactlyOnce(message: Message, packetId: number): Outgoing | null {
     const { mqttAccount, stored, session } = this.#device;
     this.#unreleased ??= new Map();
@@ -325,7 +358,8 @@ export class Publisher {
     ) {
       return this.#publish(message, response);
     }
-    // The message id is stored first, so that the stream recognizes the message if any server has to publish it again.
+    // The message id is stored first, so that the stream recognizes the message if any server has
+    // to publish it again.
     const unreleased = keptMessage(mqttAccount.streamAcks.identified(message));
     session.wait();
     mqttAccount.store?.writer.submit({
@@ -345,7 +379,10 @@ export class Publisher {
     return null;
   }
 
-  /** Publishes a message that the session stores, unless it is a receipt. It is released when all other writes have completed. */
+  /**
+   * Publishes a message that the session stores, unless it is a receipt. It is released when all
+   * other writes have completed.
+   */
   #publishUnreleased(message: Message, response: Response): Outgoing | null {
     if (message.subject === receipt.subject) {
       this.#complete(response);
@@ -356,7 +393,10 @@ export class Publisher {
     return this.#publish(message, response);
   }
 
-  /** Takes PUBREL. Returns the same as `onPublish`, because earlier releases stored a message unpublished until then. */
+  /**
+   * Takes PUBREL. Returns the same as `onPublish`, because earlier releases stored a message
+   * unpublished until then.
+   */
   onRelease(packetId: number): Outgoing | null {
     const message = this.#unreleased?.get(packetId);
     const response = this.#respond(packetType.pubcomp, packetId, 0);
@@ -369,7 +409,10 @@ export class Publisher {
     return this.#publishUnreleased(message ?? receipt, response);
   }
 
-  /** Returns the operations that end what the session stores, and queue it under the subject unless that is empty. */
+  /**
+   * Returns the operations that end what the session stores, and queue it under the subject unless
+   * that is empty.
+   */
   #release(packetId: number, subject: string, keepsReceipt: boolean): readonly Operation[] {
     const { stored, mqttAccount } = this.#device;
     const session = stored?.number ?? 0;
@@ -402,7 +445,8 @@ export class Publisher {
       response.releaseSubject = null;
       this.#submit(this.#release(packetId, releaseSubject, isReceived), response);
     } else if (type === packetType.pubrec && !isReceived) {
-      // After a PUBREC that reports a failure, the client uses the identifier again without a PUBREL.
+      // After a PUBREC that reports a failure, the client uses the identifier again without a
+      // PUBREL.
       this.#unreleased?.delete(packetId);
       if (response.isLogged) {
         response.isLogged = false;
@@ -457,7 +501,8 @@ export class Publisher {
       if (!isStored || (isDropped && this.#device.session.deps.options().disconnectsOnFullQueue)) {
         this.#fail(response, reasonCode.quotaExceeded);
       } else if (isDropped) {
-        // Closing the connection instead would let one abandoned session lock out all 3.1.1 publishers.
+        // Closing the connection instead would let one abandoned session lock out all 3.1.1
+        // publishers.
         this.#report(response, reasonCode.quotaExceeded);
       }
       this.#complete(response);
@@ -471,7 +516,10 @@ export class Publisher {
     return hasCode;
   }
 
-  /** A client that cannot be told of a failure is disconnected, and sends the message again when it resumes its session. */
+  /**
+   * A client that cannot be told of a failure is disconnected, and sends the message again when it
+   * resumes its session.
+   */
   #fail(response: Response, code: ReasonCode): void {
     if (response.type !== 0 && !this.#report(response, code)) {
       this.#device.session.end(reasonCode.quotaExceeded);

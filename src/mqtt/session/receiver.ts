@@ -1,5 +1,6 @@
-// Handles everything that one client receives: its SUBSCRIBE and UNSUBSCRIBE packets, and the messages of its subscriptions. A
-// persistent session gets QoS 1 and 2 messages from its stored queue, and ignores their rows.
+// Handles everything that one client receives: its SUBSCRIBE and UNSUBSCRIBE packets, and the
+// messages of its subscriptions. A persistent session gets QoS 1 and 2 messages from its stored
+// queue, and ignores their rows.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
@@ -153,7 +154,10 @@ export class Receiver implements Subscriber, GroupMember {
     this.#store(operations, deps.isLinked ? () => this.#advertise(onReady) : onReady);
   }
 
-  /** Calls back when the other servers of the cluster know the subscriptions. No packet is read meanwhile. */
+  /**
+   * Calls back when the other servers of the cluster know the subscriptions. No packet is read
+   * meanwhile.
+   */
   #advertise(onDone: () => void): void {
     const { session } = this.#device;
     session.wait();
@@ -235,7 +239,10 @@ export class Receiver implements Subscriber, GroupMember {
     }
   }
 
-  /** Calls `onStored` when the operations are durable, or at once for a clean session. No packet is read meanwhile. */
+  /**
+   * Calls `onStored` when the operations are durable, or at once for a clean session. No packet is
+   * read meanwhile.
+   */
   #store(operations: readonly Operation[], onStored: () => void): void {
     const device = this.#device;
     if (device.stored === null || operations.length === 0) {

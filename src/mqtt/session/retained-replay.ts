@@ -1,4 +1,5 @@
-// Sends the retained messages for a client's new subscriptions, one page at a time and no faster than the client takes them.
+// Sends the retained messages for a client's new subscriptions, one page at a time and no faster
+// than the client takes them.
 
 import {
   displaySubject,
@@ -43,11 +44,19 @@ export interface ReplayDeps {
 
 export class RetainedReplay {
   readonly #deps: ReplayDeps;
-  /** By filter and pattern, so that a repeated subscription starts its job again instead of adding one. */
+  /**
+   * By filter and pattern, so that a repeated subscription starts its job again instead of adding
+   * one.
+   */
   readonly #jobs: Map<string, Job> = new Map();
-  /** Subjects whose new retained message the client has received since the replay began. A page may still have the old one. */
+  /**
+   * Subjects whose new retained message the client has received since the replay began. A page may
+   * still have the old one.
+   */
   readonly #replaced: Set<string> = new Set();
-  /** The SUBACK, which is sent with the first page so that the client cannot act between the two. */
+  /**
+   * The SUBACK, which is sent with the first page so that the client cannot act between the two.
+   */
   #suback: Uint8Array | null = null;
   #mustResume = false;
   #isRunning = false;
@@ -57,7 +66,10 @@ export class RetainedReplay {
     this.#deps = deps;
   }
 
-  /** The device must be waiting. It continues when the replay has ended or turns out to be longer than a page. */
+  /**
+   * The device must be waiting. It continues when the replay has ended or turns out to be longer
+   * than a page.
+   */
   add(subscriptions: readonly Subscription[], suback: Uint8Array): void {
     const { name, streamImports } = this.#deps.device.session.account;
     for (const subscription of subscriptions) {

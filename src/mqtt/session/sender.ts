@@ -1,5 +1,6 @@
-// Sends PUBLISH packets to one client, and takes its acknowledgements. QoS 1 and 2 messages go through the session's queue, in
-// order and within the client's window. They are sent again only when the session is resumed.
+// Sends PUBLISH packets to one client, and takes its acknowledgements. QoS 1 and 2 messages go
+// through the session's queue, in order and within the client's window. They are sent again only
+// when the session is resumed.
 
 import { utf8Length } from "../../base/text.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -25,7 +26,10 @@ import { queueLimitsOf } from "./mqtt-deps.ts";
 const defaultMaxAckPending = 1024;
 /** No further message is sent from the queue while this many bytes are unacknowledged. */
 export const maxInFlightBytes: number = 4 * 1024 * 1024;
-/** The most topic aliases that the server assigns on one connection, and the longest topic that gets one. */
+/**
+ * The most topic aliases that the server assigns on one connection, and the longest topic that gets
+ * one.
+ */
 export const maxOutgoingAliases = 256;
 const longestAliasedTopic = 512;
 
@@ -59,7 +63,9 @@ export class Sender implements Collector {
   #next: number;
   /** Deliveries of a persistent session that are finished but not yet submitted to the log. */
   #finished: number[] = [];
-  /** The end of the queue once the session log has added the messages that were seen on their way. */
+  /**
+   * The end of the queue once the session log has added the messages that were seen on their way.
+   */
   #expected = 0;
   readonly #delayed: Delayed[] = [];
   #delayedBytes = 0;
@@ -201,7 +207,8 @@ export class Sender implements Collector {
     const isRepeated = number < (stored?.unsent ?? 0);
     const isDenied =
       permissionSet?.permissions.maySubscribe(message.subject, delivery.queue) === false;
-    // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet identifier.
+    // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet
+    // identifier.
     const isStale =
       message.expiresAtMillis !== 0 &&
       !(isRepeated && delivery.qos === 2) &&
@@ -305,7 +312,10 @@ export class Sender implements Collector {
     }
   }
 
-  /** After PUBREL the client accepts the identifier as a new message, so the server must first be sure never to repeat this one. */
+  /**
+   * After PUBREL the client accepts the identifier as a new message, so the server must first be
+   * sure never to repeat this one.
+   */
   #release(sent: InFlight, packetId: number): void {
     const { stored, mqttAccount } = this.#device;
     const onDone = (isStored: boolean): void => {
@@ -384,8 +394,9 @@ interface Open {
 }
 
 /**
- * Remembers the correlation data of a client's requests, because a NATS service replies without it. The data is restored only
- * while one request with that response topic is open, since replies to several may arrive in any order.
+ * Remembers the correlation data of a client's requests, because a NATS service replies without it.
+ * The data is restored only while one request with that response topic is open, since replies to
+ * several may arrive in any order.
  */
 class OpenRequests {
   readonly #clock: Clock;
@@ -411,7 +422,10 @@ class OpenRequests {
     }
   }
 
-  /** Counts a message on this subject as a reply, and returns the correlation data of its request if that is certain. */
+  /**
+   * Counts a message on this subject as a reply, and returns the correlation data of its request if
+   * that is certain.
+   */
   takeCorrelation(subject: string): string | null {
     const open = this.#find(subject);
     if (open !== null && --open.count === 0) {

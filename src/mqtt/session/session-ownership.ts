@@ -1,4 +1,5 @@
-// Decides whether a user may connect with a client id. Using the id of another user's session would discard that session's messages.
+// Decides whether a user may connect with a client id. Using the id of another user's session would
+// discard that session's messages.
 
 import { type Identity, userKeyOf } from "../../auth/identity.ts";
 import { digestToken } from "../../base/ids.ts";
@@ -28,8 +29,9 @@ const maxLoginSubjects = 64;
 const digestLength = 12;
 
 /**
- * An auth callout can give several users one name. The server distinguishes them by digests of the user name that the client sent and of the
- * subjects to which it may publish. Returns undefined for other users.
+ * An auth callout can give several users one name. The server distinguishes them by digests of the
+ * user name that the client sent and of the subjects to which it may publish. Returns undefined for
+ * other users.
  */
 export function loginOf(
   crypto: Pick<Crypto, "sha256">,
@@ -45,7 +47,10 @@ export function loginOf(
     .map((part) => digestToken(crypto.sha256(utf8Bytes(part)), digestLength));
 }
 
-/** Whether the name from an auth callout confirms one that the client sent, and so is not a label for several users. */
+/**
+ * Whether the name from an auth callout confirms one that the client sent, and so is not a label
+ * for several users.
+ */
 export function hasOwnName(identity: Identity | null, sentName: string, clientId: string): boolean {
   const name = identity?.token?.user.name ?? "";
   return name !== "" && (name === sentName || name === clientId);
@@ -62,8 +67,9 @@ export function isRestricted({ permissionSet: set }: User): boolean {
 }
 
 /**
- * A user who is not confined may take over another user's session if it could have made all of its subscriptions, so that a device
- * keeps its session when its credentials are replaced. `connected` has the client id on this server now.
+ * A user who is not confined may take over another user's session if it could have made all of its
+ * subscriptions, so that a device keeps its session when its credentials are replaced. `connected`
+ * has the client id on this server now.
  */
 export function mayTakeOver(
   { identity, permissionSet }: User,
@@ -92,7 +98,8 @@ export function mayTakeOver(
   ) {
     return !mayBeAnother || mayReceiveAll();
   }
-  // A session of an earlier release has no user, and may be this user's own from before a change of permissions.
+  // A session of an earlier release has no user, and may be this user's own from before a change of
+  // permissions.
   return owner === undefined
     ? !permissions.isConfined || mayReceiveAll()
     : !permissions.isConfined && mayReceiveAll();

@@ -1,5 +1,6 @@
-// Passes QoS 1 and 2 messages to the direct members of an account's shared groups: those that do not receive them from the session
-// log. Such a message is their share in a group with persistent members, or was left unacknowledged by a member whose session ended.
+// Passes QoS 1 and 2 messages to the direct members of an account's shared groups: those that do
+// not receive them from the session log. Such a message is their share in a group with persistent
+// members, or was left unacknowledged by a member whose session ended.
 
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
@@ -24,7 +25,10 @@ export const maxAnnouncedGroups = 100_000;
 /** A server's members are forgotten after this many ticks without an announcement. */
 const silentTicks = 3;
 const announcementBytes = 64 * 1024;
-/** Messages are passed on in slices of about this size, so that a long queue does not overrun a route. */
+/**
+ * Messages are passed on in slices of about this size, so that a long queue does not overrun a
+ * route.
+ */
 const sliceBytes = 512 * 1024;
 const sliceMillis = 10;
 const messageOverheadBytes = 256;
@@ -202,7 +206,10 @@ export class SharedGroups implements Disposable {
 
   // --- messages
 
-  /** Takes one turn in a group with this many connected persistent members. Returns whether it is the turn of a direct member. */
+  /**
+   * Takes one turn in a group with this many connected persistent members. Returns whether it is
+   * the turn of a direct member.
+   */
   takeTurn(queue: string, persistentMembers: number): boolean {
     const group = this.#groups.get(queue);
     if (group === undefined) {
@@ -213,7 +220,10 @@ export class SharedGroups implements Disposable {
     return group.turn % (direct + persistentMembers) < direct;
   }
 
-  /** Gives a message that the caller no longer changes to a direct member or, if none takes it, to a persistent one. */
+  /**
+   * Gives a message that the caller no longer changes to a direct member or, if none takes it, to a
+   * persistent one.
+   */
   pass(message: Message, queue: string): void {
     if (this.#waiting.isFull(this.#deps.limits(), true)) {
       this.#deps.onDropped(queue);

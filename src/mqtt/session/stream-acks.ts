@@ -1,5 +1,6 @@
-// Waits for the streams that capture a QoS 1 or 2 message. The message gets a reply subject and a Nats-Msg-Id like any JetStream
-// publish, and is repeated when a stream that has not replied has a leader.
+// Waits for the streams that capture a QoS 1 or 2 message. The message gets a reply subject and a
+// Nats-Msg-Id like any JetStream publish, and is repeated when a stream that has not replied has a
+// leader.
 
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -21,7 +22,10 @@ import { type Reply, replyOf, StreamClient } from "../store/stream-client.ts";
 import { apiPrefixOf, apiTimeoutMillis, type MqttServerDeps, uniqueId } from "./mqtt-deps.ts";
 
 const checkMillis = 100;
-/** A publisher is paused when a stream has not replied for this long, so that its later messages do not overtake a repeated one. */
+/**
+ * A publisher is paused when a stream has not replied for this long, so that its later messages do
+ * not overtake a repeated one.
+ */
 const stallMillis = 250;
 const repeatMillis = 2000;
 const leaderTimeoutMillis = 500;
@@ -73,7 +77,10 @@ function isSame(one: CapturingStream, other: CapturingStream): boolean {
   return one.account === other.account && one.name === other.name && isSameDomain;
 }
 
-/** A reply through a service import arrives in the publisher's account, and a hub may map the subject to another of its streams. */
+/**
+ * A reply through a service import arrives in the publisher's account, and a hub may map the
+ * subject to another of its streams.
+ */
 function repliesAs(expected: CapturingStream, replier: CapturingStream): boolean {
   return expected.isImported === true
     ? isSame(expected, { ...replier, account: expected.account })
@@ -82,7 +89,10 @@ function repliesAs(expected: CapturingStream, replier: CapturingStream): boolean
         replier.domain === (expected.domain ?? "");
 }
 
-/** Returns the stream that sent this reply, or null if it is not the acknowledgement or refusal of a stream. */
+/**
+ * Returns the stream that sent this reply, or null if it is not the acknowledgement or refusal of a
+ * stream.
+ */
 function replierOf(account: Account, reply: Reply): CapturingStream | null {
   if (reply.kind === "none" || (reply.kind === "ok" && !("seq" in reply.body))) {
     return null;
@@ -141,7 +151,9 @@ export class StreamAcks implements Disposable {
     }
   }
 
-  /** Subscribes to the replies in this account, and begins to follow its streams if they are remote. */
+  /**
+   * Subscribes to the replies in this account, and begins to follow its streams if they are remote.
+   */
   open(account: Account): AccountAccess {
     const known = this.#accounts.get(account);
     if (known !== undefined) {
@@ -198,7 +210,10 @@ export class StreamAcks implements Disposable {
     return this.#inbox + this.#count.toString(36);
   }
 
-  /** Call this before the message is published with the result's reply subject, and `await` afterwards. */
+  /**
+   * Call this before the message is published with the result's reply subject, and `await`
+   * afterwards.
+   */
   begin(account: Account, { subject, reply: to }: Message, waiter: AckWaiter): PendingAck {
     const { clock, timers } = this.#deps;
     const reply = this.#nextSubject();
@@ -234,7 +249,10 @@ export class StreamAcks implements Disposable {
     return pending;
   }
 
-  /** `subject` is the one after mappings, or "" if the message was not published. The payload must not change any more. */
+  /**
+   * `subject` is the one after mappings, or "" if the message was not published. The payload must
+   * not change any more.
+   */
   await(pending: PendingAck, subject: string, block: string, payload: Uint8Array): void {
     pending.sent = { subject, block, payload };
     pending.streams = subject === "" ? [] : this.capturing.find(pending.account, subject);
@@ -270,7 +288,10 @@ export class StreamAcks implements Disposable {
     }
   }
 
-  /** Keeps a service import open for the acknowledgement of its stream, although a subscriber has sent the last response. */
+  /**
+   * Keeps a service import open for the acknowledgement of its stream, although a subscriber has
+   * sent the last response.
+   */
   #precedesAck({ reply, host }: PendingResponse, response: PassingMessage): boolean {
     const pending =
       this.#pending.size === 0 ? undefined : this.#pending.get(withoutSuffix(reply, repeatSuffix));
@@ -278,7 +299,10 @@ export class StreamAcks implements Disposable {
     return awaited !== undefined && replierOf(host, replyOf(response))?.name !== awaited.name;
   }
 
-  /** A leaf node does not know the mappings of its hub, which may take the subject out of all streams. A trace shows that. */
+  /**
+   * A leaf node does not know the mappings of its hub, which may take the subject out of all
+   * streams. A trace shows that.
+   */
   #trace(pending: PendingAck, subject: string): void {
     if (!pending.isTraced && pending.streams.some(({ isRemote }) => isRemote)) {
       pending.isTraced = true;
@@ -353,7 +377,10 @@ export class StreamAcks implements Disposable {
     }
   };
 
-  /** NATS subscribers receive a repeated message too, so it is sent only when the stream has a leader. */
+  /**
+   * NATS subscribers receive a repeated message too, so it is sent only when the stream has a
+   * leader.
+   */
   #probe(pending: PendingAck, subject: string, stream: CapturingStream): void {
     if (!this.capturing.find(pending.account, subject).some((one) => isSame(one, stream))) {
       if (this.#pending.has(pending.reply)) {

@@ -1,4 +1,5 @@
-// Keeps one client's subscriptions on its slot in the fabric, and selects the terms on which it receives a message.
+// Keeps one client's subscriptions on its slot in the fabric, and selects the terms on which it
+// receives a message.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import { denials, maySubscribe } from "../../broker/session/subscription-rules.ts";
@@ -16,7 +17,10 @@ import type { GroupMember } from "./shared-groups.ts";
 
 /** The most filters of one client, unless max_subscriptions is lower. */
 export const maxClientFilters = 100_000;
-/** With more filters than this, a wildcard is assumed to overlap another filter, instead of comparing them all. */
+/**
+ * With more filters than this, a wildcard is assumed to overlap another filter, instead of
+ * comparing them all.
+ */
 const comparedFilters = 16;
 
 interface Active {
@@ -61,7 +65,10 @@ export class Subscriptions {
     }
   }
 
-  /** Stops taking a share of the groups' messages, because the client can no longer receive them. A stored session keeps its filters. */
+  /**
+   * Stops taking a share of the groups' messages, because the client can no longer receive them. A
+   * stored session keeps its filters.
+   */
   leaveGroups(): void {
     for (const active of this.#hasJoinedGroup ? this.#byFilter.values() : []) {
       if (this.#isDirectMember(active.subscription)) {
@@ -82,7 +89,10 @@ export class Subscriptions {
     return this.#byFilter.get(filter)?.subscription ?? null;
   }
 
-  /** Adds a subscription, or replaces the options of the one with its filter. Returns why that is not possible, or null. */
+  /**
+   * Adds a subscription, or replaces the options of the one with its filter. Returns why that is
+   * not possible, or null.
+   */
   put(subscription: Subscription): ReasonCode | null {
     const { permissionSet, admission, account } = this.#device.session;
     const { filter, subject, queue } = subscription;
@@ -122,7 +132,10 @@ export class Subscriptions {
     return null;
   }
 
-  /** A member of a shared group is a direct member unless the session log queues the group's messages for it. */
+  /**
+   * A member of a shared group is a direct member unless the session log queues the group's
+   * messages for it.
+   */
   #isDirectMember({ queue, options }: Subscription): boolean {
     return queue !== "" && (this.#device.stored === null || qosIn(options) === 0);
   }
@@ -212,7 +225,10 @@ export class Subscriptions {
     }
   }
 
-  /** Returns null if this row does not cause a delivery. Of the rows for overlapping filters, only one does. */
+  /**
+   * Returns null if this row does not cause a delivery. Of the rows for overlapping filters, only
+   * one does.
+   */
   termsFor(row: PassingMessage, message: Message): Terms | null {
     const active = this.#byRef.get(row.subscription);
     if (active === undefined || isHiddenFrom(active.subscription.subject, message.subject)) {
@@ -236,7 +252,10 @@ export class Subscriptions {
       : null;
   }
 
-  /** While a persistent member is connected, the session log selects the receiver of a shared group's QoS 1 and 2 messages. */
+  /**
+   * While a persistent member is connected, the session log selects the receiver of a shared
+   * group's QoS 1 and 2 messages.
+   */
   #isQueuedForGroup({ filter, queue }: Subscription, message: Message): boolean {
     return (
       queue !== "" &&
@@ -246,13 +265,19 @@ export class Subscriptions {
   }
 }
 
-/** Whether the fabric produces a row for a matching subject. It does not if that is a parent level that was left out. */
+/**
+ * Whether the fabric produces a row for a matching subject. It does not if that is a parent level
+ * that was left out.
+ */
 function covers({ subscription, refs }: Active, subject: string): boolean {
   const [, parent] = patternsOf(subscription.subject);
   return parent === undefined || refs.length > 1 || !collide(parent, subject);
 }
 
-/** A map that needs little memory while it has one entry, as the subscriptions of most devices have. A Map takes about 400 bytes. */
+/**
+ * A map that needs little memory while it has one entry, as the subscriptions of most devices have.
+ * A Map takes about 400 bytes.
+ */
 export class SmallMap<Key, Value extends object> {
   #key: Key | null = null;
   #value: Value | undefined = undefined;

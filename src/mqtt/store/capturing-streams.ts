@@ -1,4 +1,5 @@
-// Finds the streams that store a message which an MQTT client publishes: in its own account, and in others through imports.
+// Finds the streams that store a message which an MQTT client publishes: in its own account, and in
+// others through imports.
 
 import type { Account } from "../../accounts/account.ts";
 import { exportedSubject } from "../../accounts/destinations.ts";
@@ -10,7 +11,10 @@ import { matches } from "../../subjects/overlap.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamClient } from "./stream-client.ts";
 
-/** The streams of other servers are listed after each advisory, and at this interval in case one was lost. */
+/**
+ * The streams of other servers are listed after each advisory, and at this interval in case one was
+ * lost.
+ */
 const listMillis = 10_000;
 
 /** A stream that acknowledges its messages. */
@@ -62,7 +66,10 @@ export class CapturingStreams {
     return this.#importers.has(name) || importsAndExports.serviceImports.length > 0;
   }
 
-  /** Whether a stream may store a message on this subject, whichever destination the account's mappings select. */
+  /**
+   * Whether a stream may store a message on this subject, whichever destination the account's
+   * mappings select.
+   */
   mayCapture(account: Account, subject: string): boolean {
     return account.mappings.isEmpty && !this.isExporting(account)
       ? this.#deps.streamOn(account, subject) !== null
@@ -122,7 +129,10 @@ export class CapturingStreams {
   }
 }
 
-/** Follows the subjects of an account's streams through the JetStream API, for a server that is not part of their JetStream. */
+/**
+ * Follows the subjects of an account's streams through the JetStream API, for a server that is not
+ * part of their JetStream.
+ */
 export class RemoteStreams implements Disposable {
   readonly #streams: StreamClient;
   readonly #advisories: DisposableStack = new DisposableStack();

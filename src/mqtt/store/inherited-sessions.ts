@@ -1,5 +1,6 @@
-// Copies the persistent sessions of an imported nats-server store into the session log, once, before the account's first client
-// is accepted. nats-server's streams are only read, apart from one message that contains a lease on this work and then its result.
+// Copies the persistent sessions of an imported nats-server store into the session log, once,
+// before the account's first client is accepted. nats-server's streams are only read, apart from
+// one message that contains a lease on this work and then its result.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { minOf } from "../../base/lists.ts";
@@ -94,7 +95,10 @@ export class InheritedSessions {
     this.#deps = deps;
   }
 
-  /** Resolves when the sessions are in the log, whichever server has copied them. After a failure it starts again. */
+  /**
+   * Resolves when the sessions are in the log, whichever server has copied them. After a failure it
+   * starts again.
+   */
   async copy(): Promise<void> {
     for (;;) {
       try {
@@ -222,7 +226,10 @@ export class InheritedSessions {
     this.#sessions += 1;
   }
 
-  /** Merges the session's consumers by stream sequence. A message that several of them contain is queued once. */
+  /**
+   * Merges the session's consumers by stream sequence. A message that several of them contain is
+   * queued once.
+   */
   async *#queued(session: number, record: JsonObject): AsyncGenerator<Operation> {
     const subscriptions = objectIn(record["subs"]);
     const cursors: Cursor[] = [];
@@ -269,7 +276,8 @@ export class InheritedSessions {
     }
     const hasPending = info["num_ack_pending"] !== 0;
     const floor = Number(objectIn(info[hasPending ? "ack_floor" : "delivered"])["stream_seq"]);
-    // Until the first acknowledgement, the floor is below the messages that were stored before the subscription.
+    // Until the first acknowledgement, the floor is below the messages that were stored before the
+    // subscription.
     const createdMillis = hasPending ? millisOf(info["created"]) : 0;
     return { filter, qos, createdMillis, next: await this.#after(messageStream, filter, floor) };
   }

@@ -1,5 +1,6 @@
-// Keeps the session log short. When the log is several times as large as the state, a server writes a snapshot into it and purges
-// the messages before. If two servers do that at once, only the first head is stored.
+// Keeps the session log short. When the log is several times as large as the state, a server writes
+// a snapshot into it and purges the messages before. If two servers do that at once, only the first
+// head is stored.
 
 import { assert } from "../../base/assert.ts";
 import type { LogWriterDeps } from "./log-writer.ts";
@@ -8,15 +9,24 @@ import { headCodec, type SnapshotHead, snapshotChunks } from "./snapshot.ts";
 import { overdraftLine } from "./stream-client.ts";
 import { logStream } from "./streams.ts";
 
-/** A snapshot is written when the log exceeds this size plus `growthFactor` times the size of the state. */
+/**
+ * A snapshot is written when the log exceeds this size plus `growthFactor` times the size of the
+ * state.
+ */
 export const minCompactionBytes: number = 8 * 1024 * 1024;
 const growthFactor = 3;
 /** No snapshot is begun for this long after a chunk was seen or an attempt failed. */
 const pauseMillis = 2000;
-/** Gives the other servers time to read the entries, which is cheaper for them than loading the snapshot. */
+/**
+ * Gives the other servers time to read the entries, which is cheaper for them than loading the
+ * snapshot.
+ */
 const purgeDelayMillis = 5000;
 const urgentPurgeDelayMillis = 200;
-/** When storage is full, a state up to this size is written beyond the limit, if that frees at least `minGainBytes`. */
+/**
+ * When storage is full, a state up to this size is written beyond the limit, if that frees at least
+ * `minGainBytes`.
+ */
 export const maxUrgentSnapshotBytes: number = 32 * 1024 * 1024;
 const minGainBytes = 4096;
 /** Covers the snapshot and the entries that were written beyond the limit before it. */

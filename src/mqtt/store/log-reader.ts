@@ -1,5 +1,5 @@
-// Follows the session log: it loads the last snapshot, and applies the entries after it in order. If entries that it still needs
-// were purged, it starts again from the newer snapshot.
+// Follows the session log: it loads the last snapshot, and applies the entries after it in order.
+// If entries that it still needs were purged, it starts again from the newer snapshot.
 
 import { type Entry, entryCodec } from "./operations.ts";
 import { decode } from "./record-codec.ts";
@@ -8,7 +8,10 @@ import { headCodec, type SnapshotHead, SnapshotReader } from "./snapshot.ts";
 import { retryMillis, type StreamClient, type StreamMessage } from "./stream-client.ts";
 import { logPrefix, logStream } from "./streams.ts";
 
-/** A lost read or append is repeated after this time. Repeating either is harmless, so it is shorter than the API timeout. */
+/**
+ * A lost read or append is repeated after this time. Repeating either is harmless, so it is shorter
+ * than the API timeout.
+ */
 export const logTimeoutMillis = 2000;
 
 export interface LogReaderDeps {
@@ -52,7 +55,10 @@ export class LogReader {
     return isNext;
   }
 
-  /** Reads to the end of the log or, if `target` is not 0, at least to that sequence. Without `onFailed`, it retries until it succeeds. */
+  /**
+   * Reads to the end of the log or, if `target` is not 0, at least to that sequence. Without
+   * `onFailed`, it retries until it succeeds.
+   */
   catchUp(target: number, onDone: () => void, onFailed?: () => void): void {
     const { streams, logId } = this.#deps;
     const again = (): void => this.catchUp(target, onDone, onFailed);
@@ -156,7 +162,10 @@ export class LogReader {
     );
   }
 
-  /** Chunks are missing because a newer snapshot has replaced this one meanwhile, or else because they are lost. */
+  /**
+   * Chunks are missing because a newer snapshot has replaced this one meanwhile, or else because
+   * they are lost.
+   */
   #adoptIncomplete(head: SnapshotHead, reader: SnapshotReader, onDone: () => void): void {
     const { streams, warn } = this.#deps;
     streams.readLast(logStream, this.headSubject, (found) => {

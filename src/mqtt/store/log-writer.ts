@@ -1,5 +1,6 @@
-// Appends this server's operations to the session log, one entry at a time, so that all operations of a sync interval share one
-// write. An operation completes when it is durable and has been applied here; operations complete in the order of submission.
+// Appends this server's operations to the session log, one entry at a time, so that all operations
+// of a sync interval share one write. An operation completes when it is durable and has been
+// applied here; operations complete in the order of submission.
 
 import { assert } from "../../base/assert.ts";
 import { utf8Length } from "../../base/text.ts";
@@ -25,13 +26,19 @@ import {
 const entryBytes = 256 * 1024;
 /** While this much waits to be appended, publishers are paused and new connections are rejected. */
 export const maxLogBacklogBytes: number = 64 * 1024 * 1024;
-/** Entries that add no message may exceed the storage limits by this much. Deleting a session gets half as much again. */
+/**
+ * Entries that add no message may exceed the storage limits by this much. Deleting a session gets
+ * half as much again.
+ */
 export const maxEntryOverdraftBytes: number = 16 * 1024 * 1024;
 const operationOverheadBytes = 96;
 
 type Rejection = Extract<Reply, { kind: "error" }>;
 
-/** `isStored` is false if JetStream rejected the write. `isDropped` means that a session's queue had no space for the message. */
+/**
+ * `isStored` is false if JetStream rejected the write. `isDropped` means that a session's queue had
+ * no space for the message.
+ */
 export type OnStored = (isStored: boolean, isDropped?: boolean) => void;
 
 export interface Submission {
@@ -39,7 +46,10 @@ export interface Submission {
   readonly operation: Operation | null;
   /** Further operations, which are written in the same entry or not at all. */
   readonly following?: readonly Operation[];
-  /** If given, the operation is written only if this is true before or after the log has been read to its end. */
+  /**
+   * If given, the operation is written only if this is true before or after the log has been read
+   * to its end.
+   */
   readonly isNeeded?: () => boolean;
   readonly onDone?: OnStored | undefined;
 }
@@ -54,13 +64,18 @@ export interface LogWriterDeps {
   readonly isShared: boolean;
   /** Returns undefined while the log may have readers that ignore the limits of an entry. */
   entryLimits(): QueueLimits | undefined;
-  /** Returns the configured expiry of sessions whose client could not choose one, if there is one. */
+  /**
+   * Returns the configured expiry of sessions whose client could not choose one, if there is one.
+   */
   configuredExpiry(): number | undefined;
   /** Called before each entry is put together. */
   beforeEntry(): void;
   /** Called after entries were applied. `isOwn` says whether this server appended one. */
   onApplied(isOwn: boolean): void;
-  /** Storage is full. Calls back when the log has been compacted, or at once if that would free nothing. */
+  /**
+   * Storage is full. Calls back when the log has been compacted, or at once if that would free
+   * nothing.
+   */
   readonly makeSpace: (onDone: () => void) => void;
   readonly onRejected: (description: string) => void;
   onTrouble(): void;
@@ -208,7 +223,9 @@ export class LogWriter {
     return this.#waiting.splice(0, count);
   }
 
-  /** `isCurrent` means that the log has been read to its end since these operations were submitted. */
+  /**
+   * `isCurrent` means that the log has been read to its end since these operations were submitted.
+   */
   #commit(
     open: readonly Submission[],
     isCurrent: boolean,
@@ -220,7 +237,8 @@ export class LogWriter {
     const added = addedFilters(open);
     for (const submission of open) {
       const { operation } = submission;
-      // A message keeps its position among the new subscriptions that match it. Written later, it would reach them all.
+      // A message keeps its position among the new subscriptions that match it. Written later, it
+      // would reach them all.
       const meetsNewFilter =
         added !== null &&
         operation?.kind === "publish" &&
@@ -243,7 +261,8 @@ export class LogWriter {
         this.#deps.onApplied(false);
         this.#commit(rest, true, failed, onDone);
       };
-      // Without a meta leader, an unreplicated log accepts writes but serves no reads. An empty entry also finds its end.
+      // Without a meta leader, an unreplicated log accepts writes but serves no reads. An empty
+      // entry also finds its end.
       this.#deps.reader.catchUp(0, onRead, () => store([{ operation: null }]));
     }
   }
@@ -275,7 +294,10 @@ export class LogWriter {
     };
   }
 
-  /** While storage is full, only operations that add no message are stored, so that queues can still be read and deleted. */
+  /**
+   * While storage is full, only operations that add no message are stored, so that queues can still
+   * be read and deleted.
+   */
   #store(
     submissions: readonly Submission[],
     onDone: (failed: readonly Submission[]) => void,
@@ -296,7 +318,8 @@ export class LogWriter {
       }
       const isDeletion = operations.some(({ kind }) => kind === "remove");
       const lines = overdraftLine(maxEntryOverdraftBytes * (isDeletion ? 1.5 : 1));
-      // The entry keeps its number, so it is ignored if an earlier attempt was stored without a reply.
+      // The entry keeps its number, so it is ignored if an earlier attempt was stored without a
+      // reply.
       this.#append({ ...entry, operations }, lines, (last) =>
         onDone(submissions.filter((submission) => last !== null || addsMessage(submission))),
       );
@@ -340,7 +363,10 @@ export class LogWriter {
   }
 }
 
-/** Returns the filters with QoS 1 or 2 that these submissions subscribe to, or null if there are none. */
+/**
+ * Returns the filters with QoS 1 or 2 that these submissions subscribe to, or null if there are
+ * none.
+ */
 function addedFilters(submissions: readonly Submission[]): PatternTrie<string> | null {
   let index: PatternTrie<string> | null = null;
   for (const { operation } of submissions) {
@@ -352,7 +378,10 @@ function addedFilters(submissions: readonly Submission[]): PatternTrie<string> |
   return index;
 }
 
-/** Queueing a retained message does not count, because a client that cannot subscribe may never acknowledge anything. */
+/**
+ * Queueing a retained message does not count, because a client that cannot subscribe may never
+ * acknowledge anything.
+ */
 function addsMessage({ operation }: Submission): boolean {
   return operation?.kind === "publish" || operation?.kind === "hold";
 }

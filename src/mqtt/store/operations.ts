@@ -1,4 +1,5 @@
-// Defines the entries of the session log. An entry is one server's batch of operations, which every server applies in log order.
+// Defines the entries of the session log. An entry is one server's batch of operations, which every
+// server applies in log order.
 
 import { utf8Length } from "../../base/text.ts";
 import type { QueueLimits } from "../message/delivery-queue.ts";
@@ -29,7 +30,10 @@ export interface Will {
   readonly expirySeconds: number | null;
 }
 
-/** What the server publishes on behalf of a client, and not through its connection, may not reach the server's own services. */
+/**
+ * What the server publishes on behalf of a client, and not through its connection, may not reach
+ * the server's own services.
+ */
 export function isPublishableSubject(subject: string): boolean {
   return (
     /^[!-~\x80-\uffff]+$/.test(subject) &&
@@ -42,14 +46,18 @@ export function isPublishableWill({ subject, reply }: Message): boolean {
   return isPublishableSubject(subject) && (reply === "" || isPublishableSubject(reply));
 }
 
-/** The stored expiry of a session whose client could not choose one. The `defaultExpirySeconds` of each entry applies to it. */
+/**
+ * The stored expiry of a session whose client could not choose one. The `defaultExpirySeconds` of
+ * each entry applies to it.
+ */
 export const unsetExpiry = 0xffffffff;
 /** The stored expiry that means "never". Release 1.0.0 reads it as 136 years. */
 export const neverExpires = 0xfffffffe;
 
 /**
- * Is stored in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases publish an unreleased message at PUBREL,
- * and discard this one because its subject is reserved. They send PUBCOMP only if it has QoS 2.
+ * Is stored in place of a QoS 2 message that has been published, until its PUBREL. Earlier releases
+ * publish an unreleased message at PUBREL, and discard this one because its subject is reserved.
+ * They send PUBCOMP only if it has QoS 2.
  */
 export const receipt: Message = {
   subject: "$MQTT.published",
@@ -63,9 +71,15 @@ export const receipt: Message = {
 
 /** The shared groups in which no persistent session gets a message. */
 export interface GroupTurns {
-  /** The groups without a connected persistent member, whose clean members receive the message from the fabric. */
+  /**
+   * The groups without a connected persistent member, whose clean members receive the message from
+   * the fabric.
+   */
   readonly served: readonly string[];
-  /** The groups in which it is the turn of a clean member. The writer passes the message on when it has applied the entry. */
+  /**
+   * The groups in which it is the turn of a clean member. The writer passes the message on when it
+   * has applied the entry.
+   */
   readonly passed?: readonly string[] | undefined;
 }
 
@@ -82,7 +96,10 @@ export type Operation =
       readonly user?: string | undefined;
       readonly login?: readonly string[] | undefined;
     }
-  /** The connection has closed. Deliveries from `unsent` on were never sent. Without `keepsWill`, it also confirms a pending will. */
+  /**
+   * The connection has closed. Deliveries from `unsent` on were never sent. Without `keepsWill`, it
+   * also confirms a pending will.
+   */
   | {
       readonly kind: "detach";
       readonly client: string;
@@ -105,7 +122,10 @@ export type Operation =
       readonly id: number;
     }
   | { readonly kind: "unsubscribe"; readonly session: number; readonly filter: string }
-  /** Queues a message for all matching sessions or, with `group`, for one member of that shared group. */
+  /**
+   * Queues a message for all matching sessions or, with `group`, for one member of that shared
+   * group.
+   */
   | ({
       readonly kind: "publish";
       readonly message: Message;
@@ -130,7 +150,9 @@ export type Operation =
       readonly packetId: number;
       readonly message: Message;
     }
-  /** Publishes an unreleased message once, under its mapped subject. An empty subject discards it. */
+  /**
+   * Publishes an unreleased message once, under its mapped subject. An empty subject discards it.
+   */
   | ({
       readonly kind: "release";
       readonly session: number;
@@ -143,17 +165,23 @@ export interface Entry {
   /** The id of the writing server, which is new at every start. */
   readonly server: string;
   readonly serverName: string;
-  /** Increases with each entry of this writer, so that an entry that was sent twice is applied once. */
+  /**
+   * Increases with each entry of this writer, so that an entry that was sent twice is applied once.
+   */
   readonly number: number;
   /** The writer's wall time. Operations use no other clock. */
   readonly atMillis: number;
   readonly operations: readonly Operation[];
   /**
-   * The writer's configured limits. They are left out while the log may have readers of release 1.0.0, and every server then applies
-   * the entry as that release does: with the default limits, and without eviction, `passed`, handover and pending wills.
+   * The writer's configured limits. They are left out while the log may have readers of release
+   * 1.0.0, and every server then applies the entry as that release does: with the default limits,
+   * and without eviction, `passed`, handover and pending wills.
    */
   readonly limits?: QueueLimits | undefined;
-  /** The writer's configured expiry for sessions with `unsetExpiry`. It is left out if there is none, and whenever `limits` is. */
+  /**
+   * The writer's configured expiry for sessions with `unsetExpiry`. It is left out if there is
+   * none, and whenever `limits` is.
+   */
   readonly defaultExpirySeconds?: number | undefined;
 }
 
@@ -175,7 +203,10 @@ export const termsCodec: Codec<Terms> = record({
   ids: listOf(count),
   queue: text,
 });
-/** The server publishes a stored will itself, so a forged entry must not be able to break a protocol line with one. */
+/**
+ * The server publishes a stored will itself, so a forged entry must not be able to break a protocol
+ * line with one.
+ */
 const willMessageCodec: Codec<Message> = {
   write: messageCodec.write,
   read: (stored) => {
@@ -217,7 +248,10 @@ const operationVariants: Codec<Operation> = variants({
   release: { session, packetId: count, subject: text, ...turns },
 });
 
-/** Nearly all operations are "publish". Listing its fields is several times faster than looking them up by name. */
+/**
+ * Nearly all operations are "publish". Listing its fields is several times faster than looking them
+ * up by name.
+ */
 const operationCodec: Codec<Operation> = {
   read: operationVariants.read,
   write: (operation) => {

@@ -1,5 +1,6 @@
-// Exchanges notices with the other servers that serve an account's MQTT clients: how far the session log has been written, which
-// clients have connected, and that this server is alive. Notices are not stored, and losing one loses no data.
+// Exchanges notices with the other servers that serve an account's MQTT clients: how far the
+// session log has been written, which clients have connected, and that this server is alive.
+// Notices are not stored, and losing one loses no data.
 
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";

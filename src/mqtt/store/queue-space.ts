@@ -1,5 +1,6 @@
-// Divides an account's memory among the queues of its persistent sessions, so that the largest queues pay first. Near the account's
-// limit they accept no further messages, and at the limit those of disconnected clients lose their oldest ones.
+// Divides an account's memory among the queues of its persistent sessions, so that the largest
+// queues pay first. Near the account's limit they accept no further messages, and at the limit
+// those of disconnected clients lose their oldest ones.
 
 import {
   packetIdCount,
@@ -12,14 +13,23 @@ import type { StoredSession } from "./stored-session.ts";
 
 /** The most deliveries that one entry examines for eviction. */
 export const maxEntryEvictions = 131_072;
-/** This part of the account's limit is reserved for queues of less than half the size of the largest. */
+/**
+ * This part of the account's limit is reserved for queues of less than half the size of the
+ * largest.
+ */
 const reservedShare = 1 / 16;
-/** An eviction frees this part of the account's limit. It is less than the reserve, so the largest queues cannot refill the space. */
+/**
+ * An eviction frees this part of the account's limit. It is less than the reserve, so the largest
+ * queues cannot refill the space.
+ */
 const freedShare = 1 / 256;
 /** Each round of an eviction cuts the queues to this part of the previous round's size. */
 const roundShare = 7 / 8;
 
-/** The results depend only on the sessions and the entry, and not on the order in which a server has learned of the sessions. */
+/**
+ * The results depend only on the sessions and the entry, and not on the order in which a server has
+ * learned of the sessions.
+ */
 export class QueueSpace {
   readonly #totals: QueueTotals;
   readonly #onEvicted: (session: StoredSession) => void;
@@ -103,7 +113,8 @@ export class QueueSpace {
 
   #cut(session: StoredSession, level: number, targetBytes: number): void {
     const { queue } = session;
-    // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet identifier.
+    // A QoS 2 delivery that may have begun must be completed, or the client would keep its packet
+    // identifier.
     const unsent = Math.min(session.unsent, queue.first + packetIdCount);
     for (let number = queue.first; number < queue.end && this.#evictionsLeft > 0; number++) {
       if (queue.bytes <= level || this.#totals.bytes <= targetBytes) {

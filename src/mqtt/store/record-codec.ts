@@ -1,5 +1,6 @@
-// Describes the records of the session log, so that one description gives their type, their MessagePack form and their validation.
-// A record is an array of its fields in the order of the description. Fields may be appended; readers ignore unknown ones.
+// Describes the records of the session log, so that one description gives their type, their
+// MessagePack form and their validation. A record is an array of its fields in the order of the
+// description. Fields may be appended; readers ignore unknown ones.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
@@ -63,7 +64,10 @@ export function orNull<Value>(inner: Codec<Value>): Codec<Value | null> {
   };
 }
 
-/** Returns a codec for a field that was appended to a record, and that earlier releases do not write. */
+/**
+ * Returns a codec for a field that was appended to a record, and that earlier releases do not
+ * write.
+ */
 export function appended<Value>(inner: Codec<Value>): Codec<Value | undefined> {
   return {
     write: (value) => (value === undefined ? null : inner.write(value)),
@@ -112,7 +116,10 @@ export function encode<Value>(codec: Codec<Value>, value: Value): Uint8Array {
   return encoder.encode(codec.write(value));
 }
 
-/** Returns null if the bytes are not such a record. Any client of the account may have published them. */
+/**
+ * Returns null if the bytes are not such a record. Any client of the account may have published
+ * them.
+ */
 export function decode<Value>(codec: Codec<Value>, stored: Uint8Array): Value | null {
   try {
     return codec.read(

@@ -1,4 +1,5 @@
-// Stores and reads the retained messages of one account. They stay in their stream, one for each subject, and take no memory here.
+// Stores and reads the retained messages of one account. They stay in their stream, one for each
+// subject, and take no memory here.
 
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
@@ -100,7 +101,10 @@ export class RetainedMessages {
     return this.#backlogBytes * 2 >= maxRetainedBacklogBytes;
   }
 
-  /** Replaces the subject's message, or deletes it if the payload is empty. `onDone` may be called before this returns. */
+  /**
+   * Replaces the subject's message, or deletes it if the payload is empty. `onDone` may be called
+   * before this returns.
+   */
   store(message: Message, onDone: (isStored: boolean) => void): void {
     if (this.#backlogBytes >= maxRetainedBacklogBytes) {
       this.#deps.onRejected("too many retained messages are waiting to be stored");
@@ -156,7 +160,10 @@ export class RetainedMessages {
     );
   }
 
-  /** This server's clock may be behind, so a write counts as replaced only if it is also late by the clock of the stream's leader. */
+  /**
+   * This server's clock may be behind, so a write counts as replaced only if it is also late by the
+   * clock of the stream's leader.
+   */
   #onSuperseded(write: Write): void {
     const { streams, clock, onRejected } = this.#deps;
     if (write.hasLeaderTime || write.time === "") {
@@ -170,7 +177,10 @@ export class RetainedMessages {
     }
   }
 
-  /** The delay of the request makes the writes seem later than they were, so an error favours storing them. */
+  /**
+   * The delay of the request makes the writes seem later than they were, so an error favours
+   * storing them.
+   */
   #repeatWithLeaderTime(): void {
     const { streams, clock } = this.#deps;
     const sentMillis = clock.monotonicMillis();
@@ -192,7 +202,9 @@ export class RetainedMessages {
     });
   }
 
-  /** A write that a newer one has replaced is not repeated, and shares the outcome of the newest. */
+  /**
+   * A write that a newer one has replaced is not repeated, and shares the outcome of the newest.
+   */
   #repeat(write: Write): void {
     let newest = write;
     while (newest.successor !== null) {
@@ -222,8 +234,9 @@ export class RetainedMessages {
   }
 
   /**
-   * Reads a page of the messages that match a pattern, after the writes that this server has begun. After a dense page it filters
-   * the next one itself, because JetStream counts all remaining matches for each batch.
+   * Reads a page of the messages that match a pattern, after the writes that this server has begun.
+   * After a dense page it filters the next one itself, because JetStream counts all remaining
+   * matches for each batch.
    */
   read(
     pattern: string,

@@ -1,4 +1,5 @@
-// Serves the requests that list and delete an account's persistent sessions. One server of the cluster replies to each.
+// Serves the requests that list and delete an account's persistent sessions. One server of the
+// cluster replies to each.
 
 import { compareText } from "../../base/text.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";

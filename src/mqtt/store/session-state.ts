@@ -1,5 +1,5 @@
-// Keeps the persistent sessions of one account, and applies the entries of the session log to them. The result depends only on the
-// entries, so all servers that follow the log agree.
+// Keeps the persistent sessions of one account, and applies the entries of the session log to them.
+// The result depends only on the entries, so all servers that follow the log agree.
 
 import { unreachable } from "../../base/assert.ts";
 import { utf8Length } from "../../base/text.ts";
@@ -32,11 +32,16 @@ import {
 
 /** The most persistent sessions of one account. */
 export const maxSessions = 1_000_000;
-/** The most operations in one entry. Session numbers are derived from the position of an operation in the log. */
+/**
+ * The most operations in one entry. Session numbers are derived from the position of an operation
+ * in the log.
+ */
 export const maxEntryOperations = 8192;
 /** A writer is forgotten after this long without an entry, when it can no longer repeat one. */
 const writerRetentionMillis = 7 * 24 * 60 * 60 * 1000;
-/** Estimates of the size of a session and of a subscription in a snapshot, without their strings. */
+/**
+ * Estimates of the size of a session and of a subscription in a snapshot, without their strings.
+ */
 const recordBytes = 64;
 
 /** Receives the effects of an entry. It must not change the state. */
@@ -48,13 +53,18 @@ export interface StateListener {
   /** The message of the operation at this index was dropped for at least one session. */
   onDropped(entry: Entry, index: number): void;
   onGroup(group: Group, exists: boolean): void;
-  /** The server that wrote the entry must publish this will and, if it `isPending`, confirm that. */
+  /**
+   * The server that wrote the entry must publish this will and, if it `isPending`, confirm that.
+   */
   onWill(will: Will, writer: string, client: string, isPending: boolean): void;
   /** The server that wrote the entry must pass this message to a member of the shared group. */
   onPassed(message: Message, queue: string, writer: string): void;
 }
 
-/** A will that a server has to publish. If that server stops before it confirms the will, another one takes over. */
+/**
+ * A will that a server has to publish. If that server stops before it confirms the will, another
+ * one takes over.
+ */
 export interface PendingWill {
   readonly server: string;
   readonly will: Will;
@@ -68,8 +78,9 @@ export interface Writer {
 type Of<Kind> = Extract<Operation, { kind: Kind }>;
 
 /**
- * A server that was cut off may store an entry after the client has moved on. The client has repeated these operations by then, and
- * may have reused the packet identifier. Acknowledgements stay valid, because the numbers of deliveries are never reused.
+ * A server that was cut off may store an entry after the client has moved on. The client has
+ * repeated these operations by then, and may have reused the packet identifier. Acknowledgements
+ * stay valid, because the numbers of deliveries are never reused.
  */
 function isFromFormerOwner({ kind }: Operation, { owner }: StoredSession, entry: Entry): boolean {
   return (
@@ -94,9 +105,15 @@ export class SessionState {
   readonly interest: StoredInterest = new StoredInterest((group, exists) =>
     this.listener?.onGroup(group, exists),
   );
-  /** The number of messages that did not fit into a queue or were evicted, since this state was loaded. */
+  /**
+   * The number of messages that did not fit into a queue or were evicted, since this state was
+   * loaded.
+   */
   dropped = 0;
-  /** Whether the last entry had `limits`. It is not part of a snapshot, and no operation depends on it. */
+  /**
+   * Whether the last entry had `limits`. It is not part of a snapshot, and no operation depends on
+   * it.
+   */
   hadLimits = false;
   /** Null while the log is being loaded. */
   listener: StateListener | null = null;
@@ -117,7 +134,10 @@ export class SessionState {
     return servers;
   }
 
-  /** Whether a new connection with this client id changes the state, even if it stores nothing itself. */
+  /**
+   * Whether a new connection with this client id changes the state, even if it stores nothing
+   * itself.
+   */
   knows(client: string): boolean {
     return this.sessions.has(client) || this.pendingWills.has(client);
   }
@@ -391,7 +411,10 @@ export class SessionState {
     }
   }
 
-  /** A connected persistent member takes the message within the entry. Otherwise the writer looks for a clean member first. */
+  /**
+   * A connected persistent member takes the message within the entry. Otherwise the writer looks
+   * for a clean member first.
+   */
   #handOver(message: Message, queue: string, entry: Entry): void {
     const [member] = this.interest.nextMember(message.subject, queue) ?? [];
     if (entry.limits !== undefined && member?.owner) {
@@ -525,7 +548,10 @@ export class SessionState {
   }
 }
 
-/** Removes expired messages from the front of a queue, except those with QoS 2 that the client may have received. */
+/**
+ * Removes expired messages from the front of a queue, except those with QoS 2 that the client may
+ * have received.
+ */
 function dropExpired({ queue, unsent }: StoredSession, nowMillis: number): void {
   for (let oldest = queue.at(queue.first); oldest !== null; oldest = queue.at(queue.first)) {
     if (!hasExpired(oldest.message, nowMillis) || (oldest.qos === 2 && queue.first < unsent)) {

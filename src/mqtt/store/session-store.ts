@@ -1,5 +1,6 @@
-// Assembles the storage of one account on one server: the session log with its reader, writer and compaction, and the retained
-// messages. It also captures QoS 1 and 2 messages for persistent sessions from publishers that do not write to the log themselves.
+// Assembles the storage of one account on one server: the session log with its reader, writer and
+// compaction, and the retained messages. It also captures QoS 1 and 2 messages for persistent
+// sessions from publishers that do not write to the log themselves.
 
 import { fnvOfCodeUnits } from "../../base/fnv.ts";
 import { bytesAsLatin1 } from "../../base/latin1-text.ts";
@@ -22,7 +23,10 @@ import { SessionTimers } from "./session-timers.ts";
 import type { Group } from "./stored-interest.ts";
 import type { StoredSession } from "./stored-session.ts";
 
-/** Acknowledgements wait this long for another operation, since an entry of their own would delay the next publish by a sync. */
+/**
+ * Acknowledgements wait this long for another operation, since an entry of their own would delay
+ * the next publish by a sync.
+ */
 const collectionMillis = 5;
 const noTurns: GroupTurns = { served: [] };
 /** The drops of this interval are logged as one line. */
@@ -45,7 +49,9 @@ export interface SessionStoreDeps
   readonly rows: RowMessages;
   /** Whether an MQTT client of this account on this server published the row. */
   isFromOwnClient(row: PassingMessage): boolean;
-  /** Returns the callback for a write that the connection's current acknowledgement then waits for. */
+  /**
+   * Returns the callback for a write that the connection's current acknowledgement then waits for.
+   */
   awaitWrite(origin: SlotIndex): OnStored | undefined;
   onChanged(session: StoredSession): void;
   /** The state was loaded again, so no connection's session object is valid any more. */
@@ -63,7 +69,9 @@ export interface SessionStoreDeps
   onAppended(): void;
 }
 
-/** Collects acknowledgements, and submits them as one operation when the next entry is put together. */
+/**
+ * Collects acknowledgements, and submits them as one operation when the next entry is put together.
+ */
 export interface Collector {
   submitCollected(): void;
 }
@@ -188,14 +196,20 @@ export class SessionStore implements StateListener, Disposable {
 
   // --- writing
 
-  /** Returns the value for the header that tells other servers not to capture a message. Null binds it to no subject. */
+  /**
+   * Returns the value for the header that tells other servers not to capture a message. Null binds
+   * it to no subject.
+   */
   markOf(subject: string | null): string {
     // The hash makes the mark void if a service passes the headers on under another subject.
     const hash = fnvOfCodeUnits(bytesAsLatin1(subject ?? ""), 0);
     return subject === null ? this.#deps.logId : `${this.#deps.logId}.${hash.toString(36)}`;
   }
 
-  /** Queues a message that the caller no longer changes for the matching persistent sessions. Without any, nothing is written. */
+  /**
+   * Queues a message that the caller no longer changes for the matching persistent sessions.
+   * Without any, nothing is written.
+   */
   publish(message: Message, from: string, onDone?: OnStored): void {
     const { served, passed } = this.takeTurns(message.subject);
     this.writer.submit({
@@ -205,7 +219,9 @@ export class SessionStore implements StateListener, Disposable {
     });
   }
 
-  /** Decides for one message in which shared groups a clean member receives it instead of a queue. */
+  /**
+   * Decides for one message in which shared groups a clean member receives it instead of a queue.
+   */
   takeTurns(subject: string): GroupTurns {
     const groups = this.state.interest.sharedGroups(subject);
     if (groups.length === 0) {
@@ -224,7 +240,10 @@ export class SessionStore implements StateListener, Disposable {
     return { served, passed };
   }
 
-  /** Queues a message for one persistent member of a shared group. Returns false if the group has none. */
+  /**
+   * Queues a message for one persistent member of a shared group. Returns false if the group has
+   * none.
+   */
   queueForGroup(message: Message, group: string): boolean {
     if (!this.state.interest.sharedGroups(message.subject).some(({ queue }) => queue === group)) {
       return false;
@@ -307,8 +326,9 @@ export class SessionStore implements StateListener, Disposable {
   }
 
   /**
-   * If the client is connecting here, the will precedes its CONNACK. Otherwise this server may have been stalled since it wrote the
-   * entry, so it reads the log first, and drops the will if the client has connected again or another server has taken it over.
+   * If the client is connecting here, the will precedes its CONNACK. Otherwise this server may have
+   * been stalled since it wrote the entry, so it reads the log first, and drops the will if the
+   * client has connected again or another server has taken it over.
    */
   #publishWill({ will, client, isPending }: AssignedWill): void {
     const { server, isShared, isConnectedHere, onWill } = this.#deps;
@@ -342,7 +362,10 @@ export class SessionStore implements StateListener, Disposable {
     }
   }
 
-  /** No connection has the id 0, so this operation changes nothing else, and nothing at all in release 1.0.0. */
+  /**
+   * No connection has the id 0, so this operation changes nothing else, and nothing at all in
+   * release 1.0.0.
+   */
   #confirmWill(client: string): void {
     this.writer.submit({
       operation: {
@@ -356,7 +379,10 @@ export class SessionStore implements StateListener, Disposable {
     });
   }
 
-  /** Submits a step towards publishing a will. If the server stops before the step completes, `flushWills` publishes it. */
+  /**
+   * Submits a step towards publishing a will. If the server stops before the step completes,
+   * `flushWills` publishes it.
+   */
   submitForWill(will: Will, client: string, { operation, onDone }: Submission): void {
     const awaited = { will, client };
     this.#awaitedWills.add(awaited);
@@ -406,7 +432,10 @@ export class SessionStore implements StateListener, Disposable {
 
   // --- capturing
 
-  /** All servers subscribe in one queue group, so one of them receives each message once, however many filters match. */
+  /**
+   * All servers subscribe in one queue group, so one of them receives each message once, however
+   * many filters match.
+   */
   onGroup(group: Group, exists: boolean): void {
     const { client, logId } = this.#deps;
     if (exists) {

@@ -1,5 +1,6 @@
-// Proposes the operations that time causes: delayed wills, session expiry, and detaching the sessions of servers that have stopped.
-// Every server proposes them, and the first entry takes effect.
+// Proposes the operations that time causes: delayed wills, session expiry, and detaching the
+// sessions of servers that have stopped. Every server proposes them, and the first entry takes
+// effect.
 
 import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
@@ -8,9 +9,15 @@ import type { LogWriter } from "./log-writer.ts";
 import { maxEntryOperations } from "./session-state.ts";
 import { dueAtMillis, type StoredSession } from "./stored-session.ts";
 
-/** The interval of `tick`, and of the heartbeats of a server that has sessions attached or wills pending. */
+/**
+ * The interval of `tick`, and of the heartbeats of a server that has sessions attached or wills
+ * pending.
+ */
 export const tickMillis = 2000;
-/** A server is considered stopped after this many ticks without a heartbeat during which the log was readable. */
+/**
+ * A server is considered stopped after this many ticks without a heartbeat during which the log was
+ * readable.
+ */
 const silentTicks = 5;
 /** Deadlines are looked up by a scan, which is repeated no sooner than this. */
 const scanMillis = 100;
@@ -109,7 +116,10 @@ export class SessionTimers implements Disposable {
     this.#silence.delete(server);
   }
 
-  /** Applies a changed default expiry, and counts the silence of other servers. A server that cannot read the log counts nothing, because it may be the isolated one. */
+  /**
+   * Applies a changed default expiry, and counts the silence of other servers. A server that cannot
+   * read the log counts nothing, because it may be the isolated one.
+   */
   tick(): void {
     const { reader, writer, server } = this.#deps;
     if (this.#defaultSeconds !== writer.defaultExpirySeconds) {

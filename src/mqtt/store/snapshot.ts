@@ -1,5 +1,5 @@
-// Converts the persistent sessions of an account to the chunks of a snapshot and back. A snapshot replaces the log entries before
-// it.
+// Converts the persistent sessions of an account to the chunks of a snapshot and back. A snapshot
+// replaces the log entries before it.
 
 import { unreachable } from "../../base/assert.ts";
 import { utf8Length } from "../../base/text.ts";
@@ -47,14 +47,19 @@ export const headCodec: Codec<SnapshotHead> = record({
   bytes: count,
 });
 
-/** The records after a session belong to it. Messages are numbered in the order of their records. */
+/**
+ * The records after a session belong to it. Messages are numbered in the order of their records.
+ */
 type SnapshotRecord =
   | {
       readonly kind: "writer";
       readonly server: string;
       readonly number: number;
       readonly atMillis: number;
-      /** The record is repeated for each pending will, because release 1.0.0 cannot read a new kind of record. */
+      /**
+       * The record is repeated for each pending will, because release 1.0.0 cannot read a new kind
+       * of record.
+       */
       readonly pending?: { readonly client: string; readonly will: Will | null } | undefined;
     }
   | { readonly kind: "session"; readonly fields: SessionFields; readonly first: number }
@@ -113,7 +118,10 @@ interface FrozenSession {
   readonly deliveries: readonly (Delivery | null)[];
 }
 
-/** Copies the references of the state now, and encodes one chunk at each step, while the state may change. */
+/**
+ * Copies the references of the state now, and encodes one chunk at each step, while the state may
+ * change.
+ */
 export function snapshotChunks(state: SessionState): Iterator<Uint8Array, undefined> {
   const writers = Array.from(state.writers, ([server, writer]) => ({
     kind: "writer" as const,

@@ -1,4 +1,5 @@
-// Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the sessions that receive a message.
+// Indexes the QoS 1 and 2 subscriptions of an account's persistent sessions, and selects the
+// sessions that receive a message.
 
 import { assert } from "../../base/assert.ts";
 import { compareText } from "../../base/text.ts";
@@ -25,7 +26,10 @@ export class StoredInterest {
   readonly #matches: RecentResults<readonly Group[]> = new RecentResults((subject) =>
     this.#index.matchTopic(subject),
   );
-  /** The QoS 0 subscriptions that add an identifier or the retain flag to a delivery which another subscription causes. */
+  /**
+   * The QoS 0 subscriptions that add an identifier or the retain flag to a delivery which another
+   * subscription causes.
+   */
   readonly #decorating: PatternTrie<Group> = new PatternTrie();
   readonly #decoratingGroups: Map<string, Group> = new Map();
   /** By filter. */
@@ -99,7 +103,9 @@ export class StoredInterest {
     return this.#matches.of(subject).length > 0;
   }
 
-  /** Whether a connected persistent session receives the QoS 1 and 2 messages of this shared filter. */
+  /**
+   * Whether a connected persistent session receives the QoS 1 and 2 messages of this shared filter.
+   */
   hasConnectedMember(filter: string): boolean {
     return (
       this.#groups
@@ -115,15 +121,19 @@ export class StoredInterest {
       : this.#matches.of(subject).filter(({ queue }) => queue !== "");
   }
 
-  /** Returns the member of a shared group that gets its next message, or null if the group has no persistent member. */
+  /**
+   * Returns the member of a shared group that gets its next message, or null if the group has no
+   * persistent member.
+   */
   nextMember(subject: string, queue: string): readonly [StoredSession, Subscription] | null {
     const group = this.sharedGroups(subject).find((one) => one.queue === queue);
     return group === undefined ? null : preferredMember(group);
   }
 
   /**
-   * Calls `onReceiver` once for each session with matching subscriptions, and once more for each shared group that selects it.
-   * Every server gets the same result for each session, in whatever order it learned of the subscriptions.
+   * Calls `onReceiver` once for each session with matching subscriptions, and once more for each
+   * shared group that selects it. Every server gets the same result for each session, in whatever
+   * order it learned of the subscriptions.
    */
   select(
     message: Message,
@@ -198,7 +208,10 @@ function preferredMember({ members }: Group): readonly [StoredSession, Subscript
   return members.entries().reduce((best, next) => (isPreferred(next[0], best[0]) ? next : best));
 }
 
-/** Within a shared group, a connected session comes first, then the shortest queue, then the fewest deliveries so far. */
+/**
+ * Within a shared group, a connected session comes first, then the shortest queue, then the fewest
+ * deliveries so far.
+ */
 function isPreferred(one: StoredSession, other: StoredSession): boolean {
   const order =
     Number(one.owner === null) - Number(other.owner === null) ||

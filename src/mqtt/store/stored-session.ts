@@ -36,7 +36,10 @@ export interface StoredSession extends SessionFields {
   readonly queue: DeliveryQueue;
   /** By filter. */
   readonly subscriptions: Map<string, Subscription>;
-  /** The client's QoS 2 messages that await PUBREL, by packet identifier. Null if there never were any. */
+  /**
+   * The client's QoS 2 messages that await PUBREL, by packet identifier. Null if there never were
+   * any.
+   */
   unreleased: Map<number, Message> | null;
 }
 
@@ -51,7 +54,10 @@ export function expiresAtMillis(
     : detachedAtMillis + seconds * 1000;
 }
 
-/** The wall time at which the will is published or the session ends, whichever is first, or infinity. */
+/**
+ * The wall time at which the will is published or the session ends, whichever is first, or
+ * infinity.
+ */
 export function dueAtMillis(session: SessionFields, defaultSeconds?: number): number {
   const { owner, will, detachedAtMillis } = session;
   const willMillis =
@@ -61,7 +67,10 @@ export function dueAtMillis(session: SessionFields, defaultSeconds?: number): nu
   return Math.min(willMillis, expiresAtMillis(session, defaultSeconds));
 }
 
-/** Whether this is the record of a clean session, which exists so that another server can publish its will. */
+/**
+ * Whether this is the record of a clean session, which exists so that another server can publish
+ * its will.
+ */
 export function keepsOnlyWill({
   expirySeconds,
   subscriptions,

@@ -1,5 +1,6 @@
-// Uses JetStream the way a client does, through its public subjects. The streams may therefore be on this server, elsewhere in the
-// cluster, or behind a leaf node link. No callback is called after the client was disposed of.
+// Uses JetStream the way a client does, through its public subjects. The streams may therefore be
+// on this server, elsewhere in the cluster, or behind a leaf node link. No callback is called after
+// the client was disposed of.
 
 import { PendingTable } from "../../base/pending-table.ts";
 import { textOfBytes, utf8Bytes } from "../../base/text.ts";
@@ -50,7 +51,10 @@ export interface StreamMessage {
 /** "more" means that the batch was full. */
 export type ReadEnd = "complete" | "more" | "failed";
 
-/** Null is a timeout. `finish` ends the request. It is called before the caller's last callback, which may throw. */
+/**
+ * Null is a timeout. `finish` ends the request. It is called before the caller's last callback,
+ * which may throw.
+ */
 type OnReply = (reply: PassingMessage | null, finish: () => void) => void;
 
 /** Transient JetStream errors: no meta leader, an offline stream, too many requests. */
@@ -61,7 +65,10 @@ export function isStorageFull(reply: Reply): boolean {
   return reply.kind === "error" && (reply.code === 10002 || reply.code === 10023);
 }
 
-/** Returns the header line that lets a write to the session log exceed the storage limits by this much. */
+/**
+ * Returns the header line that lets a write to the session log exceed the storage limits by this
+ * much.
+ */
 export function overdraftLine(bytes: number): string {
   return `Nmqtt-Overdraft: ${bytes}\r\n`;
 }

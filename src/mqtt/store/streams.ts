@@ -35,7 +35,10 @@ export interface StreamsRequest {
   readonly newLogId: string;
 }
 
-/** The subjects of a log contain its id, so that the logs of two domains that a leaf node link joins stay separate. */
+/**
+ * The subjects of a log contain its id, so that the logs of two domains that a leaf node link joins
+ * stay separate.
+ */
 export function logPrefix(logId: string): string {
   return `${internalPrefix}log.${logId}.`;
 }
@@ -50,7 +53,8 @@ export function openStreams(
     name: logStream,
     description: "MQTT sessions",
     subjects: [`${logPrefix(request.newLogId)}>`],
-    // A publish is acknowledged without a write if the log shows no subscriber, so a stale read would lose the message.
+    // A publish is acknowledged without a write if the log shows no subscriber, so a stale read
+    // would lose the message.
     metadata: { [extensionKeys.stream.reads]: "linearizable" },
   };
   const retained = {
@@ -123,8 +127,9 @@ function ensure(
 }
 
 /**
- * Raises the number of replicas of the streams that still have the default with which they were created. Release 1.0.0 did not
- * record that, so with `isDefault` its streams with two replicas count too.
+ * Raises the number of replicas of the streams that still have the default with which they were
+ * created. Release 1.0.0 did not record that, so with `isDefault` its streams with two replicas
+ * count too.
  */
 export function growStreams(
   streams: StreamClient,

@@ -1,5 +1,6 @@
-// Delays a journal batch that has only changes of groups with write caching. No acknowledgement waits for such a batch, and fewer,
-// larger writes cost less CPU time and fewer of the device's operations.
+// Delays a journal batch that has only changes of groups with write caching. No acknowledgement
+// waits for such a batch, and fewer, larger writes cost less CPU time and fewer of the device's
+// operations.
 
 import { Timer } from "../../base/timer.ts";
 import type { Timers } from "../../ports/timers.ts";

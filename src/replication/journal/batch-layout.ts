@@ -2,7 +2,6 @@
 //
 //    +------+-------+-------+-- ... --+--------+------+
 //    | head | entry | entry |         | filler | tail |
-//                                      tail: a copy of the head, in another sector
 //    +------+-------+-------+-- ... --+--------+------+
 //
 //    record: total length (u32), kind (u8), content, checksum (u64) XORed with the segment's salt
@@ -11,6 +10,7 @@
 //            make the batch's last byte non-zero.
 //    entry:  position of its group's summary, index, term, term of the previous entry, kind,
 //            payload
+//    tail:   a copy of the head, in a different sector
 
 import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -41,14 +41,17 @@ const fixedBytes = 8;
 const firstCapacity = 4096;
 const fillerByte = 0xa5;
 const trialUnit = 2 ** 24;
-/** The bytes of an entry of this size are written from the log itself, and not copied into the batch. */
+/**
+ * The bytes of an entry of this size are written from the log itself, and not copied into the
+ * batch.
+ */
 const minBorrowedBytes = 16 * 1024;
 /** More than an entry's record needs beside its payload, even if it is encrypted. */
 const entryOverhead = 256;
 
 /**
- * A group's Raft state except the entries. It is stored twice per batch, so that one bad sector cannot lose a vote, a snapshot
- * point or the position of the log's end.
+ * A group's Raft state except the entries. It is stored twice per batch, so that one bad sector
+ * cannot lose a vote, a snapshot point or the position of the log's end.
  */
 export interface GroupSummary {
   readonly group: string;
@@ -56,7 +59,10 @@ export interface GroupSummary {
   readonly member: MemberId;
   readonly state: SavedState;
   readonly snapshotPoint: SnapshotPoint;
-  /** True if this batch contains all entries after the snapshot point, so that the group needs no earlier batch. */
+  /**
+   * True if this batch contains all entries after the snapshot point, so that the group needs no
+   * earlier batch.
+   */
   readonly isComplete: boolean;
   /** The end of the log after this batch. */
   readonly lastIndex: number;
@@ -110,7 +116,10 @@ export class BatchWriter {
   #sealed = 0;
   #salt = 0n;
 
-  /** Batches that fit are encoded in `buffer`. Their checksums need no copy if it is in the checksum module's memory. */
+  /**
+   * Batches that fit are encoded in `buffer`. Their checksums need no copy if it is in the checksum
+   * module's memory.
+   */
   constructor(
     checksum: RecordChecksum,
     sealer: Sealer | null,
@@ -143,8 +152,8 @@ export class BatchWriter {
   }
 
   /**
-   * Like `write`, but returns the batch in slices of about `stepBytes`. `parts` may change after the first step. The writer and its
-   * buffer must serve nothing else meanwhile.
+   * Like `write`, but returns the batch in slices of about `stepBytes`. `parts` may change after
+   * the first step. The writer and its buffer must serve nothing else meanwhile.
    */
   *writeInSteps(
     number: number,
@@ -307,7 +316,9 @@ export class BatchWriter {
   }
 }
 
-/** An upper bound on the size of the entry records, without the payloads of `omittedBytes` or more. */
+/**
+ * An upper bound on the size of the entry records, without the payloads of `omittedBytes` or more.
+ */
 export function entryBytesOf(
   parts: readonly GroupPart[],
   omittedBytes: number = Number.POSITIVE_INFINITY,

@@ -1,4 +1,5 @@
-// Tracks one group's state in the journal: its changes that are not yet written, and the oldest segment that it still needs.
+// Tracks one group's state in the journal: its changes that are not yet written, and the oldest
+// segment that it still needs.
 
 import { assert } from "../../base/assert.ts";
 import { clearList } from "../../base/lists.ts";
@@ -138,8 +139,8 @@ export class GroupPosition {
   #lastSegment = 0;
 
   /**
-   * Records a write. `first` is its lowest index, or infinity if it has no entries. `isComplete` means that it supersedes all
-   * earlier writes.
+   * Records a write. `first` is its lowest index, or infinity if it has no entries. `isComplete`
+   * means that it supersedes all earlier writes.
    */
   wrote(segment: number, first: number, isComplete: boolean): void {
     if (isComplete) {
@@ -155,7 +156,8 @@ export class GroupPosition {
   }
 
   /**
-   * Returns the segment with the first entry after the snapshot point or, if the log is empty, with the group's latest summary.
+   * Returns the segment with the first entry after the snapshot point or, if the log is empty, with
+   * the group's latest summary.
    */
   neededFrom(snapshotIndex: number, lastIndex: number): number {
     while ((this.#spans[1]?.first ?? Number.POSITIVE_INFINITY) <= snapshotIndex + 1) {

@@ -1,5 +1,6 @@
-// Reads the whole journal at startup. A batch that was torn by a crash is discarded with all later ones. Anything else that is
-// unreadable or missing is damage, which is reported for each group it may affect.
+// Reads the whole journal at startup. A batch that was torn by a crash is discarded with all later
+// ones. Anything else that is unreadable or missing is damage, which is reported for each group it
+// may affect.
 
 import { DiskError, ServerError } from "../../base/server-error.ts";
 import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.ts";
@@ -41,7 +42,10 @@ export interface FoundJournal {
   readonly hasLost: boolean;
   /** Some entries are not encrypted although there is a key now. */
   readonly hasPlaintext: boolean;
-  /** A segment still has contents from an earlier use of its file, which may be plaintext or belong to a removed group. */
+  /**
+   * A segment still has contents from an earlier use of its file, which may be plaintext or belong
+   * to a removed group.
+   */
   readonly hasRecycled: boolean;
 }
 
@@ -60,7 +64,10 @@ interface ParsedSegment {
   readonly isTorn: boolean;
 }
 
-/** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
+/**
+ * Throws ServerError if the journal cannot be read; an unreadable journal is never treated as
+ * empty.
+ */
 export function recoverJournal(
   deps: LogDeps,
   directory: string,
@@ -113,7 +120,8 @@ class JournalRecovery {
     if (watermark !== null) {
       this.#compare(watermark, segments);
     } else if (stored === "damaged" && this.#isTorn) {
-      // A crash tears the last batch but does not damage the watermark, so this is probably a truncation.
+      // A crash tears the last batch but does not damage the watermark, so this is probably a
+      // truncation.
       this.#loseBatches(this.#nextBatch + 1);
     }
     return {
@@ -130,7 +138,10 @@ class JournalRecovery {
     };
   }
 
-  /** Deletes segments that were already retired, and a last segment whose header never reached the disk. */
+  /**
+   * Deletes segments that were already retired, and a last segment whose header never reached the
+   * disk.
+   */
   #inUse(all: readonly ReadSegment[], watermark: Watermark | null): readonly ReadSegment[] {
     return all.filter((segment) => {
       const isRetired = segment.number < (watermark?.firstSegment ?? 0);
@@ -153,7 +164,10 @@ class JournalRecovery {
     }
   }
 
-  /** The batches before `next` are missing. Their numbers are not reused, so a later recovery finds the same gap. */
+  /**
+   * The batches before `next` are missing. Their numbers are not reused, so a later recovery finds
+   * the same gap.
+   */
   #loseBatches(next: number): void {
     this.#hasLost = true;
     this.#nextBatch = next;
@@ -184,7 +198,10 @@ class JournalRecovery {
     }
   }
 
-  /** Parses the newest segment first, so that one buffer serves all of them and only the entries that are still needed are copied. */
+  /**
+   * Parses the newest segment first, so that one buffer serves all of them and only the entries
+   * that are still needed are copied.
+   */
   #takeAll(segments: readonly ReadSegment[], salt: bigint): void {
     const buffer = new Uint8Array(segments.reduce((max, { size }) => Math.max(max, size), 0));
     const parsed: (readonly FoundBatch[])[] = segments.map(() => []);
@@ -219,7 +236,10 @@ class JournalRecovery {
     return readSegmentHead(start, this.#deps.checksum)?.isStamped ? firstBatchAt : segmentHeadBytes;
   }
 
-  /** Copies the bytes of the entries that their group has not compacted, and drops those of the others. */
+  /**
+   * Copies the bytes of the entries that their group has not compacted, and drops those of the
+   * others.
+   */
   #keepNeeded({ head, entries }: FoundBatch): void {
     const compacted = (head?.summaries ?? []).toReversed().map(({ group, snapshotPoint }) => {
       const index = this.#compacted.get(group) ?? snapshotPoint.index;
@@ -237,7 +257,10 @@ class JournalRecovery {
     }
   }
 
-  /** `knownEnd` is where the batches end according to the next segment. Returns null for a segment of version 1. */
+  /**
+   * `knownEnd` is where the batches end according to the next segment. Returns null for a segment
+   * of version 1.
+   */
   #parse(
     { number, start }: ReadSegment,
     bytes: Uint8Array,
@@ -259,7 +282,9 @@ class JournalRecovery {
     };
   }
 
-  /** Version 1 wrote one batch at a time over zeros, so only the last one can be torn or unsynced. */
+  /**
+   * Version 1 wrote one batch at a time over zeros, so only the last one can be torn or unsynced.
+   */
   #parseVersion1(bytes: Uint8Array, salt: bigint, isLast: boolean): ParsedSegment {
     const walk = this.#walk(bytes, segmentHeadBytes, salt);
     const { batches } = walk;
@@ -315,7 +340,10 @@ class JournalRecovery {
   }
 }
 
-/** True for a new segment whose header was not completely written. Nothing in such a segment was acknowledged. */
+/**
+ * True for a new segment whose header was not completely written. Nothing in such a segment was
+ * acknowledged.
+ */
 function isUnwritten(bytes: Uint8Array): boolean {
   return (
     bytes.length < segmentHeadBytes ||
@@ -334,8 +362,8 @@ interface Step {
 }
 
 /**
- * Rebuilds one group's log from its records in the journal. Later records reveal gaps: each entry carries the term of the
- * previous entry, and each batch records where the log ended.
+ * Rebuilds one group's log from its records in the journal. Later records reveal gaps: each entry
+ * carries the term of the previous entry, and each batch records where the log ended.
  */
 class GroupHistory {
   readonly position: GroupPosition = new GroupPosition();
@@ -343,7 +371,10 @@ class GroupHistory {
   #log: RaftLog = new RaftLog();
   /** True if the end of the log could not be reconstructed. */
   #isBroken = false;
-  /** A later batch is missing. It may have contained a higher term, a vote or more entries of this group. */
+  /**
+   * A later batch is missing. It may have contained a higher term, a vote or more entries of this
+   * group.
+   */
   mayBeStale = false;
 
   /** Adds the group's part of a batch that is stored in `segment`. */
@@ -412,9 +443,9 @@ class GroupHistory {
   }
 
   /**
-   * Extends the log to `index` with damaged placeholders, if its last term is `term`. One leader's entries are consecutive, so a
-   * gap between two entries of a term has that term too. Returns false if the terms differ, because the terms in the gap are then
-   * unknown.
+   * Extends the log to `index` with damaged placeholders, if its last term is `term`. One leader's
+   * entries are consecutive, so a gap between two entries of a term has that term too. Returns
+   * false if the terms differ, because the terms in the gap are then unknown.
    */
   #reaches(index: number, term: number): boolean {
     const log = this.#log;

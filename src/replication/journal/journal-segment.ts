@@ -1,5 +1,6 @@
-// Defines the names and headers of journal segments. A header contains a magic number, the checksum salt, the segment number and the
-// journal's owner, and is repeated in a second page. Version 2 stores its batches in stamped blocks; version 1 is only read.
+// Defines the names and headers of journal segments. A header contains a magic number, the checksum
+// salt, the segment number and the journal's owner, and is repeated in a second page. Version 2
+// stores its batches in stamped blocks; version 1 is only read.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -23,13 +24,19 @@ const nameForm: RegExp = /^\d{10}\.raft$/;
 export interface SegmentHead {
   readonly salt: bigint;
   readonly number: number;
-  /** The offset at which the previous segment's batches end. Any bytes after it are from an unfinished write. */
+  /**
+   * The offset at which the previous segment's batches end. Any bytes after it are from an
+   * unfinished write.
+   */
   readonly previousEnd: number;
   /** The server's peer ID. It is generated with the journal, so a wiped disk gets a new one. */
   readonly owner: string;
 }
 
-/** The salt of a segment's records. Those that remain from an earlier use of the file are invalid with it. */
+/**
+ * The salt of a segment's records. Those that remain from an earlier use of the file are invalid
+ * with it.
+ */
 export function segmentSalt(journalSalt: bigint, number: number): bigint {
   return journalSalt ^ BigInt.asUintN(64, BigInt(number) * 0x9e37_79b9_7f4a_7c15n);
 }
@@ -57,15 +64,19 @@ export function encodeSegmentHead(
   writeUint64(view, endAt, previousEnd);
   bytes.set(utf8Bytes(owner).subarray(0, ownerBytes), ownerAt);
   checksum.sealHeader(bytes, view, format);
-  // Releases before 1.3.0 would take the segment for damage and discard it. This empty record, which they find in place of the first
-  // batch and cannot decode, makes them refuse to start instead.
+  // Releases before 1.3.0 would take the segment for damage and discard it. This empty record,
+  // which they find in place of the first batch and cannot decode, makes them refuse to start
+  // instead.
   view.setUint32(segmentHeadBytes, minRecordBytes, true);
   view.setUint8(segmentHeadBytes + 4, batchKind.head);
   checksum.seal(bytes, view, segmentHeadBytes, bytes.length, salt);
   return bytes;
 }
 
-/** True if the segment has the empty record that stops earlier releases. No batch of version 1 begins like that. */
+/**
+ * True if the segment has the empty record that stops earlier releases. No batch of version 1
+ * begins like that.
+ */
 export function hasVersionGuard(bytes: Uint8Array): boolean {
   return [minRecordBytes, 0, 0, 0, batchKind.head].every(
     (byte, at) => bytes[segmentHeadBytes + at] === byte,

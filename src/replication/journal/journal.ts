@@ -1,5 +1,6 @@
-// Stores the Raft logs of all groups of a server in one journal, so that a turn costs one write and one sync however many groups
-// changed. Several batches may be in flight, and they become durable in order.
+// Stores the Raft logs of all groups of a server in one journal, so that a turn costs one write and
+// one sync however many groups changed. Several batches may be in flight, and they become durable
+// in order.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -25,27 +26,44 @@ import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A new segment is started when the current one reaches this size. */
 const maxSegmentBytes = 16 * 1024 * 1024;
-/** One turn encodes or writes at most this share of a segment. A larger batch takes several turns. */
+/**
+ * One turn encodes or writes at most this share of a segment. A larger batch takes several turns.
+ */
 const stepShare = 1 / 4;
-/** Beyond this many segments, the live entries of the oldest are rewritten so that it can be deleted. */
+/**
+ * Beyond this many segments, the live entries of the oldest are rewritten so that it can be
+ * deleted.
+ */
 const maxSegments = 8;
 /** Fewer bytes of obsolete entries than this are not worth a rewrite or a new segment. */
 const minFreedBytes = 2 * 1024 * 1024;
-/** Limits the batch buffer that is kept until the next `rest`. Faulting in new pages costs more than copying data into them. */
+/**
+ * Limits the batch buffer that is kept until the next `rest`. Faulting in new pages costs more than
+ * copying data into them.
+ */
 const maxBusyBytes = 16 * 1024 * 1024;
 /** A rewrite must free at least this many times the bytes that it writes. */
 const minGain = 4;
-/** With this many batches between two calls of `rest`, the last segment is still filling, and ending it early would only cause rewrites. A follower outside the quorum writes few batches. */
+/**
+ * With this many batches between two calls of `rest`, the last segment is still filling, and ending
+ * it early would only cause rewrites. A follower outside the quorum writes few batches.
+ */
 const minBusyBatches = 5;
 /** Retired segments that are kept to be overwritten, if the volume has space for as many again. */
 const maxSpares = 4;
 /** After this many calls of `rest` without load, the journal gives up its recycled files. */
 const maxQuietRests = 10;
 const ownerLength = 12;
-/** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
+/**
+ * The last segment is extended sparsely by this much beyond its content. The amount doubles with
+ * each extension.
+ */
 const minReserveBytes = 64 * 1024;
 const maxReserveBytes = 8 * 1024 * 1024;
-/** How far the term ceiling is raised above the highest term, so that few elections have to wait for its sync. */
+/**
+ * How far the term ceiling is raised above the highest term, so that few elections have to wait for
+ * its sync.
+ */
 const termHeadroom = 64;
 /** Without a watermark, lost batches are assumed to have contained fewer elections than this. */
 const maxLostTerms = 1024;
@@ -56,12 +74,17 @@ export interface JournalOptions {
   readonly directory: string;
   /** Encrypts log entries. Group names and membership summaries stay in plaintext. */
   readonly sealer: Sealer | null;
-  /** Overrides the segment size, so that tests reach rollovers and large batches with little data. */
+  /**
+   * Overrides the segment size, so that tests reach rollovers and large batches with little data.
+   */
   readonly segmentBytes?: number;
 }
 
 export interface JournalOwner {
-  /** Reports that all changes up to `ticket` are durable. Later changes wait for the owner's next call of `flush`. */
+  /**
+   * Reports that all changes up to `ticket` are durable. Later changes wait for the owner's next
+   * call of `flush`.
+   */
   onDurable(ticket: number): void;
   /** Reports that no further change will become durable. Called at most once. */
   onFailed(reason: string): void;
@@ -91,9 +114,15 @@ export class Journal {
   readonly #watermark: WatermarkFile;
   readonly #groups: Map<string, JournalGroup> = new Map();
   readonly #touched: JournalGroup[] = [];
-  /** In ascending order, and never empty after the constructor. All are above those in `#retired` and below `#nextSegment`. */
+  /**
+   * In ascending order, and never empty after the constructor. All are above those in `#retired`
+   * and below `#nextSegment`.
+   */
   #segments: number[];
-  /** The segments that this process has begun. Only they are appended to, so batches after a torn one never come back. */
+  /**
+   * The segments that this process has begun. Only they are appended to, so batches after a torn
+   * one never come back.
+   */
   readonly #files: Map<number, WalFile> = new Map();
   readonly #spares: Spare[] = [];
   /** Segments below this number may contain erased messages, and are not recycled. */
@@ -106,7 +135,10 @@ export class Journal {
   #segmentSalt = 0n;
   /** Where the batches of the last segment ended at startup. */
   readonly #recoveredEnd: number;
-  /** The length to which this process last extended a segment. The length found at startup may not be durable. */
+  /**
+   * The length to which this process last extended a segment. The length found at startup may not
+   * be durable.
+   */
   #reserved = { segment: 0, bytes: 0 };
   #reserveBytes = minReserveBytes;
   #nextBatch: number;
@@ -199,7 +231,10 @@ export class Journal {
     return this.#delay.isDue || this.stragglers().length > 0;
   }
 
-  /** True if batches were lost, so that a group missing from `found` may nevertheless have voted here. */
+  /**
+   * True if batches were lost, so that a group missing from `found` may nevertheless have voted
+   * here.
+   */
   get mayLackGroups(): boolean {
     return this.#watermark.value.mayLackGroups && this.#confirmedAt === Number.POSITIVE_INFINITY;
   }
@@ -241,7 +276,10 @@ export class Journal {
     return { state, log };
   }
 
-  /** Starts a new segment and deletes all existing ones, after their live entries have been rewritten. */
+  /**
+   * Starts a new segment and deletes all existing ones, after their live entries have been
+   * rewritten.
+   */
   rewrite(): void {
     this.#stopRecycling();
     this.#isEnded = true;
@@ -274,7 +312,10 @@ export class Journal {
     return this.#touch(group);
   }
 
-  /** The groups that still need a segment which is due for deletion. The caller passes some or all of them to `complete`. */
+  /**
+   * The groups that still need a segment which is due for deletion. The caller passes some or all
+   * of them to `complete`.
+   */
   stragglers(): readonly string[] {
     const { rewriteBelow } = this.#watermark.value;
     if (this.#firstSegment >= rewriteBelow || this.#hasRewrites || this.#failure !== null) {
@@ -298,7 +339,9 @@ export class Journal {
     }
   }
 
-  /** Makes the next `flush` write a batch even if nothing has changed, in order to measure the disk. */
+  /**
+   * Makes the next `flush` write a batch even if nothing has changed, in order to measure the disk.
+   */
   probe(): void {
     const group = this.#groups.values().find(({ member }) => member !== noMember);
     if (group !== undefined && this.#failure === null) {
@@ -316,7 +359,10 @@ export class Journal {
     }
   }
 
-  /** Called about once a second. Releases the memory of large batches, frees old segments and syncs the watermark. */
+  /**
+   * Called about once a second. Releases the memory of large batches, frees old segments and syncs
+   * the watermark.
+   */
   rest(): void {
     this.#writer.trim(0);
     const isBusy = this.#batchesSinceRest >= minBusyBatches;
@@ -400,7 +446,8 @@ export class Journal {
           ? Math.max(termCeiling, term + headroom)
           : termCeiling;
     }
-    // The entries of a removed group may contain erased messages, and the previous run may have ended before it rewrote them.
+    // The entries of a removed group may contain erased messages, and the previous run may have
+    // ended before it rewrote them.
     const hasRemoved = [...groups.values()].some(({ last }) => last?.member === noMember);
     const mustRewrite = hasLost || hasPlaintext || hasRemoved || hasRecycled;
     return {
@@ -427,8 +474,9 @@ export class Journal {
   }
 
   /**
-   * Runs a disk operation unless the journal has failed. Returns whether it succeeded. A bug fails the journal like a disk error, after
-   * which the owner opens it again from its files (decision 0045).
+   * Runs a disk operation unless the journal has failed. Returns whether it succeeded. A bug fails
+   * the journal like a disk error, after which the owner opens it again from its files (decision
+   * 0045).
    */
   #attempt(operation: () => void): boolean {
     try {
@@ -460,7 +508,10 @@ export class Journal {
     return `${this.#options.directory}/${segmentName(number)}`;
   }
 
-  /** Creates the first segment and syncs it before returning, because peers learn the owner ID next. Throws DiskError. */
+  /**
+   * Creates the first segment and syncs it before returning, because peers learn the owner ID next.
+   * Throws DiskError.
+   */
   #create(): void {
     const { deps, directory } = this.#options;
     deps.directories.settleNow(directory);
@@ -563,7 +614,10 @@ export class Journal {
     return this.#reserved.segment === segment ? this.#reserved.bytes : 0;
   }
 
-  /** Extends the segment well before the batches reach its recorded length, so that a shorter file is always a truncated one. */
+  /**
+   * Extends the segment well before the batches reach its recorded length, so that a shorter file
+   * is always a truncated one.
+   */
   #reserve(file: DiskFile, { generation: segment, allocatedEnd }: WalFile): void {
     if (allocatedEnd + this.#reserveBytes / 4 <= this.#reservedIn(segment)) {
       return;
@@ -613,7 +667,10 @@ export class Journal {
     }
   }
 
-  /** Advances the watermark. This must precede any acknowledgement of the batch. Returns false if the disk failed. */
+  /**
+   * Advances the watermark. This must precede any acknowledgement of the batch. Returns false if
+   * the disk failed.
+   */
   #recordDurable(): boolean {
     this.#attempt(this.#advanceWatermark);
     if (this.#isSyncDue || this.#retired.length > 0) {
@@ -713,8 +770,9 @@ interface GroupNeed {
 }
 
 /**
- * Returns the number of the newest segment that is worth freeing together with all older ones, by rewriting the logs of the groups
- * that still need them. Returns 0 if there is none. `segments` are in ascending order.
+ * Returns the number of the newest segment that is worth freeing together with all older ones, by
+ * rewriting the logs of the groups that still need them. Returns 0 if there is none. `segments` are
+ * in ascending order.
  */
 function lastSegmentToFree(
   segments: readonly SegmentSize[],

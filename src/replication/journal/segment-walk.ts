@@ -1,4 +1,5 @@
-// Parses one journal segment into batches and flags the damaged ones. The caller decides what the damage means for each group.
+// Parses one journal segment into batches and flags the damaged ones. The caller decides what the
+// damage means for each group.
 
 import { SealError, type Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
@@ -84,7 +85,10 @@ export class SegmentWalk {
     }
   }
 
-  /** True if parts of a batch of version 1 were never written, as after a power failure during the write. */
+  /**
+   * True if parts of a batch of version 1 were never written, as after a power failure during the
+   * write.
+   */
   isTorn({ start, head }: FoundBatch): boolean {
     if (head === null) {
       return this.#isHeadTorn(start);
@@ -94,7 +98,10 @@ export class SegmentWalk {
     return isShort || this.#emptyIn(start, head.length) > head.empty;
   }
 
-  /** True if the unreadable head at `start` is explained by unwritten sectors. Any other corruption counts as damage. */
+  /**
+   * True if the unreadable head at `start` is explained by unwritten sectors. Any other corruption
+   * counts as damage.
+   */
   #isHeadTorn(start: number): boolean {
     const kindAt = start + 4;
     const { length } = this.#bytes;
@@ -149,7 +156,8 @@ export class SegmentWalk {
     }
     const batch = this.#batch(end - head.length);
     batch.isDamaged ||= batch.head === null;
-    // Entries refer to their group by its position in the head, so those of an earlier, headless batch must be dropped.
+    // Entries refer to their group by its position in the head, so those of an earlier, headless
+    // batch must be dropped.
     batch.entries.splice(0, this.#entryOffsets.filter((at) => at < end - head.length).length);
     batch.head = head;
     batch.start = end - head.length;
@@ -193,7 +201,10 @@ export class SegmentWalk {
     }
   }
 
-  /** Finds the next valid record. It first tries the damaged record's length field, which is usually intact, and then scans. */
+  /**
+   * Finds the next valid record. It first tries the damaged record's length field, which is usually
+   * intact, and then scans.
+   */
   #nextSound(from: number): number {
     const { length } = this.#bytes;
     const next = from + 4 <= length ? from + this.#view.getUint32(from, true) : length;

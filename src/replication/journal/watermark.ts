@@ -1,9 +1,11 @@
-// Records, outside the journal's directory, how far the journal was durable. A journal that was truncated on a batch boundary, or
-// that lacks whole segments, looks complete from the inside; recovery detects the loss by comparing it with this file.
+// Records, outside the journal's directory, how far the journal was durable. A journal that was
+// truncated on a batch boundary, or that lacks whole segments, looks complete from the inside;
+// recovery detects the loss by comparing it with this file.
 //
-// The file is overwritten in place after every batch and synced about once a second. It is exact after a process crash, and a lower
-// bound after a power failure. To detect truncation then too, the last segment is kept longer than its content, and that length is
-// synced here in advance. The file contains the record twice, within one sector.
+// The file is overwritten in place after every batch and synced about once a second. It is exact
+// after a process crash, and a lower bound after a power failure. To detect truncation then too,
+// the last segment is kept longer than its content, and that length is synced here in advance. The
+// file contains the record twice, within one sector.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -39,9 +41,15 @@ export interface Watermark {
   reservedBytes: number;
   /** Segments below this number must be deleted once their live entries have been rewritten. */
   rewriteBelow: number;
-  /** No group has ever stored a higher term. It is synced before a batch with a higher term is written. */
+  /**
+   * No group has ever stored a higher term. It is synced before a batch with a higher term is
+   * written.
+   */
   termCeiling: number;
-  /** Batches were lost, so a group that the journal does not list may nevertheless have existed here. */
+  /**
+   * Batches were lost, so a group that the journal does not list may nevertheless have existed
+   * here.
+   */
   mayLackGroups: boolean;
   /** A snapshot is being installed, so a state may legitimately be ahead of its log. */
   isReceivingSnapshot: boolean;

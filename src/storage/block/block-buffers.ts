@@ -1,12 +1,13 @@
-// Pools the buffers of evicted blocks for reuse, because new memory needs zeroed pages from the kernel and is freed only by
-// garbage collection. A returned buffer is not reused until the end of the turn, since readers may still refer to it until then.
+// Pools the buffers of evicted blocks for reuse, because new memory needs zeroed pages from the
+// kernel and is freed only by garbage collection. A returned buffer is not reused until the end of
+// the turn, since readers may still refer to it until then.
 
 import type { Memory } from "../../ports/memory.ts";
 import type { BlockMemory } from "./block-memory.ts";
 
 /**
- * Lengths are rounded up so that buffers are interchangeable: to `stepBytes`, or above `maxSteppedBytes` to a quarter of a power
- * of two.
+ * Lengths are rounded up so that buffers are interchangeable: to `stepBytes`, or above
+ * `maxSteppedBytes` to a quarter of a power of two.
  */
 const stepBytes = 8 * 1024;
 const maxSteppedBytes = 64 * 1024;
@@ -32,7 +33,10 @@ export class BlockBuffers {
     return this.#keptBytes;
   }
 
-  /** A shared buffer for reading ahead. Its contents are valid until the next read of any log in the process. */
+  /**
+   * A shared buffer for reading ahead. Its contents are valid until the next read of any log in the
+   * process.
+   */
   get scratch(): Uint8Array<ArrayBuffer> {
     this.#scratch ??= this.#arena?.scratch(readAheadBytes) ?? new Uint8Array(readAheadBytes);
     return this.#scratch;
@@ -55,8 +59,8 @@ export class BlockBuffers {
   }
 
   /**
-   * Returns a buffer that is not used after this turn. Buffers that `take` could not have produced are left to the garbage
-   * collector.
+   * Returns a buffer that is not used after this turn. Buffers that `take` could not have produced
+   * are left to the garbage collector.
    */
   give(buffer: Uint8Array<ArrayBuffer>): void {
     const { length } = buffer;
@@ -72,7 +76,9 @@ export class BlockBuffers {
     }
   }
 
-  /** Called periodically, between turns, to give up the memory of buffers that are not being reused. */
+  /**
+   * Called periodically, between turns, to give up the memory of buffers that are not being reused.
+   */
   releaseIdle(memory: Pick<Memory, "release">): void {
     this.settle();
     this.#arena?.releaseIdle(memory);

@@ -1,5 +1,5 @@
-// Implements a size-limited cache of recently read or written blocks and block tables. Entries are opaque to the cache, which
-// notifies their owners on eviction.
+// Implements a size-limited cache of recently read or written blocks and block tables. Entries are
+// opaque to the cache, which notifies their owners on eviction.
 
 import { BlockBuffers } from "./block-buffers.ts";
 import type { BlockMemory } from "./block-memory.ts";
@@ -9,7 +9,10 @@ import { maxSingleReadBytes, SingleRecord } from "./single-record.ts";
 const transientPart = 32;
 /** The heads of records have another additional budget, of 1/`headsPart` of the limit. */
 const headsPart = 2;
-/** Blocks that no reader has asked for are cached while the cache is below 1/`burstPart` of its limit. */
+/**
+ * Blocks that no reader has asked for are cached while the cache is below 1/`burstPart` of its
+ * limit.
+ */
 const burstPart = 4;
 /** Unused entries are kept while the cache is below 1/`idlePart` of its limit. */
 const idlePart = 16;
@@ -23,7 +26,10 @@ export interface Cached {
   wasUsed: boolean;
   /** The entry's position in the cache, or -1. Only the cache changes it. */
   cacheSlot: number;
-  /** Transient entries are read again soon or not at all, so only a few are kept. Only the cache changes it. */
+  /**
+   * Transient entries are read again soon or not at all, so only a few are kept. Only the cache
+   * changes it.
+   */
   isTransient: boolean;
   /** True if the entry is small and costly to load, so that it is evicted only to make space. */
   readonly staysWhenIdle?: boolean;
@@ -86,7 +92,10 @@ export class BlockCache {
     }
   }
 
-  /** Called periodically, between turns. Evicts the entries that have not been used since the previous call. */
+  /**
+   * Called periodically, between turns. Evicts the entries that have not been used since the
+   * previous call.
+   */
   evictIdle(): void {
     this.#usual.evictIdle(this.limitBytes / idlePart);
   }
@@ -138,7 +147,10 @@ class Ring {
     }
   }
 
-  /** Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but never the one just added. */
+  /**
+   * Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but
+   * never the one just added.
+   */
   #evictExcess(added: Cached): void {
     let steps = this.#entries.length * 2;
     while (this.#bytes > this.limitBytes && steps > 0) {

@@ -1,5 +1,6 @@
-// Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed without copying. Like that
-// module, it is shared by all servers in a process. It does not track which caller owns a buffer.
+// Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed
+// without copying. Like that module, it is shared by all servers in a process. It does not track
+// which caller owns a buffer.
 
 import { pushAll } from "../../base/lists.ts";
 import type { Memory } from "../../ports/memory.ts";
@@ -7,7 +8,10 @@ import type { Checksum } from "../../wasm/checksum.ts";
 
 const made: WeakMap<Checksum, BlockMemory> = new WeakMap();
 
-/** The returned buffers of one length. They are taken from the end, so the ones at the start stay unused the longest. */
+/**
+ * The returned buffers of one length. They are taken from the end, so the ones at the start stay
+ * unused the longest.
+ */
 interface FreeList {
   readonly pieces: Uint8Array<ArrayBuffer>[];
   /** The pages of this many buffers at the start have been released. */
@@ -54,7 +58,10 @@ export class BlockMemory {
     return cut;
   }
 
-  /** Returns the same buffer to every caller, or null if there is no space. All callers must pass the same length. */
+  /**
+   * Returns the same buffer to every caller, or null if there is no space. All callers must pass
+   * the same length.
+   */
   scratch(length: number): Uint8Array<ArrayBuffer> | null {
     this.#scratch ??= this.take(length);
     return this.#scratch;
@@ -74,7 +81,10 @@ export class BlockMemory {
     }
   }
 
-  /** Returns to the operating system the pages of the buffers that have been free since the last call. */
+  /**
+   * Returns to the operating system the pages of the buffers that have been free since the last
+   * call.
+   */
   releaseIdle(memory: Pick<Memory, "release">): void {
     const idle: Uint8Array[] = [];
     for (const list of this.#free.values()) {
@@ -87,7 +97,8 @@ export class BlockMemory {
     for (const [at, { byteOffset, byteLength }] of idle.entries()) {
       const end = byteOffset + byteLength;
       length += byteLength;
-      // Adjacent buffers are released together, which saves system calls and includes the pages that they share.
+      // Adjacent buffers are released together, which saves system calls and includes the pages
+      // that they share.
       if (idle[at + 1]?.byteOffset !== end) {
         memory.release(this.#arena, end - length - this.#arena.byteOffset, length);
         length = 0;

@@ -1,13 +1,18 @@
-// Implements a block: a run of whole records of a segment, which is the unit of reading, writing and caching. It looks up its
-// messages by sequence.
+// Implements a block: a run of whole records of a segment, which is the unit of reading, writing
+// and caching. It looks up its messages by sequence.
 
 import { fieldOffset, readUint64, recordKind } from "../log/record.ts";
 import type { BlockBuffers } from "./block-buffers.ts";
 import type { Cached } from "./block-cache.ts";
 
-/** The target size of a block, and so the amount read to load one message. A longer record gets a separate block. */
+/**
+ * The target size of a block, and so the amount read to load one message. A longer record gets a
+ * separate block.
+ */
 export const blockBytes: number = 8 * 1024;
-/** The target size of a sealed block. Compression and encryption are more efficient on larger runs. */
+/**
+ * The target size of a sealed block. Compression and encryption are more efficient on larger runs.
+ */
 export const sealedBlockBytes: number = 64 * 1024;
 
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
@@ -31,7 +36,10 @@ export class Block implements Cached {
   /** True if the block is a single long, unsealed record. */
   readonly isLarge: boolean;
   isTransient: boolean;
-  /** True if the bytes have the same layout as in the file, so that their offsets can be used for writes. */
+  /**
+   * True if the bytes have the same layout as in the file, so that their offsets can be used for
+   * writes.
+   */
   isAsOnDisk = true;
   /** True if unreadable records were omitted. */
   isDamaged = false;
@@ -89,7 +97,10 @@ export class Block implements Cached {
     );
   }
 
-  /** Wraps verified records in the first `used` bytes. If `buffers` is null, the bytes are left to the garbage collector. */
+  /**
+   * Wraps verified records in the first `used` bytes. If `buffers` is null, the bytes are left to
+   * the garbage collector.
+   */
   static of(bytes: Uint8Array<ArrayBuffer>, used: number, buffers: BlockBuffers | null): Block {
     return new Block(bytes, used, used, buffers !== null && used > blockBytes, buffers);
   }
@@ -148,13 +159,17 @@ export class Block implements Cached {
       : -1;
   }
 
-  /** Returns the offset of the first message at or after `sequence`, or -1 if this block has none. */
+  /**
+   * Returns the offset of the first message at or after `sequence`, or -1 if this block has none.
+   */
   findFrom(sequence: number): number {
     const index = this.#lowerBound(sequence);
     return index < this.#count ? (this.#offsets[index] ?? -1) : -1;
   }
 
-  /** Returns the offset of the last message at or before `sequence`, or -1 if this block has none. */
+  /**
+   * Returns the offset of the last message at or before `sequence`, or -1 if this block has none.
+   */
   findUpTo(sequence: number): number {
     const index = this.#lowerBound(sequence + 1) - 1;
     return index >= 0 ? (this.#offsets[index] ?? -1) : -1;
@@ -191,7 +206,8 @@ export class Block implements Cached {
     const { bytes, view, used } = this;
     let at = this.#indexed;
     if (at === 0) {
-      // Estimate the record count from the first record, since those in one block usually have similar sizes.
+      // Estimate the record count from the first record, since those in one block usually have
+      // similar sizes.
       this.#resize(Math.ceil(this.#max / Math.max(1, view.getUint32(0, true))) + 1);
     }
     while (at < used) {

@@ -1,4 +1,5 @@
-// Returns the memory of unused cache blocks to the system: periodically, and more often while the server's memory is tight.
+// Returns the memory of unused cache blocks to the system: periodically, and more often while the
+// server's memory is tight.
 
 import type { Memory } from "../../ports/memory.ts";
 import type { LogDeps } from "../log/log-deps.ts";

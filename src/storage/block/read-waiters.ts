@@ -1,4 +1,5 @@
-// Tracks the readers that wait for the same data, whether it comes from the disk or from the bucket of tiered storage.
+// Tracks the readers that wait for the same data, whether it comes from the disk or from the bucket
+// of tiered storage.
 
 import { forEachInBatches } from "../../base/gradual.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -22,7 +23,10 @@ export class ReadWaiters {
     return { [Symbol.dispose]: () => waiters.delete(waiter) };
   }
 
-  /** Thousands of gets may wait for one block, so they are woken over several turns, by a job of this name. */
+  /**
+   * Thousands of gets may wait for one block, so they are woken over several turns, by a job of
+   * this name.
+   */
   wakeAll({ scheduler }: Timers, name: string, isWanted?: () => boolean): void {
     const waiters = this.#waiters;
     this.#waiters = null;

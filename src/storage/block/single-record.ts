@@ -1,5 +1,6 @@
-// Reads one record out of a block that is not cached, verifying only that record. Overwriting a key of a large bucket removes a message
-// at a random position, and loading, verifying and indexing its whole block would cost more than the rest of the publish.
+// Reads one record out of a block that is not cached, verifying only that record. Overwriting a key
+// of a large bucket removes a message at a random position, and loading, verifying and indexing its
+// whole block would cost more than the rest of the publish.
 
 import type { OpenFiles } from "../file/open-files.ts";
 import { fieldOffset, readUint64, recordKind, recordOverhead } from "../log/record.ts";
@@ -13,7 +14,10 @@ export interface Records {
   find(sequence: number): number;
 }
 
-/** Twice the usual size of a block, because one that was built by scanning a segment may be a record longer. */
+/**
+ * Twice the usual size of a block, because one that was built by scanning a segment may be a record
+ * longer.
+ */
 export const maxSingleReadBytes: number = 16 * 1024;
 
 /** All logs of a server share one instance, so its contents are valid only until the next read. */

@@ -1,12 +1,14 @@
-// Generates an asset's data key and wraps it for storage on disk. The wrapping key is derived from the server's key and the
-// asset's name.
+// Generates an asset's data key and wraps it for storage on disk. The wrapping key is derived from
+// the server's key and the asset's name.
 
 import { concatBytes, equalBytes } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 
-/** The format version of a wrapped key, followed by the sizes of its fields in their stored order. */
+/**
+ * The format version of a wrapped key, followed by the sizes of its fields in their stored order.
+ */
 const version = 1;
 const idBytes = 8;
 const saltBytes = 16;

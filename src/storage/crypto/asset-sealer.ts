@@ -1,7 +1,8 @@
-// Seals an asset's data: compresses it if that makes it smaller, and encrypts it if there is a key. A frame records how it was
-// sealed, so it can be opened after the settings have changed.
+// Seals an asset's data: compresses it if that makes it smaller, and encrypts it if there is a key.
+// A frame records how it was sealed, so it can be opened after the settings have changed.
 //
-// frame: flags (1 = compressed, cipher << 1) | if encrypted: salt (16 bytes), counter (6) | content | if encrypted: tag (16)
+// frame: flags (1 = compressed, cipher << 1) | if encrypted: salt (16 bytes), counter (6) | content
+// | if encrypted: tag (16)
 
 import { decodeS2, S2Encoder, S2Error } from "../../formats/s2-block.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
@@ -41,8 +42,8 @@ export class AssetSealer implements Sealer {
   readonly #options: AssetSealerOptions;
   readonly #encoder: S2Encoder | null;
   /**
-   * The salt and derived key for writing. The salt is new each time the asset is opened, so the frame counter never repeats a
-   * nonce.
+   * The salt and derived key for writing. The salt is new each time the asset is opened, so the
+   * frame counter never repeats a nonce.
    */
   #session: Session | null = null;
   #count = 0;
@@ -76,7 +77,8 @@ export class AssetSealer implements Sealer {
     const marks = bytes[0] ?? -1;
     const cipher = cipherOf(marks >> 1);
     if (this.#options.acceptsPlaintext) {
-      // A checksum has already ruled out damage, so bytes that fail authentication were never encrypted.
+      // A checksum has already ruled out damage, so bytes that fail authentication were never
+      // encrypted.
       return (cipher === null ? null : this.#decrypted(cipher, bytes)) ?? bytes;
     }
     if (marks > 1 && cipher === null) {
@@ -158,7 +160,10 @@ export function openUnencrypted(bytes: Uint8Array): Uint8Array {
   return marks === 0 ? content : decompressed(content);
 }
 
-/** The nonce consists of the frame's flags, zeros and its counter, so a frame with altered flags fails authentication. */
+/**
+ * The nonce consists of the frame's flags, zeros and its counter, so a frame with altered flags
+ * fails authentication.
+ */
 function nonceOf(head: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(nonceBytes);
   nonce[0] = head[0] ?? 0;

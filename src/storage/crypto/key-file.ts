@@ -1,4 +1,5 @@
-// Stores a wrapped key twice, because a single damaged key file would make everything that it encrypts unreadable.
+// Stores a wrapped key twice, because a single damaged key file would make everything that it
+// encrypts unreadable.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -10,8 +11,9 @@ export const keyName = "key";
 const copyName = "key.copy";
 
 /**
- * Reads the key of a directory, and restores whichever of the two files is damaged or missing. Returns null if there is no key.
- * Throws SealError if both files are unreadable: a new key must not overwrite them. Throws DiskError.
+ * Reads the key of a directory, and restores whichever of the two files is damaged or missing.
+ * Returns null if there is no key. Throws SealError if both files are unreadable: a new key must
+ * not overwrite them. Throws DiskError.
  */
 export function readKeyFile(deps: LogDeps, directory: string): Uint8Array | null {
   const [path, copyPath] = [`${directory}/${keyName}`, `${directory}/${copyName}`];

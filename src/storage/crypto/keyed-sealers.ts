@@ -1,5 +1,6 @@
-// Creates a sealer for each asset, with its own data key that is wrapped by the server's key. A data key wrapped by the previous
-// server key is rewrapped with the current one. The asset's owner stores the wrapped key.
+// Creates a sealer for each asset, with its own data key that is wrapped by the server's key. A
+// data key wrapped by the previous server key is rewrapped with the current one. The asset's owner
+// stores the wrapped key.
 
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
@@ -10,7 +11,10 @@ import { SealError, type Sealer, type SealerSource, type SealRequest } from "./s
 export interface KeyedSealersOptions {
   readonly ciphers: Ciphers;
   readonly random: Random;
-  /** Null disables encryption. Existing encrypted data then cannot be opened, except with `previousKey`. */
+  /**
+   * Null disables encryption. Existing encrypted data then cannot be opened, except with
+   * `previousKey`.
+   */
   readonly key: string | null;
   /** The key before a key rotation, which is used only for unwrapping. */
   readonly previousKey: string | null;
@@ -29,7 +33,10 @@ export class KeyedSealers implements SealerSource {
     this.#former = previousKey === null ? null : new ServerKey(ciphers, previousKey);
   }
 
-  /** The IDs of the server's key and of its previous one, if any. A server without a key has the ID "none". */
+  /**
+   * The IDs of the server's key and of its previous one, if any. A server without a key has the ID
+   * "none".
+   */
   get keyIds(): readonly string[] {
     const present = this.#present?.id.toHex() ?? "none";
     return this.#former === null ? [present] : [present, this.#former.id.toHex()];

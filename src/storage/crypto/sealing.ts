@@ -1,5 +1,5 @@
-// Defines sealing: the compression or encryption, or both, of data on its way to disk. A log seals whole frames of records
-// through this interface, without knowing about ciphers, keys or codecs.
+// Defines sealing: the compression or encryption, or both, of data on its way to disk. A log seals
+// whole frames of records through this interface, without knowing about ciphers, keys or codecs.
 
 import { ServerError } from "../../base/server-error.ts";
 
@@ -8,25 +8,30 @@ export class SealError extends ServerError {}
 
 export interface Sealer {
   /**
-   * Returns the bytes to store in a new array, between `before` and `after` zeros that spare the caller a copy when it frames them.
-   * The input is not retained.
+   * Returns the bytes to store in a new array, between `before` and `after` zeros that spare the
+   * caller a copy when it frames them. The input is not retained.
    */
   seal(bytes: Uint8Array, before?: number, after?: number): Uint8Array;
   /**
-   * Returns what `seal` was given, in a new array or as a part of the argument. Throws SealError for bytes that it did not seal,
-   * unless it accepts plaintext: then it returns the argument itself.
+   * Returns what `seal` was given, in a new array or as a part of the argument. Throws SealError
+   * for bytes that it did not seal, unless it accepts plaintext: then it returns the argument
+   * itself.
    */
   open(bytes: Uint8Array): Uint8Array;
 }
 
 /**
- * Describes the asset that needs a sealer. Each asset has its own key, which is stored with it in a form that the source chooses.
+ * Describes the asset that needs a sealer. Each asset has its own key, which is stored with it in a
+ * form that the source chooses.
  */
 export interface SealRequest {
   /** The asset's permanent name: "account/stream" or "account/stream/consumer". */
   readonly context: string;
   readonly compression: "none" | "s2";
-  /** The data may predate the key, and nothing but failing to decrypt distinguishes it from sealed data. Excludes compression. */
+  /**
+   * The data may predate the key, and nothing but failing to decrypt distinguishes it from sealed
+   * data. Excludes compression.
+   */
   readonly acceptsPlaintext?: boolean;
   /** The bytes that were passed to `saveKey` for this asset, or null if it has no key yet. */
   readonly savedKey: Uint8Array | null;
@@ -34,12 +39,18 @@ export interface SealRequest {
   saveKey(key: Uint8Array): void;
 }
 
-/** Creates sealers; null means that data is stored unchanged. Throws SealError if the saved key cannot be used. */
+/**
+ * Creates sealers; null means that data is stored unchanged. Throws SealError if the saved key
+ * cannot be used.
+ */
 export interface SealerSource {
   sealerFor(request: SealRequest): Sealer | null;
 }
 
-/** Returns the opened bytes in a buffer of their own, the bytes themselves if there is no sealer, or null if they cannot be opened. */
+/**
+ * Returns the opened bytes in a buffer of their own, the bytes themselves if there is no sealer, or
+ * null if they cannot be opened.
+ */
 export function openedOrNull(
   sealer: Pick<Sealer, "open"> | null,
   bytes: Uint8Array,

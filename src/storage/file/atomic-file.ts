@@ -1,5 +1,5 @@
-// Replaces a small file atomically: after a power failure, it has either the old or the new content. A checksum detects later
-// damage.
+// Replaces a small file atomically: after a power failure, it has either the old or the new
+// content. A checksum detects later damage.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { messageOrRethrow, ServerError } from "../../base/server-error.ts";
@@ -31,8 +31,9 @@ export interface AtomicDisk {
 export type OnReplaced = (failure: string | null) => void;
 
 /**
- * Replaces a file, creating its directory if needed. `onDone` is called asynchronously, once the file is durable. The write is
- * deferred while too many syncs are running, and is cancelled if `isWanted` returns false by then.
+ * Replaces a file, creating its directory if needed. `onDone` is called asynchronously, once the
+ * file is durable. The write is deferred while too many syncs are running, and is cancelled if
+ * `isWanted` returns false by then.
  */
 export function replaceFile(
   deps: AtomicDisk,
@@ -137,7 +138,10 @@ function writeTemporary(
   return file;
 }
 
-/** Returns the content, or null if the file is missing or damaged. Throws DiskError if the read fails. */
+/**
+ * Returns the content, or null if the file is missing or damaged. Throws DiskError if the read
+ * fails.
+ */
 export function readWhole(
   { disk, checksum }: Pick<AtomicDisk, "disk" | "checksum">,
   path: string,
@@ -154,7 +158,10 @@ export function frameLength(content: Uint8Array): number {
   return headBytes + content.length + tailBytes;
 }
 
-/** Returns the content of the frame at the start of the bytes, or null if it is incomplete or damaged. */
+/**
+ * Returns the content of the frame at the start of the bytes, or null if it is incomplete or
+ * damaged.
+ */
 export function unframed(bytes: Uint8Array, checksum: RecordChecksum): Uint8Array | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const end = headBytes + (bytes.length < headBytes ? 0 : view.getUint32(4, true));

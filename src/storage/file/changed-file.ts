@@ -1,4 +1,5 @@
-// Implements a copy-on-write file: changed pages are kept in memory, and the rest is read from the underlying file.
+// Implements a copy-on-write file: changed pages are kept in memory, and the rest is read from the
+// underlying file.
 
 import type { DiskFile, OnSynced } from "../../ports/disk.ts";
 
@@ -6,7 +7,10 @@ const pageBytes = 4096;
 
 export class ChangedFile {
   readonly #openBelow: (() => DiskFile) | null;
-  /** The underlying file. It is open only while this file is, because there may be more such files than file descriptors. */
+  /**
+   * The underlying file. It is open only while this file is, because there may be more such files
+   * than file descriptors.
+   */
   #below: DiskFile | null = null;
   #users = 0;
   readonly #pages: Map<number, Uint8Array> = new Map();

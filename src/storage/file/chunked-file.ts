@@ -1,5 +1,5 @@
-// Writes and reads a sequential file of checksummed chunks, so that the reader returns only verified bytes. With a sealer, each
-// chunk is compressed or encrypted. The content is opaque.
+// Writes and reads a sequential file of checksummed chunks, so that the reader returns only
+// verified bytes. With a sealer, each chunk is compressed or encrypted. The content is opaque.
 //
 //    +-----------------+---------------+--------+----------------+-----+---------------------+
 //    | magic, 8 bytes  | length (u32)  | bytes  | checksum (u64) | ... | length 0 is the end |
@@ -76,7 +76,10 @@ export class ChunkedWriter {
     this.#used = lengthBytes;
   }
 
-  /** Returns the sealed chunk, with space for its length and checksum. The empty chunk that ends the file is not sealed. */
+  /**
+   * Returns the sealed chunk, with space for its length and checksum. The empty chunk that ends the
+   * file is not sealed.
+   */
   #sealed(): Uint8Array {
     const plain = this.#chunk.subarray(0, this.#used + checksumBytes);
     if (this.#sealer === null || this.#used === lengthBytes) {
@@ -119,7 +122,10 @@ export class ChunkedReader implements ByteSource {
     }
   }
 
-  /** Returns the next `length` bytes, valid until the next call, or null if they are missing or damaged. */
+  /**
+   * Returns the next `length` bytes, valid until the next call, or null if they are missing or
+   * damaged.
+   */
   take(length: number): Uint8Array | null {
     if (length <= this.#chunk.length - this.#at) {
       const taken = this.#chunk.subarray(this.#at, this.#at + length);
@@ -166,7 +172,10 @@ export class ChunkedReader implements ByteSource {
     return { chunk: this.#chunkOffset, at: this.#at };
   }
 
-  /** Continues at the `position` of another reader of the same file. Returns false if that chunk is damaged. */
+  /**
+   * Continues at the `position` of another reader of the same file. Returns false if that chunk is
+   * damaged.
+   */
   seek({ chunk, at }: ChunkPosition): boolean {
     this.#offset = chunk;
     const isRead = this.#readChunk() && at <= this.#chunk.length;

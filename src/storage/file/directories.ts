@@ -1,5 +1,5 @@
-// Creates directories durably. Assets share ancestor directories, so each caller is given all ancestors that still need a sync,
-// regardless of which caller changed them.
+// Creates directories durably. Assets share ancestor directories, so each caller is given all
+// ancestors that still need a sync, regardless of which caller changed them.
 
 import type { Disk, OnSynced } from "../../ports/disk.ts";
 import type { SyncGate } from "./sync-gate.ts";
@@ -16,7 +16,8 @@ export class Directories {
   }
 
   /**
-   * Creates the directory if it is missing, and returns the ancestors that must be synced for it to be durable. Throws DiskError.
+   * Creates the directory if it is missing, and returns the ancestors that must be synced for it to
+   * be durable. Throws DiskError.
    */
   make(path: string): readonly string[] {
     let isMissing = false;
@@ -37,7 +38,10 @@ export class Directories {
       : [...directoriesAbove(path), "/"].filter((above) => this.#unsettled.has(above));
   }
 
-  /** Like `Disk.syncDirectory`, but subject to the limit on concurrent syncs. A failure to start is passed to `onDone` too. */
+  /**
+   * Like `Disk.syncDirectory`, but subject to the limit on concurrent syncs. A failure to start is
+   * passed to `onDone` too.
+   */
   sync(directory: string, onDone: OnSynced): void {
     this.#gate.run((onEnded) => {
       const changes = this.#unsettled.get(directory);
@@ -65,7 +69,10 @@ export class Directories {
     }
   }
 
-  /** Creates a directory if it is missing, and blocks until it and its ancestors are synced. Throws DiskError. */
+  /**
+   * Creates a directory if it is missing, and blocks until it and its ancestors are synced. Throws
+   * DiskError.
+   */
   settleNow(path: string): void {
     for (const directory of this.make(path)) {
       this.#disk.syncDirectoryNow(directory);

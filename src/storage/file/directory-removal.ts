@@ -1,5 +1,6 @@
-// Deletes a directory atomically and durably: it is renamed, the rename is synced, and the contents are removed in the
-// background, one directory at a time. Leftovers from a power failure are removed at the next startup.
+// Deletes a directory atomically and durably: it is renamed, the rename is synced, and the contents
+// are removed in the background, one directory at a time. Leftovers from a power failure are
+// removed at the next startup.
 
 import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -21,7 +22,10 @@ export class DirectoryRemoval {
     this.#timers = timers;
   }
 
-  /** `onDone` is called asynchronously, once the removal is durable. Removing a missing directory succeeds. */
+  /**
+   * `onDone` is called asynchronously, once the removal is durable. Removing a missing directory
+   * succeeds.
+   */
   remove(parent: string, name: string, onDone: OnReplaced): void {
     const path = `${parent}/${name}`;
     try {

@@ -1,16 +1,23 @@
-// Measures how long a server waits for the syncs of its logs and journals. A busy event loop and large writes also delay a sync, so there
-// are two measurements: the observed times, and the part of them that only the disk can explain.
+// Measures how long a server waits for the syncs of its logs and journals. A busy event loop and
+// large writes also delay a sync, so there are two measurements: the observed times, and the part
+// of them that only the disk can explain.
 
 import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** The timer's period while syncs are fast, and once one has taken `suspectMillis`. It runs only while the disk is in use. */
+/**
+ * The timer's period while syncs are fast, and once one has taken `suspectMillis`. It runs only
+ * while the disk is in use.
+ */
 const restPollMillis = 200;
 const alertPollMillis = 20;
 const suspectMillis = 50;
-/** The time that a healthy disk would need for the bytes in flight, at this rate, does not count against the disk. */
+/**
+ * The time that a healthy disk would need for the bytes in flight, at this rate, does not count
+ * against the disk.
+ */
 const minBytesPerMilli = 32 * 1024;
 /** A sync that begins beside this many others measures their queue, and not the disk. */
 const maxSampledSyncs = 16;
@@ -46,7 +53,10 @@ export class DiskProgress implements DiskStatus {
   readonly #timers: DiskProgressDeps["timers"];
   #running = 0;
   #runningBytes = 0;
-  /** The polled time advances by at most one period for each call of the timer, so a long turn adds little to it. */
+  /**
+   * The polled time advances by at most one period for each call of the timer, so a long turn adds
+   * little to it.
+   */
   #polledMillis = 0;
   #armedMillis = 0;
   readonly #timer = new Timer();

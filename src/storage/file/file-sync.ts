@@ -1,5 +1,5 @@
-// Syncs a file as soon as the limit on concurrent syncs allows. An instance runs one sync at a time and can be used again, so a log that
-// syncs in every turn creates no callbacks.
+// Syncs a file as soon as the limit on concurrent syncs allows. An instance runs one sync at a time
+// and can be used again, so a log that syncs in every turn creates no callbacks.
 
 import { required } from "../../base/assert.ts";
 import { ServerError } from "../../base/server-error.ts";

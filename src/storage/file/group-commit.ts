@@ -1,6 +1,7 @@
-// Implements group commit: each changed log or journal registers here and is flushed at the end of the turn, with one write and
-// one sync for all its changes. Changes made during a sync wait for the next one. If many have small changes, they share one
-// sync of the redo log instead. This module is independent of file formats.
+// Implements group commit: each changed log or journal registers here and is flushed at the end of
+// the turn, with one write and one sync for all its changes. Changes made during a sync wait for
+// the next one. If many have small changes, they share one sync of the redo log instead. This
+// module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
 import { Timer } from "../../base/timer.ts";
@@ -10,15 +11,18 @@ import type { Redo, RedoBatch } from "../redo/redo.ts";
 
 /** A log or journal with changes to write. */
 export interface Committed {
-  /** True if it should also be flushed in the middle of a long turn, because it needs no sync or has enough data for one. */
+  /**
+   * True if it should also be flushed in the middle of a long turn, because it needs no sync or has
+   * enough data for one.
+   */
   readonly commitsInParts: boolean;
   /** True if it needs a sync now, and the redo log could take the changes. */
   readonly canShareSync: boolean;
   /** True if the redo log is faster than its own file even if few others need a sync. */
   readonly prefersRedo?: boolean;
   /**
-   * Writes the pending changes and starts a sync if one is required, or joins `batch` instead. Does nothing while it has to wait
-   * for a running sync.
+   * Writes the pending changes and starts a sync if one is required, or joins `batch` instead. Does
+   * nothing while it has to wait for a running sync.
    */
   flush(batch?: RedoBatch): void;
   /** Starts a background sync of the data that was acknowledged without one. */
@@ -27,7 +31,9 @@ export interface Committed {
 
 export type AwaitedQueue = Pick<DiskQueue, "isStalled" | "whenWritten">;
 
-/** Histogram bounds for sync times, ranging from a write cache that ignores syncs to a failing disk. */
+/**
+ * Histogram bounds for sync times, ranging from a write cache that ignores syncs to a failing disk.
+ */
 export const syncMillisBounds: readonly number[] = [
   ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 10_000],
 ];
@@ -40,7 +46,10 @@ export class GroupCommit {
   /** Null if every file is synced separately. */
   redo: Redo | null = null;
   readonly #minSharers: number;
-  /** The logs and journals that wait until the redo log takes another batch. They are flushed together afterwards. */
+  /**
+   * The logs and journals that wait until the redo log takes another batch. They are flushed
+   * together afterwards.
+   */
   readonly #sharers: Set<Committed> = new Set();
   /** True if the last flush of small changes used the redo log. */
   #isSharing = false;
@@ -57,7 +66,10 @@ export class GroupCommit {
   readonly #queue: AwaitedQueue | undefined;
   #awaitsDisk = false;
 
-  /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. The redo log is used when `minSharers` logs and journals need a sync at the same time. */
+  /**
+   * `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. The
+   * redo log is used when `minSharers` logs and journals need a sync at the same time.
+   */
   constructor(
     timers: Timers,
     intervalMillis: number,
@@ -77,7 +89,10 @@ export class GroupCommit {
     return this.#syncs;
   }
 
-  /** True if the changes should wait for the end of the turn, where they will probably go to the redo log. */
+  /**
+   * True if the changes should wait for the end of the turn, where they will probably go to the
+   * redo log.
+   */
   willShare(committed: Committed): boolean {
     const isContended = this.#isSharing || this.#runningSyncs + 1 >= this.#minSharers;
     return this.redo !== null && committed.canShareSync && (isContended || prefersRedo(committed));
@@ -90,7 +105,10 @@ export class GroupCommit {
     }
   }
 
-  /** Like `mark`, but up to `maxWriteDelayMillis` later. For changes that are already durable elsewhere. */
+  /**
+   * Like `mark`, but up to `maxWriteDelayMillis` later. For changes that are already durable
+   * elsewhere.
+   */
   markLater(committed: Committed): void {
     this.#delayed.add(committed);
     this.#delayTimer.ensure(this.#timers, maxWriteDelayMillis, () => {
@@ -102,8 +120,9 @@ export class GroupCommit {
   }
 
   /**
-   * Flushes a large batch as soon as the current callback has returned. After a socket's read, its sync then runs while more data
-   * arrives. After the end of a turn, the replies have been sent first.
+   * Flushes a large batch as soon as the current callback has returned. After a socket's read, its
+   * sync then runs while more data arrives. After the end of a turn, the replies have been sent
+   * first.
    */
   soon(committed: Committed): void {
     const flushed = Promise.resolve().then(() =>
@@ -171,7 +190,10 @@ export class GroupCommit {
     }
   }
 
-  /** Flushes, in the middle of a turn, those with `commitsInParts`. The others wait for the end of the turn, to share a sync. */
+  /**
+   * Flushes, in the middle of a turn, those with `commitsInParts`. The others wait for the end of
+   * the turn, to share a sync.
+   */
   commitPart(): void {
     if (this.#waitsForDisk()) {
       return;
@@ -192,7 +214,9 @@ export class GroupCommit {
     this.#timer.stop();
   }
 
-  /** While the disk is stalled, changes stay with their owners, whose limits suspend the publishers. */
+  /**
+   * While the disk is stalled, changes stay with their owners, whose limits suspend the publishers.
+   */
   #waitsForDisk(): boolean {
     const isStalled = this.#queue?.isStalled === true;
     if (isStalled && !this.#awaitsDisk) {

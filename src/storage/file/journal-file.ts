@@ -1,5 +1,6 @@
-// Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
-// file is kept until the new one is durable. Only the owner interprets the bytes.
+// Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes
+// to a second file, and the old file is kept until the new one is durable. Only the owner
+// interprets the bytes.
 
 import { assert } from "../../base/assert.ts";
 import { failureReasonOf } from "../contained-bug.ts";
@@ -23,7 +24,10 @@ import {
 
 /** A snapshot up to this size is written twice, so that damage to one copy loses nothing. */
 const maxDuplicatedBytes = 1 << 16;
-/** Up to this many written bytes are kept until they are synced, so that the redo log can take them when a sync is requested. */
+/**
+ * Up to this many written bytes are kept until they are synced, so that the redo log can take them
+ * when a sync is requested.
+ */
 const maxKeptBytes = 4096;
 const firstCapacity = 512;
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
@@ -47,7 +51,9 @@ export class JournalFile implements Committed {
   readonly commitsInParts = false;
   onDurable: () => void = () => {};
   onFailed: (reason: string) => void = () => {};
-  /** The tickets of the last accepted and the last durable change: durable <= #flushed <= written. */
+  /**
+   * The tickets of the last accepted and the last durable change: durable <= #flushed <= written.
+   */
   written = 0;
   durable = 0;
   /** The total size of the changes after the snapshot. */
@@ -65,19 +71,28 @@ export class JournalFile implements Committed {
   #salt = 0n;
   /** The end of the current file, which includes the kept bytes. */
   #end = 0;
-  /** The kept bytes and then the bytes to append or, for a new generation, the start of the new file. */
+  /**
+   * The kept bytes and then the bytes to append or, for a new generation, the start of the new
+   * file.
+   */
   #bytes: Uint8Array<ArrayBuffer> = noBytes;
   #view: DataView = new DataView(noBytes.buffer);
   #used = 0;
   #isNew = false;
   #isDirty = false;
-  /** The ticket that created the current file, until that is synced; otherwise 0. The previous file must be kept until then. */
+  /**
+   * The ticket that created the current file, until that is synced; otherwise 0. The previous file
+   * must be kept until then.
+   */
   #unsettled = 0;
   /** The ticket of the last change that was written to the file. */
   #flushed = 0;
   /** The highest ticket for which a sync was requested. */
   #wanted = 0;
-  /** The number of bytes at the start of `#bytes` that have been written, but that no sync covers. At most `#used`. */
+  /**
+   * The number of bytes at the start of `#bytes` that have been written, but that no sync covers.
+   * At most `#used`.
+   */
   #kept = 0;
   /** True if there are more such bytes than were kept. */
   #hasDropped = false;
@@ -246,7 +261,10 @@ export class JournalFile implements Committed {
     this.#path = journalPath(directory, name, generation);
   }
 
-  /** Rewrites the whole file if it may be unsynced. A journal is small, and has no sync markers that would limit the range. */
+  /**
+   * Rewrites the whole file if it may be unsynced. A journal is small, and has no sync markers that
+   * would limit the range.
+   */
   #secure({ path, end }: FoundJournal): void {
     const { assets, rewriting } = this.#options.deps;
     if (assets.mayBeUnsynced) {
@@ -332,7 +350,8 @@ export class JournalFile implements Committed {
     if (this.#isNew) {
       this.#sync.makeDirectory();
       if (disk.exists(path)) {
-        // Delete the file of two generations ago, so that its old bytes cannot appear in unwritten parts of the new file.
+        // Delete the file of two generations ago, so that its old bytes cannot appear in unwritten
+        // parts of the new file.
         files.remove(path);
       }
       files.file(path, "create").write(this.#bytes, 0, this.#used, 0);

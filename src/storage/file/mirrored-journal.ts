@@ -1,5 +1,6 @@
-// Stores a journal in two identical files, so that damage to either one loses nothing. The first entry is a snapshot, and each later
-// one is a change. Entries are opaque, and are framed like small files, with a serial number that tells which copy is newer.
+// Stores a journal in two identical files, so that damage to either one loses nothing. The first
+// entry is a snapshot, and each later one is a change. Entries are opaque, and are framed like
+// small files, with a serial number that tells which copy is newer.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -9,7 +10,10 @@ import { framed, frameLength, replaceFile, replaceFileNow, unframed } from "./at
 import { readAll } from "./open-files.ts";
 
 const serialBytes = 8;
-/** The changes are replaced by a snapshot once they exceed this size and that of the previous snapshot. */
+/**
+ * The changes are replaced by a snapshot once they exceed this size and that of the previous
+ * snapshot.
+ */
 const minChangeBytes = 32 * 1024;
 
 interface Copy {
@@ -72,7 +76,10 @@ export class MirroredJournal {
     }
   }
 
-  /** Resolves when the entry is durable. Calls must not overlap, and none may follow a failure. Rejects with DiskError. */
+  /**
+   * Resolves when the entry is durable. Calls must not overlap, and none may follow a failure.
+   * Rejects with DiskError.
+   */
   async write(entry: Uint8Array, isSnapshot: boolean): Promise<void> {
     const failures = await Promise.all(isSnapshot ? this.#replace(entry) : this.#append(entry));
     const failure = failures.find((reason) => reason !== null);

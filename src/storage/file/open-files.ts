@@ -1,5 +1,5 @@
-// Keeps a bounded LRU cache of open files, so that ten thousand streams do not need ten thousand descriptors. A file is opened on
-// use and closed on eviction, but never while it is being synced.
+// Keeps a bounded LRU cache of open files, so that ten thousand streams do not need ten thousand
+// descriptors. A file is opened on use and closed on eviction, but never while it is being synced.
 
 import { DiskError } from "../../base/server-error.ts";
 import type { Disk, DiskFile, FileAccess, OnSynced } from "../../ports/disk.ts";
@@ -13,14 +13,20 @@ interface Opened {
 export class OpenFiles {
   readonly limit: number;
   readonly #disk: Disk;
-  /** Ordered from least to most recently used. Uses are not recorded while the cache is less than half full. */
+  /**
+   * Ordered from least to most recently used. Uses are not recorded while the cache is less than
+   * half full.
+   */
   readonly #opened: Map<string, Opened> = new Map();
   /** Files that their owners closed while they were pinned. */
   readonly #leaving: Opened[] = [];
   readonly #share: Disposable;
   #last: Opened | null = null;
 
-  /** `kept` is the number of file descriptors that are reserved for files and never used for sockets. */
+  /**
+   * `kept` is the number of file descriptors that are reserved for files and never used for
+   * sockets.
+   */
   constructor(disk: Disk, limit: number, kept = 0) {
     this.#disk = disk;
     this.limit = limit;
@@ -31,7 +37,10 @@ export class OpenFiles {
     return this.#opened.size;
   }
 
-  /** Returns the open file. It is valid only until the next call on this cache, which may close it. Throws DiskError. */
+  /**
+   * Returns the open file. It is valid only until the next call on this cache, which may close it.
+   * Throws DiskError.
+   */
   file(path: string, access: FileAccess = "update"): DiskFile {
     if (this.#last !== null && this.#last.file.path === path && access !== "create") {
       return this.#last.file;
@@ -56,8 +65,8 @@ export class OpenFiles {
   }
 
   /**
-   * Like `DiskFile.read`, but reopens the file and retries once, since a network file system can lose open handles. Throws
-   * DiskError.
+   * Like `DiskFile.read`, but reopens the file and retries once, since a network file system can
+   * lose open handles. Throws DiskError.
    */
   read(path: string, into: Uint8Array, start: number, length: number, position: number): number {
     try {
@@ -71,7 +80,10 @@ export class OpenFiles {
     }
   }
 
-  /** Like `DiskFile.load`. Returns false, and does nothing, if the file is not open: its owner may have closed or removed it. */
+  /**
+   * Like `DiskFile.load`. Returns false, and does nothing, if the file is not open: its owner may
+   * have closed or removed it.
+   */
   load(
     path: string,
     position: number,
@@ -87,7 +99,10 @@ export class OpenFiles {
     return file !== null;
   }
 
-  /** Syncs the file in the background, and keeps it open meanwhile. Throws DiskError if the sync cannot start. */
+  /**
+   * Syncs the file in the background, and keeps it open meanwhile. Throws DiskError if the sync
+   * cannot start.
+   */
   sync(path: string, onDone: OnSynced): void {
     const file = this.pin(path);
     file.sync((failure) => {
@@ -141,7 +156,10 @@ export class OpenFiles {
     }
   }
 
-  /** Closes a file, so that the next use of the path reopens it. A pinned file is closed when it is unpinned. */
+  /**
+   * Closes a file, so that the next use of the path reopens it. A pinned file is closed when it is
+   * unpinned.
+   */
   close(path: string): void {
     const opened = this.#opened.get(path);
     if (opened === undefined) {

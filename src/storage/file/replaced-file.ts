@@ -1,5 +1,5 @@
-// Serializes atomic replacements of one small file. Requests made during a write share the next write, which stores the latest
-// content.
+// Serializes atomic replacements of one small file. Requests made during a write share the next
+// write, which stores the latest content.
 
 import type { Sealer } from "../crypto/sealing.ts";
 import {
@@ -35,8 +35,8 @@ export class ReplacedFile {
   }
 
   /**
-   * Returns null if the file is missing or damaged. Encrypts a plaintext file if there is now a key. Throws DiskError or
-   * SealError.
+   * Returns null if the file is missing or damaged. Encrypts a plaintext file if there is now a
+   * key. Throws DiskError or SealError.
    */
   read(): Uint8Array | null {
     const bytes = readWhole(this.#deps, `${this.#directory}/${this.#name}`);
@@ -67,7 +67,8 @@ export class ReplacedFile {
     this.#waiting = [];
     this.#isWriting = true;
     const content = this.#content();
-    // Copy the output, because the write may be deferred until after the sealer has reused its buffer.
+    // Copy the output, because the write may be deferred until after the sealer has reused its
+    // buffer.
     const sealed = this.#sealer?.seal(content) ?? content;
     replaceFile(this.#deps, this.#directory, this.#name, sealed, (failure) => {
       this.#isWriting = false;

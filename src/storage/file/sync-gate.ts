@@ -1,5 +1,5 @@
-// Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync uses a file descriptor and a
-// thread, and ten thousand assets may request one at the same time.
+// Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync
+// uses a file descriptor and a thread, and ten thousand assets may request one at the same time.
 
 import { trampoline } from "../../base/lists.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -45,7 +45,10 @@ export class SyncGate {
     };
   }
 
-  /** Calls `begin` now or when a slot is free; it must not throw. Every `enter` needs a matching `leave`. */
+  /**
+   * Calls `begin` now or when a slot is free; it must not throw. Every `enter` needs a matching
+   * `leave`.
+   */
   enter(begin: () => void): void {
     if (this.#running < this.#max) {
       this.#running++;
@@ -56,8 +59,8 @@ export class SyncGate {
   }
 
   /**
-   * Starts a sync when a slot is free, unless it is no longer wanted by then. If it is not started, `onDone` may be called before this
-   * returns, with the error that `start` threw, if any.
+   * Starts a sync when a slot is free, unless it is no longer wanted by then. If it is not started,
+   * `onDone` may be called before this returns, with the error that `start` threw, if any.
    */
   run(start: (onEnded: OnSynced) => void, onDone: OnSynced, isWanted?: () => boolean): void {
     const onEnded: OnSynced = (failure) => {
@@ -83,7 +86,10 @@ export class SyncGate {
     this.#admit();
   }
 
-  /** Starts waiting syncs while slots are free. The trampoline avoids recursion when an admitted sync leaves immediately. */
+  /**
+   * Starts waiting syncs while slots are free. The trampoline avoids recursion when an admitted
+   * sync leaves immediately.
+   */
   readonly #admit: () => void = trampoline(() => {
     const next = this.#waiting[this.#begun];
     if (next === undefined || this.#running >= this.#max) {

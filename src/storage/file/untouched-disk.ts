@@ -1,5 +1,5 @@
-// Implements a copy-on-write view of a disk: reads see the real files, and writes are kept in memory. The real disk is never
-// changed, so recovery can be run on a store as a dry run.
+// Implements a copy-on-write view of a disk: reads see the real files, and writes are kept in
+// memory. The real disk is never changed, so recovery can be run on a store as a dry run.
 
 import { DiskError } from "../../base/server-error.ts";
 import { decodeText } from "../../formats/decode-text.ts";
@@ -255,7 +255,10 @@ export class UntouchedDisk implements Disk {
     this.#found("open", path);
   }
 
-  /** Takes the real lock if its file exists, so that a store that another process is writing is not examined. */
+  /**
+   * Takes the real lock if its file exists, so that a store that another process is writing is not
+   * examined.
+   */
   lock(path: string): FileLock {
     if (this.#disk.exists(path)) {
       return this.#disk.lock(path);

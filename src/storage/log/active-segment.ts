@@ -1,4 +1,5 @@
-// Tracks the segment that a log appends to, and begins the next one when it is full. Nothing here touches the disk.
+// Tracks the segment that a log appends to, and begins the next one when it is full. Nothing here
+// touches the disk.
 
 import { Segment, segmentName } from "../segment/segment.ts";
 import { isSegmentFull, type SegmentLimits } from "../segment/segment-size.ts";
@@ -14,7 +15,10 @@ const slowDeviceMillis = 4;
 const maxAgeFactor = 8;
 
 export class ActiveSegment {
-  /** The last segment of the list. Its table is always in memory, and its `end` is the offset of the next batch. */
+  /**
+   * The last segment of the list. Its table is always in memory, and its `end` is the offset of the
+   * next batch.
+   */
   segment: Segment;
   /** True until the segment's first batch is closed. */
   isNew = false;

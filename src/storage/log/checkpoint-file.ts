@@ -1,5 +1,6 @@
-// Reads and writes a log's checkpoint, which speeds up recovery. It contains the state of the log and of its owner up to a position.
-// The file is disposable: without it, recovery scans the whole log.
+// Reads and writes a log's checkpoint, which speeds up recovery. It contains the state of the log
+// and of its owner up to a position. The file is disposable: without it, recovery scans the whole
+// log.
 
 import type { ByteSnapshot } from "../../base/byte-snapshot.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -24,8 +25,9 @@ const stepRuns = 16_384;
 const runBytes: number = pairNumbers * 8;
 
 /**
- * The file is synced after this many bytes, so that syncs of the log never wait for much more. Writing pauses meanwhile, because ext4
- * blocks a write while a sync allocates blocks for the same file.
+ * The file is synced after this many bytes, so that syncs of the log never wait for much more.
+ * Writing pauses meanwhile, because ext4 blocks a write while a sync allocates blocks for the same
+ * file.
  */
 const maxUnsyncedBytes = 1 << 24;
 /** The bytes that a turn writes while the log is being closed. */
@@ -107,7 +109,10 @@ export class CheckpointWriter {
     });
   }
 
-  /** Writes the rest and syncs it. Other streams are served during the syncs in between. Resolves to the reason for a failure, or null. */
+  /**
+   * Writes the rest and syncs it. Other streams are served during the syncs in between. Resolves to
+   * the reason for a failure, or null.
+   */
   async complete(): Promise<string | null> {
     this.#attempt(() => this.#writeSome(finalStepBytes));
     while (!this.isWritten) {
@@ -118,7 +123,10 @@ export class CheckpointWriter {
     return new Promise((resolve) => this.sync(resolve));
   }
 
-  /** Closes the file. No earlier callback is called afterwards, except an `onReady` that is already scheduled. */
+  /**
+   * Closes the file. No earlier callback is called afterwards, except an `onReady` that is already
+   * scheduled.
+   */
   abandon(): Promise<void> {
     this.#endWriting();
     return new Promise((resolve) =>
@@ -196,8 +204,8 @@ export class CheckpointWriter {
 }
 
 /**
- * Reads the checkpoint and returns the result of `use`, which reads the owner's part. Returns null if the file is missing or
- * damaged. Throws DiskError.
+ * Reads the checkpoint and returns the result of `use`, which reads the owner's part. Returns null
+ * if the file is missing or damaged. Throws DiskError.
  */
 export function* readCheckpoint<T>(
   deps: LogDeps,

@@ -1,4 +1,5 @@
-// Describes a batch of a segmented log between its encoding and its write, and finishes the segment before a batch that begins a new one.
+// Describes a batch of a segmented log between its encoding and its write, and finishes the segment
+// before a batch that begins a new one.
 
 import { atOnce } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -27,7 +28,8 @@ export function finishSegment(
 ): void {
   const { table, removedBelow } = finished;
   if (table !== null) {
-    // Derived from the next sequence, so that it is correct even if the last messages are unreadable.
+    // Derived from the next sequence, so that it is correct even if the last messages are
+    // unreadable.
     const lastSequence = next.firstSequence - 1;
     const removed = finished.removed ?? new SequenceSet();
     const contents = { table, removed, removedBelow, lastSequence };

@@ -1,5 +1,6 @@
-// Compacts sparse segments by copying their live records to a new file, in small steps and one rewrite at a time. The new file
-// replaces the old ones atomically, so an unfinished or failed compaction changes nothing.
+// Compacts sparse segments by copying their live records to a new file, in small steps and one
+// rewrite at a time. The new file replaces the old ones atomically, so an unfinished or failed
+// compaction changes nothing.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -22,7 +23,10 @@ import {
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
-/** The delay before looking for sparse segments, during which their neighbours may become sparse too. */
+/**
+ * The delay before looking for sparse segments, during which their neighbours may become sparse
+ * too.
+ */
 const delayMillis = 200;
 /** A first segment of this size is compacted only after `headDelayMillis`; see `#isSpared`. */
 const minSparedBytes = 1024 * 1024;
@@ -44,7 +48,10 @@ const temporarySuffix = ".tmp";
 
 /** Describes the start of a log whose owner keeps the oldest messages elsewhere. */
 export interface RemoteHead {
-  /** The owner no longer reads the messages below this sequence from the log, so their tombstones must be kept. */
+  /**
+   * The owner no longer reads the messages below this sequence from the log, so their tombstones
+   * must be kept.
+   */
   readonly firstLocal: number;
   /** The value that recovery would find. The records below it may be left out. */
   readonly savedFirstLocal: number;
@@ -74,13 +81,19 @@ export interface CompactedLog {
   touch(path: null): void;
   /** True if a caller waits for an erasure, so that a requested rewrite starts without delay. */
   readonly isErasureAwaited: boolean;
-  /** Called when a compaction has ended, or there was nothing to compact. `failed` are the segments that it could not rewrite. */
+  /**
+   * Called when a compaction has ended, or there was nothing to compact. `failed` are the segments
+   * that it could not rewrite.
+   */
   onCompacted(failed: readonly Segment[]): void;
   /** Fails the log after an exception. */
   failAfter(error: unknown): void;
 }
 
-/** What the owner's checkpoint counts. After a crash, recovery reads those of its messages that were removed since. */
+/**
+ * What the owner's checkpoint counts. After a crash, recovery reads those of its messages that were
+ * removed since.
+ */
 export interface Checkpointed {
   /** The number of the segment from which recovery scans. */
   readonly segment: number;
@@ -94,7 +107,9 @@ export interface CheckpointKeeper {
   readonly checkpointed: Checkpointed | null;
   /** Reports that about this much space can be freed after the next checkpoint. */
   wantCheckpoint(bytes: number): void;
-  /** Reports a finished compaction, and whether it has kept the records that `checkpointed` needs. */
+  /**
+   * Reports a finished compaction, and whether it has kept the records that `checkpointed` needs.
+   */
   onRewritten(isCheckpointUsable: boolean): void;
 }
 
@@ -136,7 +151,10 @@ export class LogCompaction {
   readonly #headTimer = new Timer();
   /** The number of finished compactions whose old files have not been deleted yet. */
   #unremoved = 0;
-  /** Segments to rewrite even if they are not sparse: repaired ones, and sealed ones with messages to erase. */
+  /**
+   * Segments to rewrite even if they are not sparse: repaired ones, and sealed ones with messages
+   * to erase.
+   */
   readonly #wanted: Set<Segment> = new Set();
   /** Damaged segments, which are left unchanged. */
   readonly #refused: Set<Segment> = new Set();
@@ -146,7 +164,9 @@ export class LogCompaction {
     this.#log = log;
   }
 
-  /** Considers a segment for compaction after one of its messages was removed or it was finished. */
+  /**
+   * Considers a segment for compaction after one of its messages was removed or it was finished.
+   */
   note(segment: Segment): void {
     if (this.#wanted.size > 0 && this.#wanted.has(segment)) {
       this.expediteErasure();
@@ -207,7 +227,10 @@ export class LogCompaction {
     return this.#wanted.has(segment) && !this.#refused.has(segment);
   }
 
-  /** True if a temporary or replaced file may contain records of the segment. Null stands for the segments that were dropped. */
+  /**
+   * True if a temporary or replaced file may contain records of the segment. Null stands for the
+   * segments that were dropped.
+   */
   mayHaveCopy(segment: Segment | null): boolean {
     const work = this.#work;
     const isCopied =
@@ -216,7 +239,10 @@ export class LogCompaction {
     return isCopied || this.#unremoved > 0;
   }
 
-  /** A message was restored into the segment. A rewrite in progress may have passed its position, and starts again. */
+  /**
+   * A message was restored into the segment. A rewrite in progress may have passed its position,
+   * and starts again.
+   */
   restored(segment: Segment): void {
     if (this.#work?.sources.includes(segment)) {
       this.#drop();
@@ -246,7 +272,10 @@ export class LogCompaction {
     }
   }
 
-  /** Runs a step, which is repeated after a cold read. On a disk error, the compaction is abandoned and the old segments stay. A bug fails the log. */
+  /**
+   * Runs a step, which is repeated after a cold read. On a disk error, the compaction is abandoned
+   * and the old segments stay. A bug fails the log.
+   */
   #attempt(work: () => void): void {
     try {
       const failure = failureOf(work);
@@ -310,8 +339,8 @@ export class LogCompaction {
   }
 
   /**
-   * Starts compacting the first candidate segment, together with the sparse ones that directly follow it and fit into the same
-   * file.
+   * Starts compacting the first candidate segment, together with the sparse ones that directly
+   * follow it and fit into the same file.
    */
   #begin(): Work | null {
     const { segments } = this.#log.list;
@@ -354,7 +383,10 @@ export class LogCompaction {
     return this.#newWork(sources, first, segments[start - 1], checkpointed);
   }
 
-  /** Returns the index of the first segment that would shrink, alone or with the previous one, and need not wait for a checkpoint; or -1. */
+  /**
+   * Returns the index of the first segment that would shrink, alone or with the previous one, and
+   * need not wait for a checkpoint; or -1.
+   */
   #firstReady(): number {
     const { list } = this.#log;
     const checkpointed = this.keeper?.checkpointed ?? null;
@@ -395,9 +427,10 @@ export class LogCompaction {
   }
 
   /**
-   * Limits and queues remove the oldest messages, so the first segment usually becomes empty, and is then deleted without a copy. It
-   * gets some time for that, and any time while its removed messages take less than half as much
-   * space as the log's live ones, unless the volume is low on space.
+   * Limits and queues remove the oldest messages, so the first segment usually becomes empty, and
+   * is then deleted without a copy. It gets some time for that, and any time while its removed
+   * messages take less than half as much space as the log's live ones, unless the volume is low on
+   * space.
    */
   #isSpared(segment: Segment): boolean {
     const isWasteSmall =
@@ -407,8 +440,9 @@ export class LogCompaction {
   }
 
   /**
-   * A sparse segment that is kept for its tombstones joins the next one, whose tombstones for it are then dropped. Each erasure in a
-   * sealed log finishes the newest segment, so small ones are merged to limit the number of files.
+   * A sparse segment that is kept for its tombstones joins the next one, whose tombstones for it
+   * are then dropped. Each erasure in a sealed log finishes the newest segment, so small ones are
+   * merged to limit the number of files.
    */
   #joinsPrevious(segment: Segment | undefined, previous: Segment | undefined): boolean {
     if (segment === undefined || previous === undefined) {
@@ -452,7 +486,8 @@ export class LogCompaction {
   }
 
   #isMergeable(segment: Segment): boolean {
-    // The owner deletes a segment that it has given up, once it knows that the messages are safe elsewhere.
+    // The owner deletes a segment that it has given up, once it knows that the messages are safe
+    // elsewhere.
     const isGivenUp = segment.firstSequence < (this.#log.remote?.firstLocal ?? 0);
     const isWasteful =
       isSparse(segment) ||
@@ -538,12 +573,16 @@ export class LogCompaction {
     return true;
   }
 
-  /** Whether the next block is one long record of a removed message, which need not be read. A lost message does not count as removed. */
+  /**
+   * Whether the next block is one long record of a removed message, which need not be read. A lost
+   * message does not count as removed.
+   */
   #skipsRemoved(work: Work, segment: Segment): boolean {
     const { reader } = this.#log.list;
     const table = reader.table(segment);
     const sequence = table.firstOf(work.entry);
-    // A compacted block's first sequence may be that of an omitted record, whose head is still in memory.
+    // A compacted block's first sequence may be that of an omitted record, whose head is still in
+    // memory.
     const isAsWritten = !(segment.isCompacted || segment.isSealed || segment.isDamaged);
     const head = isAsWritten ? reader.heads.find(sequence) : null;
     if (
@@ -553,7 +592,8 @@ export class LogCompaction {
     ) {
       return false;
     }
-    // The block before the record has the same first sequence if it contains only tombstones and markers.
+    // The block before the record has the same first sequence if it contains only tombstones and
+    // markers.
     const isLast = work.entry + 1 === table.count || table.firstOf(work.entry + 1) > sequence;
     const length = table.endOf(work.entry) - table.offsetOf(work.entry);
     if (!isLast || sequence > segment.lastSequence || head.length !== length) {
@@ -565,9 +605,10 @@ export class LogCompaction {
   }
 
   /**
-   * Copies the live messages below the sequence `below` that are absent from the segment's file, using the records restored in
-   * memory. If one has no restored record, it is reported as missing and the rewrite is abandoned, because in the new file it
-   * would look removed. Returns false in that case, and also if this step's byte budget is used up and the caller must call again.
+   * Copies the live messages below the sequence `below` that are absent from the segment's file,
+   * using the records restored in memory. If one has no restored record, it is reported as missing
+   * and the rewrite is abandoned, because in the new file it would look removed. Returns false in
+   * that case, and also if this step's byte budget is used up and the caller must call again.
    */
   #copyRestored(work: Work, segment: Segment, below: number): boolean {
     const log = this.#log;
@@ -598,7 +639,10 @@ export class LogCompaction {
     }
   }
 
-  /** Copies the tombstones of a repaired segment from memory or its footer, because their records may have been damaged. */
+  /**
+   * Copies the tombstones of a repaired segment from memory or its footer, because their records
+   * may have been damaged.
+   */
   #copyKnownRemovals(work: Work, segment: Segment): void {
     if (!segment.isRepaired) {
       return;
@@ -611,7 +655,10 @@ export class LogCompaction {
     work.rewriter.removalBelow(this.#log.firstSequence);
   }
 
-  /** Only tombstones for earlier segments and remote messages are needed: removed messages of these segments are left out. */
+  /**
+   * Only tombstones for earlier segments and remote messages are needed: removed messages of these
+   * segments are left out.
+   */
   #copyRemoval(work: Work, from: number, to: number): void {
     const first = Math.max(from, this.#log.firstSequence);
     const below = Math.max(work.sources[0]?.firstSequence ?? 0, this.#log.remote?.firstLocal ?? 0);
@@ -698,7 +745,10 @@ export class LogCompaction {
     assert(areAdjacent, "the segments of a compaction are not adjacent");
   }
 
-  /** Replaces the old segments with the new file, once that file and all the removals it reflects are durable. */
+  /**
+   * Replaces the old segments with the new file, once that file and all the removals it reflects
+   * are durable.
+   */
   #settle(work: Work): void {
     const { disk, files, directories } = this.#deps;
     const { directory } = this.#log;
@@ -769,7 +819,10 @@ export class LogCompaction {
     }
   }
 
-  /** Abandons the current compaction. If its temporary file cannot be removed now, the next startup removes it. */
+  /**
+   * Abandons the current compaction. If its temporary file cannot be removed now, the next startup
+   * removes it.
+   */
   #drop(): void {
     const work = this.#work;
     this.#work = null;

@@ -1,7 +1,8 @@
-// Erases removed messages from the disk, and reports when their bytes are durably gone. A plain record is overwritten in place; any
-// other is left out when its segment is rewritten. An erasure begins once the removal is durable and a durable sync marker covers
-// the message. Before that, a power failure could destroy a message whose removal is lost, or leave a half-overwritten record that
-// looks like part of a torn batch.
+// Erases removed messages from the disk, and reports when their bytes are durably gone. A plain
+// record is overwritten in place; any other is left out when its segment is rewritten. An erasure
+// begins once the removal is durable and a durable sync marker covers the message. Before that, a
+// power failure could destroy a message whose removal is lost, or leave a half-overwritten record
+// that looks like part of a torn batch.
 
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -16,7 +17,10 @@ import { eraseMessage, fieldOffset, recordKind } from "./record.ts";
 
 /** The delay before a record that could not be read is tried again. */
 const retryMillis = 500;
-/** After an erasure, the log stays out of the redo log for this long, so that further erasures need not wait for it. */
+/**
+ * After an erasure, the log stays out of the redo log for this long, so that further erasures need
+ * not wait for it.
+ */
 const unsharedMillis = 10_000;
 
 /** "failed": a segment could not be rewritten. "interrupted": the log was closed or has failed. */
@@ -39,11 +43,16 @@ export interface ErasingLog {
 interface Erasure {
   readonly id: number;
   readonly sequence: number;
-  /** What it waits for: the removal's sync marker, a compaction or another try, the sync of the log, or that of the directory. */
+  /**
+   * What it waits for: the removal's sync marker, a compaction or another try, the sync of the log,
+   * or that of the directory.
+   */
   step: "removal" | "rewrite" | "sync" | "directory";
   /** The change that the steps "removal" and "sync" wait for. */
   ticket: number;
-  /** False if the record was overwritten in place, so that no file had to be deleted or replaced. */
+  /**
+   * False if the record was overwritten in place, so that no file had to be deleted or replaced.
+   */
   needsDirectorySync: boolean;
 }
 
@@ -62,7 +71,10 @@ export class LogErasing {
   readonly #pending: Set<Erasure> = new Set();
   readonly #waiters: Set<Waiter> = new Set();
   readonly #retry = new Timer();
-  /** Set while an erasure waits for the redo log to delete its copies of the log's records. Nothing is written until then. */
+  /**
+   * Set while an erasure waits for the redo log to delete its copies of the log's records. Nothing
+   * is written until then.
+   */
   releasing: Promise<void> | null = null;
   #erasedAtMillis = Number.NEGATIVE_INFINITY;
   #lastId = 0;
@@ -100,7 +112,10 @@ export class LogErasing {
     return sinceMillis < unsharedMillis || this.isPending;
   }
 
-  /** Delays the batch with an erasure until the redo log has no copy of the message, which a replay would also restore. */
+  /**
+   * Delays the batch with an erasure until the redo log has no copy of the message, which a replay
+   * would also restore.
+   */
   #leaveRedoLog(): void {
     const { group, log } = this.#deps;
     const { directory } = this.#log;
@@ -120,7 +135,10 @@ export class LogErasing {
     });
   }
 
-  /** Returns the block with the message's record, or null if it is in no segment or has been erased. Throws DiskError. */
+  /**
+   * Returns the block with the message's record, or null if it is in no segment or has been erased.
+   * Throws DiskError.
+   */
   blockWith(sequence: number): Block | null {
     const block = this.#log.list.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
@@ -141,7 +159,10 @@ export class LogErasing {
     }
   }
 
-  /** Calls `onDone` when all erasures so far have ended, at once if there are none. "failed" refers to `sequence` only. */
+  /**
+   * Calls `onDone` when all erasures so far have ended, at once if there are none. "failed" refers
+   * to `sequence` only.
+   */
   whenDone(sequence: number, onDone: (result: ErasureResult) => void): void {
     if (this.#isInterrupted || !this.isPending) {
       onDone(this.isPending ? "interrupted" : "erased");
@@ -150,7 +171,10 @@ export class LogErasing {
     }
   }
 
-  /** Called after a sync. The tickets are those of the last change that a sync marker, or a sync, covers. Throws DiskError. */
+  /**
+   * Called after a sync. The tickets are those of the last change that a sync marker, or a sync,
+   * covers. Throws DiskError.
+   */
   advance(marked: number, synced: number): void {
     for (const erasure of this.#pending) {
       if (erasure.step === "removal" && erasure.ticket <= marked) {
@@ -161,7 +185,10 @@ export class LogErasing {
     }
   }
 
-  /** Called when a compaction has ended. `failed` are the segments that it could not rewrite. Throws DiskError. */
+  /**
+   * Called when a compaction has ended. `failed` are the segments that it could not rewrite. Throws
+   * DiskError.
+   */
   onCompacted(failed: readonly Segment[]): void {
     for (const erasure of this.#pending) {
       if (erasure.step !== "rewrite") {
@@ -214,7 +241,10 @@ export class LogErasing {
     erasure.needsDirectorySync = !isStored;
   }
 
-  /** Returns the result of `blockWith` and the block's position in its file, or null after a read error. */
+  /**
+   * Returns the result of `blockWith` and the block's position in its file, or null after a read
+   * error.
+   */
   #attemptRead(sequence: number): { block: Block | null; position: number } | null {
     const { list } = this.#log;
     const found: { block: Block | null; position: number } = { block: null, position: 0 };

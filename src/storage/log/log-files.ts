@@ -1,5 +1,5 @@
-// Lists a log's segment files and reads their headers. Temporary files and segments superseded by compaction are deleted.
-// Segments with an unreadable header are left for recovery to examine.
+// Lists a log's segment files and reads their headers. Temporary files and segments superseded by
+// compaction are deleted. Segments with an unreadable header are left for recovery to examine.
 
 import { segmentNumber } from "../segment/segment.ts";
 import { decodeHeader, headerBytes, type SegmentHeader } from "../segment/segment-header.ts";
@@ -17,8 +17,9 @@ export interface FoundSegment {
 
 const unfinished = ".tmp";
 /**
- * The name of an empty directory in a log that may keep its oldest messages elsewhere. Releases without tiered storage take it for
- * a temporary file, fail to delete it, and so refuse the log instead of reporting those messages as lost.
+ * The name of an empty directory in a log that may keep its oldest messages elsewhere. Releases
+ * without tiered storage take it for a temporary file, fail to delete it, and so refuse the log
+ * instead of reporting those messages as lost.
  */
 export const tieredMarker = "requires-tiered-storage.tmp";
 
@@ -62,7 +63,10 @@ function readHead(deps: LogDeps, path: string, number: number): FoundSegment {
   };
 }
 
-/** Finds the log's checksum salt in a segment header, or else derives it from a segment's first record. */
+/**
+ * Finds the log's checksum salt in a segment header, or else derives it from a segment's first
+ * record.
+ */
 export function findSalt(deps: LogDeps, found: readonly FoundSegment[]): bigint | null {
   for (const { header } of found) {
     if (header !== null) {

@@ -1,5 +1,6 @@
-// Checks what a segmented log relies on when it writes a batch. The assertions take constant time and always run. The audit visits every
-// segment and record, so only simulations run it. It reads no file, and thus does not change their course.
+// Checks what a segmented log relies on when it writes a batch. The assertions take constant time
+// and always run. The audit visits every segment and record, so only simulations run it. It reads
+// no file, and thus does not change their course.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -28,7 +29,10 @@ export function assertTickets(
   assert(isRelaxed || durable <= synced, "a change is durable before it was synced");
 }
 
-/** The offset of the next batch must be the end of the last closed batch, or else the one that `sync` has tracked on its own. */
+/**
+ * The offset of the next batch must be the end of the last closed batch, or else the one that
+ * `sync` has tracked on its own.
+ */
 export function assertAppendable(
   { active, list }: CheckedLog,
   isNew: boolean,

@@ -1,5 +1,5 @@
-// Recovers a log from disk: finds its segments, the real end of the last one, the live messages and any damage. It truncates only
-// an unacknowledged tail, and never deletes damaged data.
+// Recovers a log from disk: finds its segments, the real end of the last one, the live messages and
+// any damage. It truncates only an unacknowledged tail, and never deletes damaged data.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -32,7 +32,10 @@ export interface SegmentSummary {
   readonly liveBytes: number;
 }
 
-/** The state of a log up to offset `offset` in `segment`. Recovery does not scan the records before that position. */
+/**
+ * The state of a log up to offset `offset` in `segment`. Recovery does not scan the records before
+ * that position.
+ */
 export interface LogCheckpoint {
   readonly salt: bigint;
   readonly segment: number;
@@ -110,8 +113,8 @@ export class LogRecovery {
   }
 
   /**
-   * True if the sequence belongs to a compacted segment, where an absent message was removed. Damage there is detected by the
-   * scan.
+   * True if the sequence belongs to a compacted segment, where an absent message was removed.
+   * Damage there is detected by the scan.
    */
   isCompacted(sequence: number): boolean {
     return this.list.segmentOf(sequence)?.isCompacted === true;
@@ -141,7 +144,9 @@ export class LogRecovery {
     return Math.max(walk.nextSequence, below);
   }
 
-  /** Whether the files are the segments that the checkpoint lists, or compacted versions of them. */
+  /**
+   * Whether the files are the segments that the checkpoint lists, or compacted versions of them.
+   */
   #fits(checkpoint: LogCheckpoint, found: readonly FoundSegment[]): boolean {
     const { salt, segment, offset } = checkpoint;
     const isSalt = salt === this.#reader.salt;
@@ -200,7 +205,10 @@ export class LogRecovery {
     return segment;
   }
 
-  /** Sets an upper bound on the end of the segment's records, from its file size and the next segment's header. */
+  /**
+   * Sets an upper bound on the end of the segment's records, from its file size and the next
+   * segment's header.
+   */
   #limit(segment: Segment, file: FoundSegment, next: FoundSegment | undefined): void {
     segment.end = file.size;
     const ends = next?.header?.previousEnd ?? 0;
@@ -210,7 +218,10 @@ export class LogRecovery {
     }
   }
 
-  /** Collects all tombstones before the replay, so that removed messages never reach the visitor. Throws DiskError. */
+  /**
+   * Collects all tombstones before the replay, so that removed messages never reach the visitor.
+   * Throws DiskError.
+   */
   *gather(): Gradual<void> {
     const { head, progress } = this.#options;
     for (const [index, { segment, from }] of this.#walked.entries()) {
@@ -292,7 +303,10 @@ export class LogRecovery {
     this.tail = rewriteTail(deps, this.list, inspector.mark, known);
   }
 
-  /** Returns the first message sequence in a segment whose header is unreadable, or 0 if it has no messages. */
+  /**
+   * Returns the first message sequence in a segment whose header is unreadable, or 0 if it has no
+   * messages.
+   */
   #firstIn(file: FoundSegment): number {
     let first = 0;
     const segment = new Segment({ ...file, isSealed: false, firstSequence: 0 });
@@ -308,7 +322,10 @@ export class LogRecovery {
     return first;
   }
 
-  /** True for a file whose creation was interrupted by a power failure before its first sector was written. */
+  /**
+   * True for a file whose creation was interrupted by a power failure before its first sector was
+   * written.
+   */
   #isUnfinished(file: FoundSegment): boolean {
     if (file.header !== null || file.size < headerBytes) {
       return file.header === null;
@@ -323,7 +340,10 @@ export class LogRecovery {
     return bytes.every((byte) => byte === 0);
   }
 
-  /** Writes a header that never reached the disk although later messages did. Without its salt, they could become unreadable. */
+  /**
+   * Writes a header that never reached the disk although later messages did. Without its salt, they
+   * could become unreadable.
+   */
   #writeMissingHeader(segment: Segment): void {
     const { checksum, files } = this.#options.deps;
     const log = { salt: this.#reader.salt, firstSequence: this.firstSequence, previousEnd: 0 };
@@ -339,7 +359,8 @@ export class LogRecovery {
     files.remove(file.path);
     const what = `JetStream: removing ${file.path}, whose creation was never completed`;
     if (file.size === 0 && !this.#options.isRelaxed) {
-      // An empty file is normal if the process was killed between creating and writing it. No data was lost.
+      // An empty file is normal if the process was killed between creating and writing it. No data
+      // was lost.
       log.notice(what);
     } else {
       log.warn(what);
@@ -386,7 +407,10 @@ function knownSegment(file: FoundSegment, known: readonly SegmentSummary[]): Seg
   return segment;
 }
 
-/** Accumulates tombstones into a set of removed sequences and a sequence below which all messages are removed. */
+/**
+ * Accumulates tombstones into a set of removed sequences and a sequence below which all messages
+ * are removed.
+ */
 class Removals {
   readonly removed: SequenceSet = new SequenceSet();
   below = 0;
@@ -417,19 +441,26 @@ class Removals {
 }
 
 interface DamagedStretch extends ByteRange {
-  /** The file offset of the unfinished atomic batch that precedes this range, or -1 if there is none. */
+  /**
+   * The file offset of the unfinished atomic batch that precedes this range, or -1 if there is
+   * none.
+   */
   readonly openStart: number;
 }
 
 /**
- * Finds the real end of a log. After a power failure, any parts of the batch in flight may be on disk; that batch was never
- * acknowledged and is truncated. Damage to data that was completely written is different, and is never truncated.
+ * Finds the real end of a log. After a power failure, any parts of the batch in flight may be on
+ * disk; that batch was never acknowledged and is truncated. Damage to data that was completely
+ * written is different, and is never truncated.
  */
 class TailInspector implements RecordVisitor {
   readonly #segment: number;
   readonly #reader: SegmentReader;
   readonly #openTag: number;
-  /** The file offsets of the start of the scan, of the bytes being visited, and of the current record or frame. */
+  /**
+   * The file offsets of the start of the scan, of the bytes being visited, and of the current
+   * record or frame.
+   */
   readonly #start: number;
   #origin: number;
   #outer = 0;
@@ -442,11 +473,17 @@ class TailInspector implements RecordVisitor {
   /** The mode in the last sync marker, or the log's current mode until one is found. */
   #isRelaxed: boolean;
   #openStart = -1;
-  /** The file offsets of an atomic batch that is interrupted by damage, and of that damage; -1 if there is none. */
+  /**
+   * The file offsets of an atomic batch that is interrupted by damage, and of that damage; -1 if
+   * there is none.
+   */
   #brokenStart = -1;
   #brokenAt = -1;
 
-  /** A message with `openTag` must be followed by another. A run of such messages at the end of the log is discarded. */
+  /**
+   * A message with `openTag` must be followed by another. A run of such messages at the end of the
+   * log is discarded.
+   */
   constructor(
     segment: number,
     reader: SegmentReader,
@@ -483,14 +520,18 @@ class TailInspector implements RecordVisitor {
     this.#openStart = -1;
   }
 
-  /** Returns the file offset at which to truncate, or -1 to keep the whole file. `rest` is the end of the scanned bytes. */
+  /**
+   * Returns the file offset at which to truncate, or -1 to keep the whole file. `rest` is the end
+   * of the scanned bytes.
+   */
   cut(rest: Uint8Array, checksum: RecordChecksum): number {
     const origin = this.#origin;
     const isUnwritten = (stretch: ByteRange): boolean => {
       const [from, to] = [stretch.from - origin, stretch.to - origin];
       const isWhole = (): boolean =>
         checksum.isSoundButLength(rest.subarray(from, to), this.#reader.salt, recordOverhead);
-      // A frame before `rest` has a valid checksum, so it was written completely although it cannot be opened.
+      // A frame before `rest` has a valid checksum, so it was written completely although it cannot
+      // be opened.
       return from >= 0 && isTorn(rest, { from, to }, origin, recordOverhead, isWhole);
     };
     const torn = this.#isRelaxed
@@ -505,8 +546,8 @@ class TailInspector implements RecordVisitor {
   }
 
   /**
-   * True if damage after the durable position interrupts an atomic batch. A relaxed log can keep such a batch's start without its
-   * end.
+   * True if damage after the durable position interrupts an atomic batch. A relaxed log can keep
+   * such a batch's start without its end.
    */
   get #isBroken(): boolean {
     const isOld = this.#brokenAt < this.#durablePosition;
@@ -526,7 +567,8 @@ class TailInspector implements RecordVisitor {
       if (!isOpen) {
         this.#openStart = -1;
       } else if (this.#openStart < 0) {
-        // Start at the interrupted batch; otherwise truncation would leave it at the end of the log.
+        // Start at the interrupted batch; otherwise truncation would leave it at the end of the
+        // log.
         this.#openStart = this.#isBroken ? this.#brokenStart : this.#outer;
       }
       this.#brokenStart = -1;

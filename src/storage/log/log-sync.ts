@@ -1,6 +1,7 @@
-// Syncs one log's files and directory in the background. A completed sync covers everything written before it started. This
-// module tracks the durable position, and deletes files once the change that made them obsolete is durable. A small
-// write can become durable through the redo log instead, and its file is then synced later.
+// Syncs one log's files and directory in the background. A completed sync covers everything written
+// before it started. This module tracks the durable position, and deletes files once the change
+// that made them obsolete is durable. A small write can become durable through the redo log
+// instead, and its file is then synced later.
 
 import { assert } from "../../base/assert.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -82,7 +83,10 @@ export class LogSync {
   marked = 0;
   /** The duration of the last sync of the log's own files. */
   lastMillis = 0;
-  /** The ticket of the last sync that took effect: marked <= #writtenMark <= #synced <= the tickets in `#running`. */
+  /**
+   * The ticket of the last sync that took effect: marked <= #writtenMark <= #synced <= the tickets
+   * in `#running`.
+   */
   #synced = 0;
   /** The value that `marked` takes once the data written so far is durable. */
   #unsyncedBytes = 0;
@@ -90,12 +94,18 @@ export class LogSync {
   /** The end of the last write. */
   #writtenSegment = 0;
   #writtenPosition = 0;
-  /** In start order, which is also that of their tickets. A sync that completes early takes effect only after the earlier ones. */
+  /**
+   * In start order, which is also that of their tickets. A sync that completes early takes effect
+   * only after the earlier ones.
+   */
   readonly #running: RunningSync[] = [];
   #hasFailed = false;
   #pendingDeletions: PendingDeletion[] = [];
   #waiting: (() => void)[] = [];
-  /** The file that was synced last. Its header and directory entry are durable, so redo records can refer to it. */
+  /**
+   * The file that was synced last. Its header and directory entry are durable, so redo records can
+   * refer to it.
+   */
   #syncedPath: string | null = null;
   #shared: SharedFile | null = null;
   /** The file with writes that only the redo log covers, or null if a sync has started since. */
@@ -131,14 +141,18 @@ export class LogSync {
     return this.#unsynced.length > 0 || this.#directories.length > 0;
   }
 
-  /** True if everything written is durable, or will be after the running syncs, without the help of the redo log. */
+  /**
+   * True if everything written is durable, or will be after the running syncs, without the help of
+   * the redo log.
+   */
   get isSelfContained(): boolean {
     return !this.isBehind && this.#sharedPath === null;
   }
 
   /**
-   * True if the redo log could make all unsynced writes durable, given that the caller still has those to `path`. Earlier writes
-   * must be durable or in the redo log too, so that a replay leaves no gap.
+   * True if the redo log could make all unsynced writes durable, given that the caller still has
+   * those to `path`. Earlier writes must be durable or in the redo log too, so that a replay leaves
+   * no gap.
    */
   canShare(path: string): boolean {
     const unsynced = this.#unsynced;
@@ -150,7 +164,10 @@ export class LogSync {
     );
   }
 
-  /** Whether the last write, or the recovered log, ended at this position. Owners check their own offset against it. */
+  /**
+   * Whether the last write, or the recovered log, ended at this position. Owners check their own
+   * offset against it.
+   */
   endsAt(segment: number, offset: number): boolean {
     return segment === this.#writtenSegment && offset === this.#writtenPosition;
   }
@@ -240,7 +257,10 @@ export class LogSync {
     this.#run(sync, unsynced.splice(0), directories.length === 0 ? noPaths : directories.splice(0));
   }
 
-  /** Like `start`, but through the redo log if it has space. `write` must be all that is unsynced; see `canShare`. */
+  /**
+   * Like `start`, but through the redo log if it has space. `write` must be all that is unsynced;
+   * see `canShare`.
+   */
   share(ticket: number, batch: RedoBatch, { path, headBytes, offset, parts }: SharedWrite): void {
     assert(this.canShare(path), "the redo log would not cover all unsynced writes");
     if (this.#shared?.path !== path) {
@@ -268,8 +288,9 @@ export class LogSync {
   }
 
   /**
-   * For owners that acknowledge without a sync. Returns false if the operating system has all writes so far. Otherwise the disk is
-   * stalled, and `onWritten` receives the ticket when it has them.
+   * For owners that acknowledge without a sync. Returns false if the operating system has all
+   * writes so far. Otherwise the disk is stalled, and `onWritten` receives the ticket when it has
+   * them.
    */
   awaitsWrites(ticket: number): boolean {
     const { queue } = this.#deps.disk;
@@ -352,7 +373,10 @@ export class LogSync {
     };
   }
 
-  /** Syncs the shared writes in their own file. This takes its place among the log's syncs, so that no error goes unnoticed. */
+  /**
+   * Syncs the shared writes in their own file. This takes its place among the log's syncs, so that
+   * no error goes unnoticed.
+   */
   #secure(onDone: () => void): void {
     const path = this.#sharedPath;
     const last = this.#running.at(-1);

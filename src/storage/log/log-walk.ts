@@ -1,5 +1,5 @@
-// Scans segments in order during recovery. It passes each live message to a visitor that rebuilds the index, and reports the
-// messages that must have been in unreadable ranges.
+// Scans segments in order during recovery. It passes each live message to a visitor that rebuilds
+// the index, and reports the messages that must have been in unreadable ranges.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -17,7 +17,8 @@ export interface RecoveryVisitor {
   /** Receives the verified record of a live message. Messages arrive in sequence order. */
   message(bytes: Uint8Array, view: DataView, at: number): void;
   /**
-   * Reports that the next message has a sequence of at least `next`. The time is that of the previous message, or 0 if unknown.
+   * Reports that the next message has a sequence of at least `next`. The time is that of the
+   * previous message, or 0 if unknown.
    */
   skipped(next: number, timeMicros: number, restNanos: number): void;
   /** Reports messages that were stored but are unreadable. */
@@ -30,11 +31,16 @@ export interface WalkRules {
   readonly removedBelow: number;
   /** Messages that are live even if a tombstone covers them. */
   readonly kept: SequenceSet;
-  /** Other replicas can tell lost from removed, so every sequence that damage may have hit is reported as lost. */
+  /**
+   * Other replicas can tell lost from removed, so every sequence that damage may have hit is
+   * reported as lost.
+   */
   readonly isReplicated: boolean;
 }
 
-/** At the end of the log, a damaged record's sequence is not trusted if it implies a gap this large. */
+/**
+ * At the end of the log, a damaged record's sequence is not trusted if it implies a gap this large.
+ */
 const plausibleGap = 1_000_000;
 
 export class LogWalk implements RecordVisitor {
@@ -44,7 +50,10 @@ export class LogWalk implements RecordVisitor {
   #segment: Segment | null = null;
   /** The expected sequence of the next message. */
   #next: number;
-  /** An unreadable range that is not yet accounted for: its size, and the apparent sequence and kind of its first record. */
+  /**
+   * An unreadable range that is not yet accounted for: its size, and the apparent sequence and kind
+   * of its first record.
+   */
   #pendingBytes = 0;
   #pendingSequence = 0;
   #mayBeChange = false;
@@ -128,7 +137,8 @@ export class LogWalk implements RecordVisitor {
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       this.#message(bytes, view, at, sequence);
     } else if (kind === recordKind.footer && this.#pendingBytes > 0 && sequence >= this.#next) {
-      // The footer contains the segment's last sequence, unless that message was already unreadable when the segment was finished.
+      // The footer contains the segment's last sequence, unless that message was already unreadable
+      // when the segment was finished.
       this.#account(sequence);
     }
   }
@@ -158,13 +168,19 @@ export class LogWalk implements RecordVisitor {
     }
   }
 
-  /** Reports the time from a record that is not a live message, so that the stream's last timestamp survives. */
+  /**
+   * Reports the time from a record that is not a live message, so that the stream's last timestamp
+   * survives.
+   */
   #skip(next: number, view: DataView, at: number): void {
     const timeMicros = readUint64(view, at + fieldOffset.timeMicros);
     this.#visitor.skipped(next, timeMicros, view.getUint16(at + fieldOffset.restNanos, true));
   }
 
-  /** Uses the first message after an unreadable range to determine which sequences the range contained. */
+  /**
+   * Uses the first message after an unreadable range to determine which sequences the range
+   * contained.
+   */
   #accountBefore(sequence: number, leftOut: number): void {
     if (this.#pendingBytes === 0) {
       return;
@@ -176,14 +192,17 @@ export class LogWalk implements RecordVisitor {
     }
   }
 
-  /** Accounts for an unreadable range whose last sequence is unknown, using its first record's sequence if that is plausible. */
+  /**
+   * Accounts for an unreadable range whose last sequence is unknown, using its first record's
+   * sequence if that is plausible.
+   */
   #accountUnknown(below: number): void {
     if (this.#pendingBytes === 0) {
       return;
     }
     if (this.#rules.isReplicated) {
-      // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot restores anything that is missing
-      // there.
+      // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot
+      // restores anything that is missing there.
       const isNextMessage = this.#isPendingMessage && this.#pendingSequence === this.#next;
       const last = isNextMessage ? this.#next : this.#next - 1;
       this.#account(below < Number.MAX_SAFE_INTEGER ? below - 1 : last);
@@ -197,12 +216,13 @@ export class LogWalk implements RecordVisitor {
   }
 
   /**
-   * Reports the missing sequences up to `last` as lost. Removed messages are not lost, and a range with only those is not counted
-   * as damage.
+   * Reports the missing sequences up to `last` as lost. Removed messages are not lost, and a range
+   * with only those is not counted as damage.
    */
   #account(last: number): void {
     const sequence = this.#pendingSequence;
-    // If the first unreadable record's sequence is plausible, the sequences before it were skipped rather than lost.
+    // If the first unreadable record's sequence is plausible, the sequences before it were skipped
+    // rather than lost.
     const isTrusted = this.#pendingBytes > 0 && sequence <= last && !this.#rules.isReplicated;
     const first = isTrusted ? sequence : this.#next;
     const from = Math.max(this.#next, this.#rules.removedBelow, first);

@@ -1,5 +1,6 @@
-// Buffers a log's unwritten records in blocks, and seals them into a single write at the end of the turn. It tracks their offsets
-// in the segment; `SegmentedLog` decides when they are written and synced.
+// Buffers a log's unwritten records in blocks, and seals them into a single write at the end of the
+// turn. It tracks their offsets in the segment; `SegmentedLog` decides when they are written and
+// synced.
 
 import { assert, required } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -27,7 +28,10 @@ import {
   writeMessage,
 } from "./record.ts";
 
-/** A replica without readers does not cache a batch of this size, so that the next one reuses buffers that are still in the CPU cache. */
+/**
+ * A replica without readers does not cache a batch of this size, so that the next one reuses
+ * buffers that are still in the CPU cache.
+ */
 const minUncachedBytes = 64 * 1024;
 
 interface PendingBlock {
@@ -35,7 +39,10 @@ interface PendingBlock {
   readonly entry: number;
 }
 
-/** Records that have their place in a segment's file. Their blocks stay in memory until `onPartsWritten`. */
+/**
+ * Records that have their place in a segment's file. Their blocks stay in memory until
+ * `onPartsWritten`.
+ */
 export interface EncodedRecords {
   readonly segment: Segment;
   readonly parts: readonly Uint8Array[];
@@ -76,13 +83,19 @@ export class LogWriter {
   /** The block being filled, or null if the next record starts a new one. */
   #tail: Block | null = null;
   #tailEntry = 0;
-  /** The blocks with unwritten bytes, in the order of their entries. The tail is the last of them, and only the first has written bytes. */
+  /**
+   * The blocks with unwritten bytes, in the order of their entries. The tail is the last of them,
+   * and only the first has written bytes.
+   */
   #pending: PendingBlock[] = [];
   #markBlock: Block | null = null;
   #markOffset = 0;
   /** The size of the unwritten message records. */
   #pendingBytes = 0;
-  /** The size of the blocks that were begun and not written, which count towards the memory budget, and the part of it that is pending. */
+  /**
+   * The size of the blocks that were begun and not written, which count towards the memory budget,
+   * and the part of it that is pending.
+   */
   #budgetedBytes = 0;
   #pendingBudgetedBytes = 0;
   /** The lowest sequence that the next message can have. It never decreases. */
@@ -135,13 +148,15 @@ export class LogWriter {
     this.#markOffset = offset;
     this.#markBlock = block;
     if (block !== null) {
-      // Write a placeholder, so that readers can parse the block. `takeParts` fills in the position.
+      // Write a placeholder, so that readers can parse the block. `takeParts` fills in the
+      // position.
       writeChange(block.bytes, block.view, offset, recordOverhead, recordKind.mark, 0, 0);
     }
   }
 
   /**
-   * Adds a message and returns its record length. `previous` is the previous sequence on its subject: 0 if none, -1 if unknown.
+   * Adds a message and returns its record length. `previous` is the previous sequence on its
+   * subject: 0 if none, -1 if unknown.
    */
   message(content: MessageContent, subject: TextBytes, previous: number): number {
     const { sequence, bodyStart, bodyLength, headerStart, headerLength } = content;
@@ -203,7 +218,10 @@ export class LogWriter {
     }
   }
 
-  /** Seals the pending records and returns the buffers to write at offset `start`. `durable` is stored in the sync marker. */
+  /**
+   * Seals the pending records and returns the buffers to write at offset `start`. `durable` is
+   * stored in the sync marker.
+   */
   takeParts(start: number, durable: DurablePosition): EncodedRecords {
     if (this.#markBlock !== null) {
       const { bytes, view } = this.#markBlock;
@@ -322,7 +340,8 @@ export class LogWriter {
   }
 
   #begin(length: number): number {
-    // A full previous block suggests a high message rate, so the next one is allocated at full size.
+    // A full previous block suggests a high message rate, so the next one is allocated at full
+    // size.
     const isBusy = this.#tail !== null;
     const { buffers } = this.#deps.cache;
     if (this.#tail !== null && !this.#isWorthCaching(this.#tail)) {
@@ -342,15 +361,18 @@ export class LogWriter {
   }
 
   /**
-   * A full block is cached for long if the log has readers. Without any, only the start of a burst is, since a reader often follows
-   * it. A burst fills a block within one batch.
+   * A full block is cached for long if the log has readers. Without any, only the start of a burst
+   * is, since a reader often follows it. A burst fills a block within one batch.
    */
   #isWorthCaching(full: Block): boolean {
     const isBurst = this.#cachesBursts && full.written === 0 && this.#deps.cache.takesBursts;
     return this.#segment.wasRead || this.#wasPreviousRead || isBurst;
   }
 
-  /** Computes the checksum of a large block. It contains a single record, so no more are added afterwards. */
+  /**
+   * Computes the checksum of a large block. It contains a single record, so no more are added
+   * afterwards.
+   */
   #sum(block: Block): void {
     const { bytes, view, written, used } = block;
     this.#deps.checksum.seal(bytes, view, written, used, this.#reader.salt);
@@ -382,7 +404,10 @@ function backTo(previous: number, sequence: number): number {
   return back < backLimit ? back : backUnknown;
 }
 
-/** Returns the first and last message sequence in a block. If it has no messages, last is below first. */
+/**
+ * Returns the first and last message sequence in a block. If it has no messages, last is below
+ * first.
+ */
 function rangeOf(block: Block, lowest: number): readonly [number, number] {
   const at = block.findFrom(lowest);
   const end = block.findUpTo(Number.MAX_SAFE_INTEGER - 1);

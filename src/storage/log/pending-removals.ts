@@ -1,5 +1,5 @@
-// Collects a log's unwritten removals, as ranges of sequences and a new first sequence, and turns them into tombstone records. The
-// log decides when they are written.
+// Collects a log's unwritten removals, as ranges of sequences and a new first sequence, and turns
+// them into tombstone records. The log decides when they are written.
 
 import { assert, required } from "../../base/assert.ts";
 import type { Segment } from "../segment/segment.ts";

@@ -1,5 +1,5 @@
-// Computes and verifies the checksums of file headers and of runs of records. Records that fit into the checksum module's window
-// are processed in one call; a longer record is processed separately.
+// Computes and verifies the checksums of file headers and of runs of records. Records that fit into
+// the checksum module's window are processed in one call; a longer record is processed separately.
 
 import type { Host } from "../../ports/host.ts";
 import type { Random } from "../../ports/random.ts";
@@ -7,7 +7,10 @@ import type { Checksum } from "../../wasm/checksum.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import { checksumBytes, fieldOffset, recordKind, recordOverhead, writeChange } from "./record.ts";
 
-/** A file header that begins with a magic number, ends with its checksum, and is stored again at `copyAt`. */
+/**
+ * A file header that begins with a magic number, ends with its checksum, and is stored again at
+ * `copyAt`.
+ */
 export interface HeaderFormat {
   readonly magic: bigint;
   readonly length: number;
@@ -15,7 +18,10 @@ export interface HeaderFormat {
 }
 
 export class RecordChecksum {
-  /** Like `of`, but does not copy bytes that are outside the checksum module's memory, if the host has its own XXH64. */
+  /**
+   * Like `of`, but does not copy bytes that are outside the checksum module's memory, if the host
+   * has its own XXH64.
+   */
   readonly ofLong: Host["xxh64"];
   readonly #checksum: Checksum;
 
@@ -53,8 +59,8 @@ export class RecordChecksum {
   }
 
   /**
-   * Returns the offset of the first incomplete or invalid record in bytes[start, end), or `end` if all are valid. `min` is the
-   * minimum record length.
+   * Returns the offset of the first incomplete or invalid record in bytes[start, end), or `end` if
+   * all are valid. `min` is the minimum record length.
    */
   check(
     bytes: Uint8Array,
@@ -71,8 +77,8 @@ export class RecordChecksum {
       if (good === at && !this.isSound(bytes, view, at, end, salt, min)) {
         return at;
       }
-      // A record that crosses the end of the window is retried at the start of the next one. A longer one was verified separately
-      // above.
+      // A record that crosses the end of the window is retried at the start of the next one. A
+      // longer one was verified separately above.
       at = good === at ? at + view.getUint32(at, true) : good;
     }
     return end;
@@ -98,7 +104,10 @@ export class RecordChecksum {
     );
   }
 
-  /** Compresses or encrypts records, and wraps them in a checksummed frame record, whose header contains their sequence range. */
+  /**
+   * Compresses or encrypts records, and wraps them in a checksummed frame record, whose header
+   * contains their sequence range.
+   */
   frameOf(
     sealer: Sealer,
     records: Uint8Array,
@@ -124,14 +133,20 @@ export class RecordChecksum {
     return this.isSound(record, view, 0, record.length, salt, min);
   }
 
-  /** Completes a header, whose other fields are at the start of `bytes`, with its magic number, checksum and second copy. */
+  /**
+   * Completes a header, whose other fields are at the start of `bytes`, with its magic number,
+   * checksum and second copy.
+   */
   sealHeader(bytes: Uint8Array, view: DataView, { magic, length, copyAt }: HeaderFormat): void {
     view.setBigUint64(0, magic, true);
     this.#checksum.sealPrefix(view, length - checksumBytes);
     bytes.copyWithin(copyAt, 0, length);
   }
 
-  /** Returns the first valid copy of the header at the start of `bytes`, or null if neither is valid. */
+  /**
+   * Returns the first valid copy of the header at the start of `bytes`, or null if neither is
+   * valid.
+   */
   findHeader(bytes: Uint8Array, { magic, length, copyAt }: HeaderFormat): DataView | null {
     const sumAt = length - checksumBytes;
     for (const at of [0, copyAt].filter((start) => start + length <= bytes.length)) {
@@ -165,7 +180,10 @@ function pieceEnd(view: DataView, start: number, end: number, reach: number): nu
   }
 }
 
-/** Returns a random value that makes the checksums of one log or file differ from those of any other. */
+/**
+ * Returns a random value that makes the checksums of one log or file differ from those of any
+ * other.
+ */
 export function newSalt(random: Random): bigint {
   return new DataView(random.bytes(8).buffer).getBigUint64(0, true);
 }

@@ -1,20 +1,29 @@
-// Scans bytes for records, reporting each valid record and each invalid range. After an invalid range it searches for the next
-// valid record. Only the checksum, never the position, makes a record valid.
+// Scans bytes for records, reporting each valid record and each invalid range. After an invalid
+// range it searches for the next valid record. Only the checksum, never the position, makes a
+// record valid.
 
 import { isPlausible } from "./record.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
 import { endOfWritten } from "./torn.ts";
 
 export interface RecordVisitor {
-  /** In a scan of a file, reports the file offset of the bytes that the following calls refer to. */
+  /**
+   * In a scan of a file, reports the file offset of the bytes that the following calls refer to.
+   */
   moved?(origin: number): void;
   /** Reports a valid record at `at`. */
   record(bytes: Uint8Array, view: DataView, at: number): void;
-  /** Reports that bytes[from, to) contain no valid record. `to` is the start of the next valid record, or the end of the data. */
+  /**
+   * Reports that bytes[from, to) contain no valid record. `to` is the start of the next valid
+   * record, or the end of the data.
+   */
   damaged(bytes: Uint8Array, view: DataView, from: number, to: number): void;
 }
 
-/** Visits the records in a range. Trailing zeros are unwritten space, not damage; returns the offset at which they start. */
+/**
+ * Visits the records in a range. Trailing zeros are unwritten space, not damage; returns the offset
+ * at which they start.
+ */
 export function walkRecords(
   bytes: Uint8Array,
   view: DataView,

@@ -1,4 +1,5 @@
-// Defines the binary format of a log record, independently of segments and files. assembly/consumer/stored-record.ts also reads it.
+// Defines the binary format of a log record, independently of segments and files.
+// assembly/consumer/stored-record.ts also reads it.
 //
 //    offset  field          type
 //    0       length         u32, of the whole record
@@ -27,15 +28,19 @@ export const recordKind = {
   /** A tombstone: all messages below `sequence` were removed. */
   removedBelow: 3,
   /**
-   * The next message has a sequence of at least `sequence`. The previous one was stored at `timeMicros`, or 0 if there was none.
+   * The next message has a sequence of at least `sequence`. The previous one was stored at
+   * `timeMicros`, or 0 if there was none.
    */
   skipped: 4,
   /**
-   * A sync marker: when it was written, the log was durable up to segment `sequence`, offset `timeMicros`. `tags` says whether
-   * the records that follow were acknowledged without a sync.
+   * A sync marker: when it was written, the log was durable up to segment `sequence`, offset
+   * `timeMicros`. `tags` says whether the records that follow were acknowledged without a sync.
    */
   mark: 5,
-  /** The body is a compressed or encrypted run of records, whose first message is not below `sequence`. */
+  /**
+   * The body is a compressed or encrypted run of records, whose first message is not below
+   * `sequence`.
+   */
   sealed: 6,
   /** A removed message whose headers and body were overwritten. */
   erased: 7,
@@ -60,7 +65,9 @@ export const fieldOffset = {
   headerLength: 32,
   subjectLength: 36,
   leftOut: 38,
-  /** The distance in sequences to the previous message with the same subject; 0 if there is none. */
+  /**
+   * The distance in sequences to the previous message with the same subject; 0 if there is none.
+   */
   back: 40,
   content: 44,
 } as const;
@@ -79,7 +86,10 @@ export const maxSubjectLength = 0xffff;
 
 const span32 = 0x1_0000_0000;
 
-/** A message without its subject. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
+/**
+ * A message without its subject. The caller reuses the object and its buffers, so the store copies
+ * the bytes and keeps no reference.
+ */
 export interface MessageContent {
   /** Must be above the store's last sequence. Skipped sequences count as deleted. */
   sequence: number;
@@ -93,11 +103,17 @@ export interface MessageContent {
   bodyLength: number;
   /** The expiry time from a per-message TTL; 0 means never. */
   expiresMicros: number;
-  /** A bit set of the store's `messageTag` values, which let recovery find these messages without reading all others. */
+  /**
+   * A bit set of the store's `messageTag` values, which let recovery find these messages without
+   * reading all others.
+   */
   tags: number;
 }
 
-/** The result is an int32 for the JIT compiler too. One floating-point length would slow down all later writes to its block. */
+/**
+ * The result is an int32 for the JIT compiler too. One floating-point length would slow down all
+ * later writes to its block.
+ */
 export function messageLength(content: MessageContent, subject: TextBytes): number {
   return (recordOverhead + subject.length + content.headerLength + content.bodyLength) | 0;
 }
@@ -109,8 +125,8 @@ export function writeUint64(view: DataView, at: number, value: number): void {
 }
 
 /**
- * Like `writeUint64`, for timestamps. They are always large and other values mostly small, so the JIT optimizes separate
- * functions better.
+ * Like `writeUint64`, for timestamps. They are always large and other values mostly small, so the
+ * JIT optimizes separate functions better.
  */
 function writeMicros(view: DataView, at: number, micros: number): void {
   view.setUint32(at, micros >>> 0, true);
@@ -120,8 +136,8 @@ function writeMicros(view: DataView, at: number, micros: number): void {
 export function readUint64(view: DataView, at: number): number {
   const high = view.getInt32(at + 4, true);
   const low = view.getInt32(at, true);
-  // Return small values directly. After an addition or unsigned shift the JIT treats them, and totals derived from them, as
-  // doubles.
+  // Return small values directly. After an addition or unsigned shift the JIT treats them, and
+  // totals derived from them, as doubles.
   return high === 0 && low >= 0 ? low : (high >>> 0) * span32 + (low >>> 0);
 }
 
@@ -134,8 +150,9 @@ export function readMicros(view: DataView, at: number): number {
 const shortCopy = 12;
 
 /**
- * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences directly before it that have no
- * message, and `back` is the distance to the previous message with the same subject.
+ * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences
+ * directly before it that have no message, and `back` is the distance to the previous message with
+ * the same subject.
  */
 export function writeMessage(
   bytes: Uint8Array,
@@ -181,7 +198,10 @@ export function writeMessage(
   }
 }
 
-/** Writes the fixed fields of a record without subject and headers, such as a tombstone, sync marker or frame. */
+/**
+ * Writes the fixed fields of a record without subject and headers, such as a tombstone, sync marker
+ * or frame.
+ */
 export function writeChange(
   bytes: Uint8Array,
   view: DataView,
@@ -202,7 +222,10 @@ export function writeChange(
   view.setUint32(at + fieldOffset.back, 0, true);
 }
 
-/** A cheap check of a record's kind and lengths, made before its checksum. `left` is the number of bytes available from `at`. */
+/**
+ * A cheap check of a record's kind and lengths, made before its checksum. `left` is the number of
+ * bytes available from `at`.
+ */
 export function isPlausible(view: DataView, at: number, left: number): boolean {
   if (left < recordOverhead) {
     return false;
@@ -222,8 +245,8 @@ export function isPlausible(view: DataView, at: number, left: number): boolean {
 }
 
 /**
- * Zeroes a message's headers and body. Its position, sequence, subject and lengths stay, because the accounting depends on them.
- * The caller must recompute the checksum.
+ * Zeroes a message's headers and body. Its position, sequence, subject and lengths stay, because
+ * the accounting depends on them. The caller must recompute the checksum.
  */
 export function eraseMessage(bytes: Uint8Array, view: DataView, at: number): void {
   const subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);

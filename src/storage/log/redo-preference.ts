@@ -1,5 +1,5 @@
-// Decides whether a single busy log should go through the redo log. That costs a second write of its data, and saves waiting for
-// the previous sync and for the file system's journal.
+// Decides whether a single busy log should go through the redo log. That costs a second write of
+// its data, and saves waiting for the previous sync and for the file system's journal.
 
 import { maxSharedWriteBytes } from "../redo/redo.ts";
 import { minOverlapMillis } from "../wal/device-pace.ts";
@@ -8,11 +8,20 @@ import type { LogSync } from "./log-sync.ts";
 
 /** A log with more unacknowledged bytes is taking a bulk load, which is written once. */
 const maxUnacknowledgedBytes = 1536 * 1024;
-/** The same limit for each millisecond of latency. A volume with 125 MB/s transfers this much in the two waits that are saved. */
+/**
+ * The same limit for each millisecond of latency. A volume with 125 MB/s transfers this much in the
+ * two waits that are saved.
+ */
 const bytesPerMilli = 256 * 1024;
-/** Until the device's latency has been measured, a sync of the log is assumed to take this many times as long. */
+/**
+ * Until the device's latency has been measured, a sync of the log is assumed to take this many
+ * times as long.
+ */
 const waitsPerSync = 4;
-/** A log prefers the redo log after this many batches that would have gained from it, each within `memoryMillis` of the last. */
+/**
+ * A log prefers the redo log after this many batches that would have gained from it, each within
+ * `memoryMillis` of the last.
+ */
 const minGainingBatches = 4;
 /** A bulk load is remembered for the same time. */
 const memoryMillis = 1000;
@@ -60,7 +69,8 @@ export class RedoPreference {
     ) {
       this.#gainingBatches = 0;
     }
-    // A small batch that meets no running sync overwrites zeros in its own file, which is just as fast.
+    // A small batch that meets no running sync overwrites zeros in its own file, which is just as
+    // fast.
     if (this.#hasMetSync || end - start > maxSharedWriteBytes) {
       this.#gainingBatches++;
       this.#gainMillis = nowMillis;

@@ -1,5 +1,6 @@
-// Truncates the unsynced tail of a log whose missing messages can be replayed from the Raft log. After the durable position, such
-// a log must end at the first gap; otherwise the later records would suggest that nothing is missing.
+// Truncates the unsynced tail of a log whose missing messages can be replayed from the Raft log.
+// After the durable position, such a log must end at the first gap; otherwise the later records
+// would suggest that nothing is missing.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -67,7 +68,8 @@ function* walk(
   }
   const { header, size } = file;
   if (header.isCompacted) {
-    // A compacted file was synced before it was renamed, and the positions in sync markers refer to the file that it replaced.
+    // A compacted file was synced before it was renamed, and the positions in sync markers refer to
+    // the file that it replaced.
     return { mark: null, damaged: [] };
   }
   const segment = new Segment({ ...file, isSealed: header.isSealed, firstSequence: 0 });
@@ -98,7 +100,8 @@ function* walk(
 }
 
 /**
- * Deletes the later segments first, durably and before their names are reused, so that a restart in between finds the same end.
+ * Deletes the later segments first, durably and before their names are reused, so that a restart in
+ * between finds the same end.
  */
 function cut(deps: LogDeps, directory: string, files: readonly FoundSegment[], end: number): void {
   const [first, ...others] = files;

@@ -1,5 +1,6 @@
-// Presents a series of segments as one log of messages and tombstones, with operations to append, commit and drop. The owner
-// tells the log which messages are live; the log does not interpret them.
+// Presents a series of segments as one log of messages and tombstones, with operations to append,
+// commit and drop. The owner tells the log which messages are live; the log does not interpret
+// them.
 
 import { assert, required } from "../../base/assert.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -46,7 +47,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #erasing: LogErasing;
   readonly compaction: LogCompaction;
   readonly #active: ActiveSegment;
-  /** The batches of `closeBatch` that are not written yet, oldest first. The Raft log's limit of unsynced bytes bounds them. */
+  /**
+   * The batches of `closeBatch` that are not written yet, oldest first. The Raft log's limit of
+   * unsynced bytes bounds them.
+   */
   readonly #closed: ClosedBatch[] = [];
   /** True while there are changes in no written or closed batch. */
   #hasBatch = false;
@@ -57,22 +61,32 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** The total size of the live records of all segments. */
   liveBytes = 0;
   /**
-   * The tickets of the last change that was accepted, written to the file, reported as durable, and synced. None decreases, and
-   * synced <= durable <= #flushed <= written. Only a relaxed log has `durable` above `synced`. While the owner's `onSynced` runs,
-   * `durable` has yet to follow `synced`.
+   * The tickets of the last change that was accepted, written to the file, reported as durable, and
+   * synced. None decreases, and synced <= durable <= #flushed <= written. Only a relaxed log has
+   * `durable` above `synced`. While the owner's `onSynced` runs, `durable` has yet to follow
+   * `synced`.
    */
   written = 0;
   #flushed = 0;
   durable = 0;
   synced = 0;
   failure: string | null = null;
-  /** While true, changes are accepted but not written. The owner notifies the group commit when it clears this. */
+  /**
+   * While true, changes are accepted but not written. The owner notifies the group commit when it
+   * clears this.
+   */
   isPaused = false;
-  /** Like `isPaused`, while the owner stores something that must be durable before the pending changes. */
+  /**
+   * Like `isPaused`, while the owner stores something that must be durable before the pending
+   * changes.
+   */
   isBlocked = false;
   /** Like `isPaused`, while the Raft log has not synced the pending changes. */
   isSuspended = false;
-  /** Set if the owner keeps the oldest messages elsewhere. The owner then decides when segments are dropped. */
+  /**
+   * Set if the owner keeps the oldest messages elsewhere. The owner then decides when segments are
+   * dropped.
+   */
   remote: RemoteHead | null = null;
   segmentLimits: SegmentLimits;
 
@@ -186,7 +200,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   // --- writing
 
   /**
-   * `previous` is the previous sequence on the subject: 0 if none, -1 if unknown. `isSameChange` reuses the last change's ticket.
+   * `previous` is the previous sequence on the subject: 0 if none, -1 if unknown. `isSameChange`
+   * reuses the last change's ticket.
    */
   append(
     content: MessageContent,
@@ -208,14 +223,20 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Removes a message whose record has `length` bytes. The tombstone is written with this turn's batch. */
+  /**
+   * Removes a message whose record has `length` bytes. The tombstone is written with this turn's
+   * batch.
+   */
   remove(sequence: number, length: number): void {
     this.#change();
     this.uncount(sequence, length);
     this.#removals.add(sequence);
   }
 
-  /** Like `remove`, for `count` messages of one segment, without a tombstone. Used for the oldest messages, which `removeBelow` covers. */
+  /**
+   * Like `remove`, for `count` messages of one segment, without a tombstone. Used for the oldest
+   * messages, which `removeBelow` covers.
+   */
   uncount(sequence: number, length: number, count = 1): void {
     const segment = this.list.segmentOf(sequence);
     if (segment !== null) {
@@ -226,7 +247,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Records that all messages below `first` are removed, whether or not they were removed individually. */
+  /**
+   * Records that all messages below `first` are removed, whether or not they were removed
+   * individually.
+   */
   removeBelow(first: number): void {
     this.#change();
     this.#removals.addBelow(first);
@@ -246,7 +270,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#erasing.want(sequence);
   }
 
-  /** Like `erase`, for a message that was removed earlier, if its record is still stored. Throws DiskError. */
+  /**
+   * Like `erase`, for a message that was removed earlier, if its record is still stored. Throws
+   * DiskError.
+   */
   eraseRemoved(sequence: number): void {
     if (this.#erasing.blockWith(sequence) !== null) {
       this.touch(null);
@@ -256,7 +283,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Calls `onDone` when the messages erased so far are in no file, even after a power failure. Only `sequence` can fail it. */
+  /**
+   * Calls `onDone` when the messages erased so far are in no file, even after a power failure. Only
+   * `sequence` can fail it.
+   */
   whenErased(sequence: number, onDone: (result: ErasureResult) => void): void {
     this.#erasing.whenDone(sequence, onDone);
     if (this.isErasureAwaited) {
@@ -290,7 +320,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#removals.addRange(first, last);
   }
 
-  /** Adds a record that the segment's file lacks. It stays in memory until the segment is rewritten. */
+  /**
+   * Adds a record that the segment's file lacks. It stays in memory until the segment is rewritten.
+   */
   restore(segment: Segment, sequence: number, record: Uint8Array<ArrayBuffer>): void {
     segment.restored ??= new Map();
     segment.restored.set(sequence, record);
@@ -329,7 +361,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#failWith(this.#flushNow(batch));
   }
 
-  /** Ends the pending batch of a suspended log, so that `writeClosed` can write it without later changes. Returns its ticket. */
+  /**
+   * Ends the pending batch of a suspended log, so that `writeClosed` can write it without later
+   * changes. Returns its ticket.
+   */
   closeBatch(): number {
     assert(this.isSuspended && this.#isRelaxed, "a batch is closed in a log that may write");
     if (this.#hasBatch && this.failure === null && !this.#isStopped) {
@@ -345,7 +380,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   writeClosed(ticket: number): void {
     while (this.failure === null && (this.#closed[0]?.ticket ?? Infinity) <= ticket) {
       this.#attempt(() => {
-        // The batch's sync marker does not count, because the durable position may have advanced since.
+        // The batch's sync marker does not count, because the durable position may have advanced
+        // since.
         this.#store(required(this.#closed.shift(), "a closed batch"), false);
         this.#makeDurable();
       });
@@ -358,7 +394,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Fails the log: it accepts no more changes, none becomes durable, and no segment is rewritten. */
+  /**
+   * Fails the log: it accepts no more changes, none becomes durable, and no segment is rewritten.
+   */
   fail(reason: string): void {
     if (this.failure === null) {
       this.failure = reason;
@@ -435,7 +473,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#sync.removeLater(segment.path, this.written);
   }
 
-  /** Takes leading segments out of the log, whatever they contain. Their files stay until `deleteFiles` is called. */
+  /**
+   * Takes leading segments out of the log, whatever they contain. Their files stay until
+   * `deleteFiles` is called.
+   */
   takeHead(count: number): readonly Segment[] {
     assert(count < this.list.segments.length, "the active segment cannot leave the log");
     const taken = this.list.takeHead(count);
@@ -467,9 +508,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   // --- internals
 
-  // A sync may overlap another only if the active segment's file exists, because recovery looks for a torn tail in the last
-  // segment; and only if no erase is pending, because a message to erase must precede the sync marker of the batch that removed
-  // it. `canShareSync` implies both.
+  // A sync may overlap another only if the active segment's file exists, because recovery looks for
+  // a torn tail in the last segment; and only if no erase is pending, because a message to erase
+  // must precede the sync marker of the batch that removed it. `canShareSync` implies both.
   #mayWrite(isShared: boolean): boolean {
     const mayOverlap = !this.#active.isNew && !this.#erasing.needsMarker && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
@@ -493,7 +534,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Starts a batch: rolls the segment if it is full, reserves the sync marker, and registers with the group commit. */
+  /**
+   * Starts a batch: rolls the segment if it is full, reserves the sync marker, and registers with
+   * the group commit.
+   */
   #beginBatch(): void {
     this.#hasBatch = true;
     this.#preference.onBatchBegun();
@@ -505,7 +549,8 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#writer.reserveMarker();
     }
     if (this.#active.isNew) {
-      // Earlier segments may be deleted, so each segment records the next sequence and the last timestamp itself.
+      // Earlier segments may be deleted, so each segment records the next sequence and the last
+      // timestamp itself.
       this.#writer.skip(this.#writer.nextSequence);
     }
     this.#schedule.batchBegun(this.#active.isNew);
@@ -635,14 +680,16 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     if (this.#erasing.isPending || this.#active.mustRoll) {
       this.#erase();
     }
-    // Reschedule data that was written during this sync and missed its own sync because this one was running.
+    // Reschedule data that was written during this sync and missed its own sync because this one
+    // was running.
     if (this.#isRelaxed && this.#sync.isBehind) {
       this.#syncRelaxed();
     }
   }
 
   /**
-   * Erases messages that a durable sync marker covers. The marker before the removal does; a relaxed log may need a later one.
+   * Erases messages that a durable sync marker covers. The marker before the removal does; a
+   * relaxed log may need a later one.
    */
   #erase(): void {
     const marked = this.#isRelaxed ? this.#sync.marked : this.synced;
@@ -652,7 +699,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     }
   }
 
-  /** Writes the pending batch if that is allowed now. Returns the reason why the log must fail, or null. */
+  /**
+   * Writes the pending batch if that is allowed now. Returns the reason why the log must fail, or
+   * null.
+   */
   #flushNow(batch?: RedoBatch): string | null {
     try {
       if (this.#hasBatch && this.failure === null && this.#mayWrite(batch !== undefined)) {

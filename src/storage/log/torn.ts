@@ -1,5 +1,6 @@
-// Distinguishes a torn record, which was never completely written, from one that was damaged later. A disk writes a sector
-// completely or not at all, and an unwritten sector of a new file reads as zeros or is beyond the end of the file.
+// Distinguishes a torn record, which was never completely written, from one that was damaged later.
+// A disk writes a sector completely or not at all, and an unwritten sector of a new file reads as
+// zeros or is beyond the end of the file.
 
 export const sectorBytes = 512;
 
@@ -9,8 +10,9 @@ export interface ByteRange {
 }
 
 /**
- * Whether part of the record at `stretch.from` was never written. `origin` is the file offset of `bytes`, and `min` is the
- * minimum record length. `isWhole` tells whether the range is a valid record apart from its length field.
+ * Whether part of the record at `stretch.from` was never written. `origin` is the file offset of
+ * `bytes`, and `min` is the minimum record length. `isWhole` tells whether the range is a valid
+ * record apart from its length field.
  */
 export function isTorn(
   bytes: Uint8Array,
@@ -52,7 +54,10 @@ export function areZeros(bytes: Uint8Array, from: number, to: number): boolean {
   return true;
 }
 
-/** Returns the offset after the last non-zero byte. The last record can extend beyond it, since a checksum may end in zeros. */
+/**
+ * Returns the offset after the last non-zero byte. The last record can extend beyond it, since a
+ * checksum may end in zeros.
+ */
 export function endOfWritten(bytes: Uint8Array, start: number, end: number): number {
   let last = end;
   while (last > start && bytes[last - 1] === 0) {

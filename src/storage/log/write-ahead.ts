@@ -1,11 +1,15 @@
-// Preallocates space by writing zeros after the records of a log that is synced every few messages. A sync that only overwrites
-// zeros does not have to update the file's length, and takes about half as long.
+// Preallocates space by writing zeros after the records of a log that is synced every few messages.
+// A sync that only overwrites zeros does not have to update the file's length, and takes about half
+// as long.
 
 import { lengthOfAll } from "../../base/lists.ts";
 import { DiskError } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 
-/** For a larger batch, syncing the data takes longer than updating the file's length, so nothing is preallocated. */
+/**
+ * For a larger batch, syncing the data takes longer than updating the file's length, so nothing is
+ * preallocated.
+ */
 const maxBatchBytes = 32 * 1024;
 /** Batches count as frequent after this many, each within `soonMillis` of the previous one. */
 const minBatches = 8;
@@ -50,7 +54,9 @@ export class WriteAhead {
   readonly #pace: BatchPace = new BatchPace();
   #step = firstStep;
 
-  /** Writes a batch at offset `offset`, followed by zeros if that is worthwhile. Throws DiskError. */
+  /**
+   * Writes a batch at offset `offset`, followed by zeros if that is worthwhile. Throws DiskError.
+   */
   write(file: DiskFile, parts: readonly Uint8Array[], offset: number, nowMillis: number): void {
     const length = lengthOfAll(parts);
     const end = offset + length;

@@ -1,9 +1,13 @@
-// Decides when the group commit writes a log's batch. A busy log that the Raft log can replay collects the changes of several turns.
+// Decides when the group commit writes a log's batch. A busy log that the Raft log can replay
+// collects the changes of several turns.
 
 import { type Committed, maxWriteDelayMillis } from "../file/group-commit.ts";
 import type { LogDeps } from "./log-deps.ts";
 
-/** A delayed batch of this size is written without further delay, but after the replies that its entries caused have been sent. */
+/**
+ * A delayed batch of this size is written without further delay, but after the replies that its
+ * entries caused have been sent.
+ */
 const maxDelayedBytes = 256 * 1024;
 
 export class WriteSchedule {

@@ -1,5 +1,6 @@
-// Defines the format of a redo file, and replays its records. The header and the framing of records are those of a journal.
-// The records are stored in stamped blocks after the header's block; in version 1, they follow the header directly.
+// Defines the format of a redo file, and replays its records. The header and the framing of records
+// are those of a journal. The records are stored in stamped blocks after the header's block; in
+// version 1, they follow the header directly.
 //
 //    record:   length (u32), zero (u32; batch start in version 1), offset (u64), identity, bytes,
 //              checksum (u64) XORed with the salt
@@ -44,8 +45,9 @@ export interface FoundRedo {
 }
 
 /**
- * Identifies a file by its path and its header, which contains a random salt. A file that is later created at the same path has
- * another identity. Either copy of the header is enough to recognize the file. Throws DiskError.
+ * Identifies a file by its path and its header, which contains a random salt. A file that is later
+ * created at the same path has another identity. Either copy of the header is enough to recognize
+ * the file. Throws DiskError.
  */
 export function identityOf(
   deps: LogDeps,
@@ -79,7 +81,10 @@ export function writeRedoHead(
   return start + at.identity;
 }
 
-/** Returns the valid records before the first torn batch, so a replay leaves no gap in any file. Throws DiskError. */
+/**
+ * Returns the valid records before the first torn batch, so a replay leaves no gap in any file.
+ * Throws DiskError.
+ */
 export function readRedo(deps: LogDeps, path: string): FoundRedo {
   const bytes = readAll(deps.disk, path);
   const head = readJournalHead(bytes, deps.checksum, redoMagic);
@@ -93,7 +98,8 @@ export function readRedo(deps: LogDeps, path: string): FoundRedo {
   if (old === null) {
     return { records: [], isDamaged: bytes.subarray(0, journalHeadBytes).some((byte) => byte > 0) };
   }
-  // Version 1 wrote one batch at a time, with at most one record per file, so the records of a torn one are safe to replay too.
+  // Version 1 wrote one batch at a time, with at most one record per file, so the records of a torn
+  // one are safe to replay too.
   const { records, firstGap, durableEnd } = findRecords(deps, bytes, journalHeadBytes, old.salt);
   return { records, isDamaged: firstGap < durableEnd };
 }
@@ -126,8 +132,8 @@ function findRecords(
 }
 
 /**
- * Writes the records into their files and syncs them. Skips files that have been deleted or replaced. Returns the errors by
- * relative path.
+ * Writes the records into their files and syncs them. Skips files that have been deleted or
+ * replaced. Returns the errors by relative path.
  */
 export function replay(
   deps: LogDeps,
@@ -164,7 +170,8 @@ export function replay(
     }
   });
   if (byPath.size > manyFiles) {
-    // One sync of the volume is much faster than thousands of file syncs, but only a file's own sync reports its errors.
+    // One sync of the volume is much faster than thousands of file syncs, but only a file's own
+    // sync reports its errors.
     failureOf(() => disk.syncVolumeNow(directory));
   }
   forEachFile((file) => file.syncNow());

@@ -1,5 +1,6 @@
-// Manages the redo log: at most two files with copies of recent small writes, so that one sync makes writes to many files durable.
-// A redo file is retired by syncing the files that it covers and then deleting or recycling it. Startup replays the redo files that are left.
+// Manages the redo log: at most two files with copies of recent small writes, so that one sync
+// makes writes to many files durable. A redo file is retired by syncing the files that it covers
+// and then deleting or recycling it. Startup replays the redo files that are left.
 
 import { trampoline } from "../../base/lists.ts";
 import { DiskError, failureOf, type ServerError } from "../../base/server-error.ts";
@@ -17,20 +18,30 @@ const redoName = ".redo";
 const maxRedoAgeMillis = 10_000;
 /** After an error, the redo log is not used for this long, and retiring is not attempted again. */
 const retryMillis = 5000;
-/** A redo file is created only if the volume has space for this many, so that it does not take the space that streams need. */
+/**
+ * A redo file is created only if the volume has space for this many, so that it does not take the
+ * space that streams need.
+ */
 const minFreeFiles = 4;
-/** Retiring syncs one file at a time per this many files, to leave threads for the syncs that clients wait for. */
+/**
+ * Retiring syncs one file at a time per this many files, to leave threads for the syncs that
+ * clients wait for.
+ */
 const filesPerSync = 64;
 const maxRetiringSyncs = 16;
 /**
- * A log waits while retiring syncs its file, so redo files are smaller where retiring is cheap: this size for each covered file, or for
- * each millisecond of the device's latency, and at least `minRedoFileBytes`.
+ * A log waits while retiring syncs its file, so redo files are smaller where retiring is cheap:
+ * this size for each covered file, or for each millisecond of the device's latency, and at least
+ * `minRedoFileBytes`.
  */
 const redoBytesPerCost = 1024 * 1024;
 const minRedoFileBytes = 4 * 1024 * 1024;
 /** The spare is deleted when there has been no redo file for this long. */
 const spareMillis = 500;
-/** A file is deleted after this many uses, because its end may still contain removed messages from the first one. */
+/**
+ * A file is deleted after this many uses, because its end may still contain removed messages from
+ * the first one.
+ */
 const maxUses = 32;
 
 type CoveredFile = Pick<SharedFile, "path" | "directory" | "isSuspect" | "secure">;
@@ -39,7 +50,10 @@ interface RedoFile {
   readonly path: string;
   /** The files that may still depend on the records. */
   readonly covered: Set<CoveredFile>;
-  /** The directories of all files that have records, including those from earlier uses of a recycled file. */
+  /**
+   * The directories of all files that have records, including those from earlier uses of a recycled
+   * file.
+   */
   readonly directories: Set<string>;
   /** Null if this is not a file that the process has been writing. */
   readonly wal: WalFile | null;
@@ -73,7 +87,10 @@ export class RedoLog implements Redo {
   #isClosed = false;
   #waiting: Waiting[] = [];
 
-  /** Replays and deletes the files of an earlier process. Throws DiskError if one of them cannot be read. */
+  /**
+   * Replays and deletes the files of an earlier process. Throws DiskError if one of them cannot be
+   * read.
+   */
   constructor(deps: LogDeps, directory: string) {
     this.#deps = deps;
     this.#directory = directory;
@@ -123,7 +140,8 @@ export class RedoLog implements Redo {
 
   repair(directory: string): void {
     if (this.#writer.isWritingSuspect(directory)) {
-      // Recovery could truncate the file before that record, and a replay would then overwrite newer data.
+      // Recovery could truncate the file before that record, and a replay would then overwrite
+      // newer data.
       throw new DiskError("EBUSY", `open ${directory}: the redo log is still being written`);
     }
     for (const file of this.#files) {
@@ -139,7 +157,10 @@ export class RedoLog implements Redo {
     }
   }
 
-  /** Retires all files. If that fails, the shutdown does not count as clean, and the next startup replays them. */
+  /**
+   * Retires all files. If that fails, the shutdown does not count as clean, and the next startup
+   * replays them.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await new Promise<void>((onDone) => {
@@ -162,7 +183,8 @@ export class RedoLog implements Redo {
 
   #recover(path: string): void {
     const { assets, disk, log } = this.#deps;
-    // After a clean shutdown the file is outdated: an earlier release, which ignores it, has used the store in the meantime.
+    // After a clean shutdown the file is outdated: an earlier release, which ignores it, has used
+    // the store in the meantime.
     const records = assets.mayBeUnsynced ? this.#read(path) : [];
     const failures = replay(this.#deps, this.#directory, records);
     if (failures.size === 0) {
@@ -382,13 +404,14 @@ export class RedoLog implements Redo {
   }
 
   /**
-   * Writes the records of suspect files again, because after a failed sync the kernel does not retry. Returns the files that could
-   * not be repaired. Throws DiskError.
+   * Writes the records of suspect files again, because after a failed sync the kernel does not
+   * retry. Returns the files that could not be repaired. Throws DiskError.
    */
   #repairSuspects(file: RedoFile): Map<CoveredFile, ServerError> {
     const suspects = [...file.covered].filter(({ isSuspect }) => isSuspect);
     const unrepaired = new Map<CoveredFile, ServerError>();
-    // If the first batch failed before the file got its name, no record was acknowledged and none can be replayed.
+    // If the first batch failed before the file got its name, no record was acknowledged and none
+    // can be replayed.
     if (
       suspects.length === 0 ||
       (file.wal?.isListed === false && !this.#deps.disk.exists(file.path))

@@ -41,7 +41,10 @@ export class RedoWriter implements RedoBatch {
   /** Oldest first. Between `begin` and `commit`, the last one is taking records. */
   readonly #batches: Batch[] = [];
 
-  /** `onBatchEnded` is called after a batch's callbacks. After a failure, the writer must not be used again. */
+  /**
+   * `onBatchEnded` is called after a batch's callbacks. After a failure, the writer must not be
+   * used again.
+   */
   constructor(deps: LogDeps, directory: string, onBatchEnded: (failure: string | null) => void) {
     this.#deps = deps;
     this.#directory = directory;
@@ -74,7 +77,8 @@ export class RedoWriter implements RedoBatch {
   }
 
   add(file: SharedFile, offset: number, parts: readonly Uint8Array[], onDone: OnDone): boolean {
-    // This runs within the flush of the file's owner, which an exception halts. The batch is not changed before it.
+    // This runs within the flush of the file's owner, which an exception halts. The batch is not
+    // changed before it.
     assert(Number.isSafeInteger(offset) && offset > 0, "a redo record has an invalid offset");
     const { target, records } = required(this.#batches.at(-1), "no redo batch has begun");
     const { identity } = file;

@@ -1,5 +1,6 @@
-// Reads ranges of segments without waiting for the device. A range that is not in the page cache is cold: its read starts a load in the
-// background and throws, and the caller repeats it when the load has ended. Loads keep no data, so files may change meanwhile.
+// Reads ranges of segments without waiting for the device. A range that is not in the page cache is
+// cold: its read starts a load in the background and throws, and the caller repeats it when the
+// load has ended. Loads keep no data, so files may change meanwhile.
 
 import { assert } from "../../base/assert.ts";
 import { Ring } from "../../base/ring.ts";
@@ -8,10 +9,16 @@ import type { Timers } from "../../ports/timers.ts";
 import { ReadWaiters } from "../block/read-waiters.ts";
 import type { OpenFiles } from "../file/open-files.ts";
 
-/** How a cold range is read: on the event loop, in the background, or in the background with read-ahead if the reads are sequential. */
+/**
+ * How a cold range is read: on the event loop, in the background, or in the background with
+ * read-ahead if the reads are sequential.
+ */
 export type ColdMode = "blocking" | "background" | "ahead";
 
-/** The loads of a server that run at once. More could fill the device's queue, and starting one would then block. */
+/**
+ * The loads of a server that run at once. More could fill the device's queue, and starting one
+ * would then block.
+ */
 const maxRunningLoads = 64;
 /** No further load starts while the running ones have this size, not counting read-ahead. */
 const maxRunningBytes = 4 * 1024 * 1024;
@@ -27,7 +34,9 @@ const sharedAheadBytes = 4 * maxAheadBytes;
 const aheadStepBytes = 128 * 1024;
 /** The number of sequential readers that are recognized at once. */
 const maxSequentialRuns = 64;
-/** The rate at which a server probes removals while none is cold. A probe takes a few microseconds. */
+/**
+ * The rate at which a server probes removals while none is cold. A probe takes a few microseconds.
+ */
 const probesPerMilli = 0.25;
 /** The probes that an idle server saves up, and the most that a store takes at once. */
 const maxSavedProbes = 512;
@@ -80,8 +89,9 @@ export class ColdReads {
   }
 
   /**
-   * Like `OpenFiles.read`, but throws `coldRead` unless the mode is "blocking". The first read after a load is an ordinary one. It
-   * reports the disk's errors, and succeeds even if the kernel has dropped the pages again.
+   * Like `OpenFiles.read`, but throws `coldRead` unless the mode is "blocking". The first read
+   * after a load is an ordinary one. It reports the disk's errors, and succeeds even if the kernel
+   * has dropped the pages again.
    */
   read(
     segment: LoadedSegment,
@@ -121,7 +131,10 @@ export class ColdReads {
     }
   }
 
-  /** Returns the number of removals that the caller may probe. A read that has blocked lets time pass, and so leads to probes. */
+  /**
+   * Returns the number of removals that the caller may probe. A read that has blocked lets time
+   * pass, and so leads to probes.
+   */
   takeProbes(nowMillis: number): number {
     const from = Math.max(this.#probedMillis, nowMillis - maxSavedProbes / probesPerMilli);
     const until = from + probeBatchSize / probesPerMilli;
@@ -177,7 +190,10 @@ export class ColdReads {
     load.waiters.wakeAll(this.#timers, "cold reads");
   }
 
-  /** Nothing is loaded ahead of a first read. The amount doubles with each read that continues an earlier one, forwards or backwards. */
+  /**
+   * Nothing is loaded ahead of a first read. The amount doubles with each read that continues an
+   * earlier one, forwards or backwards.
+   */
   #runOf({ segment, position, length }: Load): SequentialRun {
     const end = position + length;
     for (const run of this.#runs) {

@@ -1,5 +1,6 @@
-// Keeps the heads of some thousand messages in about 20 bytes each. A head is a record's fixed fields and its subject, which is all
-// that the removal of a message needs. The page has each subject once, and the equally long messages of a run share one row.
+// Keeps the heads of some thousand messages in about 20 bytes each. A head is a record's fixed
+// fields and its subject, which is all that the removal of a message needs. The page has each
+// subject once, and the equally long messages of a run share one row.
 
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
@@ -185,7 +186,9 @@ export class HeadPage implements Cached {
     }
   }
 
-  /** Returns the offset of the subject. The back link leads to an earlier copy, if the page has one. */
+  /**
+   * Returns the offset of the subject. The back link leads to an earlier copy, if the page has one.
+   */
   #subjectOf(head: RecordHead, offset: number): number {
     const { bytes, subjectStart, subjectLength, back } = head;
     const row = back > 0 && back <= offset ? this.#rowOf(offset - back) : -1;

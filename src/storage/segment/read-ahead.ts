@@ -1,5 +1,6 @@
-// Gathers the records of consecutive blocks into one buffer, for a reader that processes many messages at once. Blocks that are not
-// cached are read with one system call and are not added to the cache, so a replay does not evict the blocks of other streams.
+// Gathers the records of consecutive blocks into one buffer, for a reader that processes many
+// messages at once. Blocks that are not cached are read with one system call and are not added to
+// the cache, so a replay does not evict the blocks of other streams.
 
 import { messageOrRethrow } from "../../base/server-error.ts";
 import { readAheadBytes } from "../block/block-buffers.ts";
@@ -8,7 +9,10 @@ import type { ColdMode } from "./cold-reads.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
-/** Copies the records of a segment's blocks to the end of a buffer. It stops at the first record that it cannot verify. */
+/**
+ * Copies the records of a segment's blocks to the end of a buffer. It stops at the first record
+ * that it cannot verify.
+ */
 export class ReadAhead {
   /** The end of the records in the buffer. */
   end = 0;
@@ -26,7 +30,10 @@ export class ReadAhead {
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Whether a segment's file contains its records as they are, and a first block with this many bytes leaves space for others. */
+  /**
+   * Whether a segment's file contains its records as they are, and a first block with this many
+   * bytes leaves space for others.
+   */
   static suits(segment: Segment, firstBytes: number): boolean {
     const isPlain = !segment.isSealed && !segment.isDamaged && segment.restored === null;
     return isPlain && firstBytes < readAheadBytes / 2;
@@ -39,8 +46,9 @@ export class ReadAhead {
   }
 
   /**
-   * Appends the blocks after the one that contains `sequence`, until the buffer has `wantedBytes`, is full or has the segment's last
-   * block. It never throws: the caller's next ordinary read finds the disk error or the damage, and handles it.
+   * Appends the blocks after the one that contains `sequence`, until the buffer has `wantedBytes`,
+   * is full or has the segment's last block. It never throws: the caller's next ordinary read finds
+   * the disk error or the damage, and handles it.
    */
   addBlocksAfter(segment: Segment, sequence: number, wantedBytes: number, salt: bigint): void {
     const { table } = segment;
@@ -61,7 +69,10 @@ export class ReadAhead {
     }
   }
 
-  /** Reads uncached blocks from `first` on. Returns the entry after them, or 0 if nothing more can be added. With `passesCached`, only an unwritten block ends them. */
+  /**
+   * Reads uncached blocks from `first` on. Returns the entry after them, or 0 if nothing more can
+   * be added. With `passesCached`, only an unwritten block ends them.
+   */
   addUncached(
     segment: Segment,
     table: SegmentTable,

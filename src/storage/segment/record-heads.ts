@@ -1,6 +1,7 @@
-// Keeps the heads of a log's records in memory, so that removing a message does not read it. Every log keeps those of the long
-// records that it writes. Once the removal of its oldest messages has had to read, it keeps those of all new records. Older
-// records, and those beyond the cache's limit, are read in bulk just before their removal.
+// Keeps the heads of a log's records in memory, so that removing a message does not read it. Every
+// log keeps those of the long records that it writes. Once the removal of its oldest messages has
+// had to read, it keeps those of all new records. Older records, and those beyond the cache's
+// limit, are read in bulk just before their removal.
 
 import { blockBytes } from "../block/block.ts";
 import { readAheadBytes } from "../block/block-buffers.ts";
@@ -11,7 +12,10 @@ import { HeadPage, type RecordBytes, RecordHead } from "./head-page.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { Segment } from "./segment.ts";
 
-/** Short records fill at most this share of the cache. Otherwise a very long log would displace the heads that it needs first. */
+/**
+ * Short records fill at most this share of the cache. Otherwise a very long log would displace the
+ * heads that it needs first.
+ */
 const maxShortShare = 7 / 8;
 
 const added: RecordHead = new RecordHead();
@@ -43,8 +47,8 @@ export class RecordHeads {
   }
 
   /**
-   * Advances `preparedBelow` beyond `from`, and reads heads unless that message is in memory. A disk error or damage only ends the
-   * reading, and is handled when the message itself is removed.
+   * Advances `preparedBelow` beyond `from`, and reads heads unless that message is in memory. A
+   * disk error or damage only ends the reading, and is handled when the message itself is removed.
    */
   prepare(segment: Segment, from: number, salt: bigint): void {
     const { table, blocks, lastSequence } = segment;
@@ -136,7 +140,10 @@ class HeadPages {
     return from >= page.denseFrom ? page.end : from + 1;
   }
 
-  /** The last page stays until `first` is infinite, so that a queue that is often empty does not need a page for each message. */
+  /**
+   * The last page stays until `first` is infinite, so that a queue that is often empty does not
+   * need a page for each message.
+   */
   forgetBelow(first: number): void {
     const kept = first === Number.POSITIVE_INFINITY ? 0 : 1;
     while (this.#pages.length > kept) {

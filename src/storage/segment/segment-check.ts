@@ -1,5 +1,6 @@
-// Verifies a segment file piece by piece: its header, the checksum of every record, and its length. The file is opened for each piece
-// and read into one reused buffer, so neither the block cache nor the cache of open files is disturbed.
+// Verifies a segment file piece by piece: its header, the checksum of every record, and its length.
+// The file is opened for each piece and read into one reused buffer, so neither the block cache nor
+// the cache of open files is disturbed.
 
 import { equalBytes } from "../../base/bytes.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -18,9 +19,10 @@ export class SegmentCheck {
   }
 
   /**
-   * Checks one piece from `offset`, which is 0 or a result of this method, but not past `end`. Returns where the next piece begins,
-   * or `offset` at the end of the file. A deleted file is replaced by an empty one, so that readers see its messages as missing
-   * instead of failing forever. Throws DiskError.
+   * Checks one piece from `offset`, which is 0 or a result of this method, but not past `end`.
+   * Returns where the next piece begins, or `offset` at the end of the file. A deleted file is
+   * replaced by an empty one, so that readers see its messages as missing instead of failing
+   * forever. Throws DiskError.
    */
   step(segment: Segment, salt: bigint, offset: number, end: number): number | "damaged" {
     const { disk, files, directories } = this.#deps;
@@ -56,7 +58,8 @@ export class SegmentCheck {
       bytes = this.#read(file, offset, length);
     }
     const good = this.#deps.checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
-    // A record that crosses the end of the piece is checked with the next piece. Zeros are preallocated space, not records.
+    // A record that crosses the end of the piece is checked with the next piece. Zeros are
+    // preallocated space, not records.
     return good > 0 || bytes.every((byte) => byte === 0) ? offset + good : "damaged";
   }
 

@@ -1,5 +1,6 @@
-// Encodes and decodes the footer of a finished segment. It lists the segment's blocks and tombstones, so that lookups and
-// recovery need not read the whole file. It is only an optimization: without it, the records are scanned.
+// Encodes and decodes the footer of a finished segment. It lists the segment's blocks and
+// tombstones, so that lookups and recovery need not read the whole file. It is only an
+// optimization: without it, the records are scanned.
 //
 // The footer is a record of kind `footer`. Its sequence is the segment's last one, its timeMicros
 // is the segment's highest `removedBelow`, and this is its body:
@@ -31,7 +32,10 @@ export interface SegmentFooter {
   readonly lastSequence: number;
 }
 
-/** The footer ends the file, and its last fields are its length and checksum, so it can be located from the end. */
+/**
+ * The footer ends the file, and its last fields are its length and checksum, so it can be located
+ * from the end.
+ */
 export const footerTailBytes: number = 4 + checksumBytes;
 const pairBytes = 16;
 const runsPerStep = 16_384;
@@ -80,7 +84,10 @@ export function* encodeFooter(
   return bytes.subarray(0, length);
 }
 
-/** Decodes a verified record, whose bytes must not change while the result is used. `end` is the offset at which the preceding records end. Returns null if it is not a footer. */
+/**
+ * Decodes a verified record, whose bytes must not change while the result is used. `end` is the
+ * offset at which the preceding records end. Returns null if it is not a footer.
+ */
 export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes[fieldOffset.kind] !== recordKind.footer) {

@@ -1,5 +1,6 @@
-// Encodes and decodes the header of a segment file, which identifies the segment and records the log's state when it was started.
-// The 64 bytes are stored twice, so that damage to one copy loses nothing.
+// Encodes and decodes the header of a segment file, which identifies the segment and records the
+// log's state when it was started. The 64 bytes are stored twice, so that damage to one copy loses
+// nothing.
 //
 //    offset  field          type
 //    0       magic          u64
@@ -27,12 +28,17 @@ const compactedFlag = 2;
 export interface SegmentHeader {
   /** True if the records are stored in compressed or encrypted frames. */
   readonly isSealed: boolean;
-  /** True if compaction wrote this segment. Such a file was completely synced before it was renamed. */
+  /**
+   * True if compaction wrote this segment. Such a file was completely synced before it was renamed.
+   */
   readonly isCompacted: boolean;
   /** A random value that makes the record checksums unique to this log. */
   readonly salt: bigint;
   readonly number: number;
-  /** This file supersedes all segments from `number` to `lastNumber`, which have been or must be deleted. */
+  /**
+   * This file supersedes all segments from `number` to `lastNumber`, which have been or must be
+   * deleted.
+   */
   readonly lastNumber: number;
   /** The log's first live sequence when the segment was started. */
   readonly firstSequence: number;

@@ -1,5 +1,5 @@
-// Keeps a log's segments in order and finds the block that contains a message. The last block found is remembered, so sequential
-// reads need no lookup.
+// Keeps a log's segments in order and finds the block that contains a message. The last block found
+// is remembered, so sequential reads need no lookup.
 
 import { assert } from "../../base/assert.ts";
 import { Block } from "../block/block.ts";
@@ -53,7 +53,10 @@ export class SegmentList {
     }
   }
 
-  /** Returns the only block that can contain the sequence, or null if there is none. Throws DiskError or `coldRead`. */
+  /**
+   * Returns the only block that can contain the sequence, or null if there is none. Throws
+   * DiskError or `coldRead`.
+   */
   blockOf(sequence: number, mode: ColdMode = "blocking"): Block | null {
     const hint = this.#hintFor(sequence);
     if (hint !== null) {
@@ -81,7 +84,10 @@ export class SegmentList {
     return block;
   }
 
-  /** Like `blockOf`, for a message whose neighbours are unlikely to be read. The result is valid until the next call on any log. */
+  /**
+   * Like `blockOf`, for a message whose neighbours are unlikely to be read. The result is valid
+   * until the next call on any log.
+   */
   isolatedRecord(sequence: number): Records | null {
     const segment = this.#hintFor(sequence) === null ? this.segmentOf(sequence) : null;
     return (segment && this.reader.singleRecord(segment, sequence)) ?? this.blockOf(sequence);
@@ -95,7 +101,10 @@ export class SegmentList {
     }
   }
 
-  /** Tries to have the messages from the log's first one up to `last` in memory, at least their heads. Never throws. */
+  /**
+   * Tries to have the messages from the log's first one up to `last` in memory, at least their
+   * heads. Never throws.
+   */
   prepareHeads(first: number, last: number): void {
     const { heads, salt } = this.reader;
     for (
@@ -111,7 +120,10 @@ export class SegmentList {
     }
   }
 
-  /** Like `blockOf`, but does not add the block to the cache. `read` names the reader's method. Throws DiskError. */
+  /**
+   * Like `blockOf`, but does not add the block to the cache. `read` names the reader's method.
+   * Throws DiskError.
+   */
   uncachedBlockOf(
     sequence: number,
     read: "uncached" | "borrowed" = "uncached",
@@ -156,7 +168,9 @@ export class SegmentList {
     this.#hint = null;
   }
 
-  /** Removes and returns the leading segments without live messages. The last segment always stays. */
+  /**
+   * Removes and returns the leading segments without live messages. The last segment always stays.
+   */
   takeEmptyHead(): readonly Segment[] {
     const { segments } = this;
     let count = 0;
@@ -172,7 +186,10 @@ export class SegmentList {
     return this.segments.splice(0, count);
   }
 
-  /** Evicts the cached blocks whose messages are all below `first`. A queue would otherwise fill the cache with them. */
+  /**
+   * Evicts the cached blocks whose messages are all below `first`. A queue would otherwise fill the
+   * cache with them.
+   */
   evictBelow(first: number): void {
     const segment = this.segments[0];
     this.reader.heads.forgetBelow(first);

@@ -1,5 +1,6 @@
-// Loads the blocks of a log's segments from the cache or from disk, verifying every record. Invalid records are omitted and
-// logged, and are never returned. A method that takes a `ColdMode` may also throw `coldRead`.
+// Loads the blocks of a log's segments from the cache or from disk, verifying every record. Invalid
+// records are omitted and logged, and are never returned. A method that takes a `ColdMode` may also
+// throw `coldRead`.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../base/gradual.ts";
@@ -73,8 +74,8 @@ export class SegmentReader {
   }
 
   /**
-   * Reads one message without loading its block. Returns null if the block should be used instead: it is cached, sealed, large or
-   * damaged, or the previous call read it too. Throws DiskError.
+   * Reads one message without loading its block. Returns null if the block should be used instead:
+   * it is cached, sealed, large or damaged, or the previous call read it too. Throws DiskError.
    */
   singleRecord(segment: Segment, sequence: number): Records | null {
     if (segment.isSealed || segment.restored !== null) {
@@ -97,7 +98,10 @@ export class SegmentReader {
     return cache.single.select(sequence, checksum, this.salt) ? cache.single : null;
   }
 
-  /** Throws `coldRead` if `singleRecord` would wait for the disk. Returns false if it would leave the message to its block. */
+  /**
+   * Throws `coldRead` if `singleRecord` would wait for the disk. Returns false if it would leave
+   * the message to its block.
+   */
   probeSingle(segment: Segment, sequence: number): boolean {
     const table = this.table(segment, "background");
     const entry = table.find(sequence);
@@ -206,7 +210,9 @@ export class SegmentReader {
     return isSound ? decodeFooter(tail, size - length) : null;
   }
 
-  /** Visits the records in the bytes from `start` on. Returns the offset at which only zeros follow. */
+  /**
+   * Visits the records in the bytes from `start` on. Returns the offset at which only zeros follow.
+   */
   walk(bytes: Uint8Array, start: number, visitor: RecordVisitor): number {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     return walkRecords(
@@ -219,7 +225,10 @@ export class SegmentReader {
     );
   }
 
-  /** Like `walk` for a range of a file. Up to the first invalid record, it reads in steps and into one buffer. Throws DiskError. */
+  /**
+   * Like `walk` for a range of a file. Up to the first invalid record, it reads in steps and into
+   * one buffer. Throws DiskError.
+   */
   *scan(segment: Segment, from: number, to: number, visitor: RecordVisitor): Gradual<ScanEnd> {
     const { files, checksum } = this.#deps;
     let bytes = new Uint8Array(Math.min(scanStepBytes, Math.max(0, to - from)));
@@ -246,7 +255,10 @@ export class SegmentReader {
     return { end: origin + this.walk(rest, 0, visitor), rest };
   }
 
-  /** Like `walk`, but visits the records inside sealed frames. `onDamaged` gets the start of each invalid range. */
+  /**
+   * Like `walk`, but visits the records inside sealed frames. `onDamaged` gets the start of each
+   * invalid range.
+   */
   walkOpened(
     bytes: Uint8Array,
     start: number,
@@ -259,7 +271,10 @@ export class SegmentReader {
     });
   }
 
-  /** Visits a record or, for a sealed frame, the records inside it. Returns false if the frame cannot be opened. */
+  /**
+   * Visits a record or, for a sealed frame, the records inside it. Returns false if the frame
+   * cannot be opened.
+   */
   each(bytes: Uint8Array, view: DataView, at: number, visit: RecordVisit): boolean {
     if (bytes[at + fieldOffset.kind] !== recordKind.sealed) {
       visit(bytes, view, at);
@@ -276,7 +291,10 @@ export class SegmentReader {
     return true;
   }
 
-  /** Searches from `first` for a sequence that gives the record at `from` a valid checksum. Returns 0 if none is found. */
+  /**
+   * Searches from `first` for a sequence that gives the record at `from` a valid checksum. Returns
+   * 0 if none is found.
+   */
   sequenceThatFits(bytes: Uint8Array, from: number, to: number, first: number): number {
     const record = bytes.slice(from, to);
     if (record.length < recordOverhead) {
@@ -293,11 +311,15 @@ export class SegmentReader {
     return 0;
   }
 
-  /** Returns the records inside a sealed frame, or null if it cannot be opened or any of them is invalid. */
+  /**
+   * Returns the records inside a sealed frame, or null if it cannot be opened or any of them is
+   * invalid.
+   */
   #opened(bytes: Uint8Array, view: DataView, at: number): Uint8Array | null {
     const end = at + view.getUint32(at, true) - checksumBytes;
     const content = bytes.subarray(at + fieldOffset.content, end);
-    // A stream whose compression was turned off has no sealer, but may still have compressed frames.
+    // A stream whose compression was turned off has no sealer, but may still have compressed
+    // frames.
     const opened = openedOrNull(this.#sealer ?? { open: openUnencrypted }, content);
     if (opened === null) {
       return null;
@@ -325,7 +347,8 @@ export class SegmentReader {
     const { checksum, coldReads } = this.#deps;
     const start = table.offsetOf(entry);
     const length = Math.max(0, table.endOf(entry) - start);
-    // Allocate small blocks at their exact size, so that a small stream does not occupy a full pooled buffer.
+    // Allocate small blocks at their exact size, so that a small stream does not occupy a full
+    // pooled buffer.
     const isTaken = buffers !== null && length >= blockBytes / 2;
     const lent = scratch !== undefined && length <= scratch.length ? scratch : null;
     const buffer = isTaken ? buffers.take(length) : (lent ?? new Uint8Array(length));

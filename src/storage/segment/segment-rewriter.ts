@@ -1,5 +1,5 @@
-// Writes a compacted segment file record by record, in blocks or sealed frames, and builds its block table. The caller selects
-// the records.
+// Writes a compacted segment file record by record, in blocks or sealed frames, and builds its
+// block table. The caller selects the records.
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
@@ -21,7 +21,10 @@ import { encodeHeader, headerBytes, type SegmentHeader } from "./segment-header.
 import { SegmentTable } from "./segment-table.ts";
 
 const footerStepBytes = 512 * 1024;
-/** Compaction collects blocks up to this size for one write, because each write may be handed to another thread. */
+/**
+ * Compaction collects blocks up to this size for one write, because each write may be handed to
+ * another thread.
+ */
 const maxUnwrittenBytes = 64 * 1024;
 
 export class SegmentRewriter {
@@ -87,7 +90,10 @@ export class SegmentRewriter {
     this.removedBelow = first;
   }
 
-  /** Records that the next message has a sequence of at least `next`, and the time of the previous message. */
+  /**
+   * Records that the next message has a sequence of at least `next`, and the time of the previous
+   * message.
+   */
   skip(next: number, timeMicros: number, restNanos: number): void {
     const offset = this.#change(recordKind.skipped, next, timeMicros);
     this.#view.setUint16(offset + fieldOffset.restNanos, restNanos, true);

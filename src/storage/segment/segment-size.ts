@@ -1,5 +1,6 @@
-// Decides when a segment is full and when it is sparse enough to compact. Large streams get large segments, to limit the number
-// of files; small streams get small ones, so that the space of removed messages is released soon.
+// Decides when a segment is full and when it is sparse enough to compact. Large streams get large
+// segments, to limit the number of files; small streams get small ones, so that the space of
+// removed messages is released soon.
 
 import type { Segment } from "./segment.ts";
 
@@ -20,7 +21,10 @@ export const segmentLimits: SegmentLimits = {
 
 /** Between the size limits, a segment is full when it reaches 1/`share` of the log's live bytes. */
 const share = 4;
-/** A segment with this many tombstones is full, because its footer lists them and is written in one turn. */
+/**
+ * A segment with this many tombstones is full, because its footer lists them and is written in one
+ * turn.
+ */
 const fullTombstones = 65_536;
 /** A segment is sparse when less than 1/`sparseShare` of its bytes are live. */
 const sparseShare = 2;
@@ -59,7 +63,10 @@ export function copiedBytesOf(segments: readonly Segment[]): number {
   return segments.reduce((sum, { liveBytes, end }) => sum + Math.min(liveBytes, end), 0);
 }
 
-/** Remnants are merged even if all their messages are live. Otherwise every message that outlives its neighbours would keep a file. */
+/**
+ * Remnants are merged even if all their messages are live. Otherwise every message that outlives
+ * its neighbours would keep a file.
+ */
 export function isRemnant(
   limits: SegmentLimits,
   { isCompacted, end, liveBytes }: Segment,
@@ -67,7 +74,10 @@ export function isRemnant(
   return isCompacted && Math.max(end, liveBytes) * remnantShare < limits.minBytes;
 }
 
-/** Whether a sparse segment would shrink enough on its own. Its tombstones are needed until the log's first sequence has passed them. */
+/**
+ * Whether a sparse segment would shrink enough on its own. Its tombstones are needed until the
+ * log's first sequence has passed them.
+ */
 export function wouldShrink(segment: Segment, liveBytes: number, firstSequence: number): boolean {
   const { keptBytes, end, removed } = segment;
   if (end < minSparseBytes) {

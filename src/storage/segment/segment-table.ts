@@ -1,5 +1,6 @@
-// Keeps the file offset and first sequence of each block of a segment, and builds that table for a segment without a footer. The
-// tables of finished segments are loaded on demand and cached like blocks.
+// Keeps the file offset and first sequence of each block of a segment, and builds that table for a
+// segment without a footer. The tables of finished segments are loaded on demand and cached like
+// blocks.
 
 import { blockBytes } from "../block/block.ts";
 import type { Cached } from "../block/block-cache.ts";
@@ -33,7 +34,10 @@ export class SegmentTable implements Cached {
     this.onEvict?.();
   }
 
-  /** Adds a block and returns its entry number. `offset` is its file offset, or -1 while that is unknown. */
+  /**
+   * Adds a block and returns its entry number. `offset` is its file offset, or -1 while that is
+   * unknown.
+   */
   add(first: number, offset: number): number {
     this.#firsts.push(first);
     return this.#offsets.push(offset) - 1;
@@ -51,13 +55,19 @@ export class SegmentTable implements Cached {
     return this.#offsets[entry] ?? -1;
   }
 
-  /** Returns the end offset of a block. If the next block is not yet written, that is the end of the table. */
+  /**
+   * Returns the end offset of a block. If the next block is not yet written, that is the end of the
+   * table.
+   */
   endOf(entry: number): number {
     const next = this.#offsets[entry + 1] ?? -1;
     return next < 0 ? this.end : next;
   }
 
-  /** Returns the only entry whose block can contain the sequence, or -1 if all blocks start after it. */
+  /**
+   * Returns the only entry whose block can contain the sequence, or -1 if all blocks start after
+   * it.
+   */
   find(sequence: number): number {
     const firsts = this.#firsts;
     let low = 0;

@@ -1,5 +1,5 @@
-// Keeps the in-memory state of one segment file: its sequence range, live counts and cached blocks. It also derives the file's
-// name and header, but performs no I/O.
+// Keeps the in-memory state of one segment file: its sequence range, live counts and cached blocks.
+// It also derives the file's name and header, but performs no I/O.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
@@ -22,7 +22,10 @@ export class Segment {
   readonly lastNumber: number;
   readonly path: string;
   readonly isSealed: boolean;
-  /** No message in this segment has a lower sequence. It is lowered when a message is restored whose own segment was deleted. */
+  /**
+   * No message in this segment has a lower sequence. It is lowered when a message is restored whose
+   * own segment was deleted.
+   */
   firstSequence: number;
   /** The sequence of the segment's last message; 0 if it has none. */
   lastSequence = 0;
@@ -43,17 +46,29 @@ export class Segment {
   removedBelow = 0;
   /** The number of tombstones written since the log was opened. */
   tombstones = 0;
-  /** Records that the file lacks and that were restored, by sequence. They are kept here until the segment is rewritten. */
+  /**
+   * Records that the file lacks and that were restored, by sequence. They are kept here until the
+   * segment is rewritten.
+   */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
   /** True if a compaction wrote the file. */
   isCompacted = false;
-  /** What a compaction since startup had to keep besides messages, mostly tombstones for earlier segments. */
+  /**
+   * What a compaction since startup had to keep besides messages, mostly tombstones for earlier
+   * segments.
+   */
   keptBytes = 0;
   /** True once damage in the file has been found and reported. */
   isDamaged = false;
-  /** True once the scrubber has identified all messages lost to the damage. It then skips the segment until the next startup. */
+  /**
+   * True once the scrubber has identified all messages lost to the damage. It then skips the
+   * segment until the next startup.
+   */
   isExamined = false;
-  /** True if no more missing messages are expected to be restored, so that the segment may be rewritten despite its damage. */
+  /**
+   * True if no more missing messages are expected to be restored, so that the segment may be
+   * rewritten despite its damage.
+   */
   isRepaired = false;
 
   constructor(origin: SegmentOrigin) {
@@ -84,7 +99,10 @@ export function segmentNumber(name: string): number | null {
   return match?.[1] === undefined ? null : Number(match[1]);
 }
 
-/** Encodes the header of a segment that is written by appending. `firstSequence` is the log's first live sequence. */
+/**
+ * Encodes the header of a segment that is written by appending. `firstSequence` is the log's first
+ * live sequence.
+ */
 export function headerOf(
   segment: SegmentOrigin,
   {

@@ -1,5 +1,6 @@
-// Decides from the latency of direct writes how many may be in flight. Overlap hides the latency of a network volume, but it spends
-// operations and padding, so a fast disk and a volume at its limit get fewer and larger writes.
+// Decides from the latency of direct writes how many may be in flight. Overlap hides the latency of
+// a network volume, but it spends operations and padding, so a fast disk and a volume at its limit
+// get fewer and larger writes.
 
 const maxWritesInFlight = 12;
 /** Each write in flight must hide this much latency to be worth its CPU time. */
@@ -8,18 +9,33 @@ const millisPerWrite = 0.25;
 export const minOverlapMillis: number = 2 * millisPerWrite;
 /** A write that takes this many times the base latency has waited in a queue. */
 const queuedRatio = 1.5;
-/** The base latency is measured again after this many writes, without overlap, so that a standing queue cannot pass for it. */
+/**
+ * The base latency is measured again after this many writes, without overlap, so that a standing
+ * queue cannot pass for it.
+ */
 const writesPerWindow = 2048;
-/** At this mean ratio, bandwidth or CPU time limits the rate, and extra bytes cost more than the waits that they save. */
+/**
+ * At this mean ratio, bandwidth or CPU time limits the rate, and extra bytes cost more than the
+ * waits that they save.
+ */
 const saturatedRatio = 3;
 const saturatedMillis = 10_000;
-/** The cap on one write's ratio and its weight in the mean, with which a single stall does not count as saturation. */
+/**
+ * The cap on one write's ratio and its weight in the mean, with which a single stall does not count
+ * as saturation.
+ */
 const cappedRatio = 6;
 const latestWeight = 1 / 32;
-/** A write of this size measures the bandwidth. The best recent result counts, because other writes share the device. */
+/**
+ * A write of this size measures the bandwidth. The best recent result counts, because other writes
+ * share the device.
+ */
 const bandwidthSampleBytes = 512 * 1024;
 const bandwidthDecay = 7 / 8;
-/** If a device transfers less than this within its latency, as an SD card does, padding and zeros cost more than overlap saves. */
+/**
+ * If a device transfers less than this within its latency, as an SD card does, padding and zeros
+ * cost more than overlap saves.
+ */
 const minBytesPerWait = 40 * 1024;
 
 export class DevicePace {
@@ -38,7 +54,9 @@ export class DevicePace {
     return Math.floor(this.#depth);
   }
 
-  /** True if the next write should be a small one, whose latency does not depend on the bandwidth. */
+  /**
+   * True if the next write should be a small one, whose latency does not depend on the bandwidth.
+   */
   get needsProbe(): boolean {
     return this.#writes === 0;
   }

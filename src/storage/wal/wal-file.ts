@@ -1,4 +1,5 @@
-// Tracks one file of the Raft journal or the redo log, from its creation or reuse until it becomes a spare.
+// Tracks one file of the Raft journal or the redo log, from its creation or reuse until it becomes
+// a spare.
 
 import { assert } from "../../base/assert.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -26,7 +27,10 @@ export class WalFile implements WalPosition {
   isListed = false;
   /** Null once it is written. */
   #head: Uint8Array | null;
-  /** A spare keeps its name until the new header is durable, so that its old batches can never be taken for current ones. */
+  /**
+   * A spare keeps its name until the new header is durable, so that its old batches can never be
+   * taken for current ones.
+   */
   #currentPath: string;
 
   /** Does not touch the disk. */
@@ -81,7 +85,10 @@ export class WalFile implements WalPosition {
   }
 }
 
-/** Deletes the spares of an earlier run, which may contain erased messages or plaintext. Throws DiskError. */
+/**
+ * Deletes the spares of an earlier run, which may contain erased messages or plaintext. Throws
+ * DiskError.
+ */
 export function removeSpares({ disk, files }: LogDeps, directory: string): void {
   const names = disk.isDirectory(directory) ? disk.list(directory) : [];
   const spares = names.filter((name) => /^\.\d+\.spare$/.test(name));

@@ -1,5 +1,6 @@
-// Defines how the Raft journal and the redo log store batches in files that are overwritten. A batch fills whole blocks, and every
-// sector ends with a stamp, so recovery knows which sectors a power failure left unwritten, whatever they contained before.
+// Defines how the Raft journal and the redo log store batches in files that are overwritten. A
+// batch fills whole blocks, and every sector ends with a stamp, so recovery knows which sectors a
+// power failure left unwritten, whatever they contained before.
 //
 //    sector: content (504 bytes), state (u32), generation (u32, scrambled with the state)
 //    state:  bytes of content in the block (bits 0-11), the block ends its batch (bit 12), blocks
@@ -29,7 +30,10 @@ export interface WalPosition {
 export interface WalExtent {
   /** The batches before this offset were synced. Later ones may be only in the page cache. */
   readonly durableEnd: number;
-  /** The end of the last batch that was written completely, like all before it. Anything unreadable before it is damage. */
+  /**
+   * The end of the last batch that was written completely, like all before it. Anything unreadable
+   * before it is damage.
+   */
   readonly end: number;
   /** Parts of later batches were found. None of them was acknowledged. */
   readonly isTorn: boolean;
@@ -43,7 +47,10 @@ export function stampedLength(contentBytes: number): number {
   return Math.max(1, Math.ceil(contentBytes / blockContentBytes)) * walBlockBytes;
 }
 
-/** Spreads the first `contentBytes` of the buffer over stamped sectors, in place. `isLast` is false if the batch continues. */
+/**
+ * Spreads the first `contentBytes` of the buffer over stamped sectors, in place. `isLast` is false
+ * if the batch continues.
+ */
 export function stamp(
   bytes: Uint8Array,
   view: DataView,
@@ -81,7 +88,8 @@ export function findExtent(bytes: Uint8Array, start: number, generation: number)
     if (hasUnwritten) {
       break;
     }
-    // A block without a readable stamp is damaged, and may have ended a batch that was acknowledged.
+    // A block without a readable stamp is damaged, and may have ended a batch that was
+    // acknowledged.
     if (state === null || (state & endsBatch) !== 0) {
       end = at + walBlockBytes;
     }
@@ -95,7 +103,10 @@ export function findExtent(bytes: Uint8Array, start: number, generation: number)
   };
 }
 
-/** Removes the stamps and the padding from the blocks after `start`, in place, and returns the concatenated batches. */
+/**
+ * Removes the stamps and the padding from the blocks after `start`, in place, and returns the
+ * concatenated batches.
+ */
 export function unstamp(bytes: Uint8Array, start: number, generation: number): Uint8Array {
   let end = start;
   for (const { at, state } of blocksOf(bytes, start, generation)) {
@@ -114,7 +125,9 @@ interface Block {
   readonly at: number;
   /** Null if no sector has a stamp of the file's generation. */
   state: number | null;
-  /** A sector is of an earlier generation, has a stamp of zeros, or is beyond the end of the file. */
+  /**
+   * A sector is of an earlier generation, has a stamp of zeros, or is beyond the end of the file.
+   */
   hasUnwritten: boolean;
   hasOlder: boolean;
 }

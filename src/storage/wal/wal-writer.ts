@@ -1,5 +1,6 @@
-// Writes the batches of the Raft journal or the redo log, and confirms them in order. Batches that overwrite allocated blocks are
-// direct writes, of which several may be in flight. Any other batch is written through the page cache and synced, and runs alone.
+// Writes the batches of the Raft journal or the redo log, and confirms them in order. Batches that
+// overwrite allocated blocks are direct writes, of which several may be in flight. Any other batch
+// is written through the page cache and synced, and runs alone.
 
 import { assert } from "../../base/assert.ts";
 import { lengthOfAll } from "../../base/lists.ts";
@@ -19,7 +20,10 @@ const maxDirectBytes = 2 * 1024 * 1024;
 const maxIdleBufferBytes = 8 * 1024 * 1024;
 /** The latency of a write up to this size hardly depends on the bandwidth. */
 const smallBytes = 32 * 1024;
-/** Zeros are written ahead of frequent batches in growing steps. The longer a device's latency, the larger the last step. */
+/**
+ * Zeros are written ahead of frequent batches in growing steps. The longer a device's latency, the
+ * larger the last step.
+ */
 const zeroStep = {
   first: 32 * 1024,
   slow: 1 << 18,
@@ -33,9 +37,15 @@ const minBatchesPerStep = 4;
 export interface WalOwner {
   /** Reports that the oldest unconfirmed batch is durable. */
   onDurable(): void;
-  /** Reports that no further batch will be confirmed, once no write is in flight. Called at most once, and never within `append`. */
+  /**
+   * Reports that no further batch will be confirmed, once no write is in flight. Called at most
+   * once, and never within `append`.
+   */
   onFailed(reason: string): void;
-  /** Called before a sync, while no direct write is in flight for which a change of the file's length would wait. */
+  /**
+   * Called before a sync, while no direct write is in flight for which a change of the file's
+   * length would wait.
+   */
   beforeSync?(opened: DiskFile, file: WalFile): void;
 }
 
@@ -45,7 +55,10 @@ interface WriteBuffer {
 }
 
 interface Write extends WatchedSync {
-  /** A part is a piece of a batch other than its last. A probe is an empty batch that measures the device's latency. */
+  /**
+   * A part is a piece of a batch other than its last. A probe is an empty batch that measures the
+   * device's latency.
+   */
   readonly kind: "batch" | "part" | "probe";
   readonly file: WalFile;
   readonly buffer: WriteBuffer;
@@ -64,7 +77,10 @@ export class WalWriter {
   readonly #owner: WalOwner;
   readonly #device: DevicePace = new DevicePace();
   readonly #pace: BatchPace = new BatchPace();
-  /** The unconfirmed writes, oldest first. They start in this order. Owners bound it by waiting for `hasRoom`. */
+  /**
+   * The unconfirmed writes, oldest first. They start in this order. Owners bound it by waiting for
+   * `hasRoom`.
+   */
   readonly #writes: Write[] = [];
   #running = 0;
   #buffers: WriteBuffer[] = [];
@@ -85,7 +101,9 @@ export class WalWriter {
     this.#owner = owner;
   }
 
-  /** False while the owner should collect changes for a larger batch. One of its callbacks follows. */
+  /**
+   * False while the owner should collect changes for a larger batch. One of its callbacks follows.
+   */
   get hasRoom(): boolean {
     const last = this.#writes.at(-1)?.state;
     return last !== "waiting" && last !== "buffered" && this.#writes.length < this.#device.depth;
@@ -96,7 +114,9 @@ export class WalWriter {
     return this.#device.baseMillis;
   }
 
-  /** True unless the device has turned out to be fast, to be saturated, or to take no direct writes. */
+  /**
+   * True unless the device has turned out to be fast, to be saturated, or to take no direct writes.
+   */
   get isLatencyBound(): boolean {
     return (
       !this.#isDirectRefused &&
@@ -106,8 +126,9 @@ export class WalWriter {
   }
 
   /**
-   * Copies a batch, and writes it at the end of `file`. A new file appears only after all earlier batches are durable. If `isLast`
-   * is false, the next call continues the batch, and the parts must fill whole blocks.
+   * Copies a batch, and writes it at the end of `file`. A new file appears only after all earlier
+   * batches are durable. If `isLast` is false, the next call continues the batch, and the parts
+   * must fill whole blocks.
    */
   append(file: WalFile, parts: readonly Uint8Array[], isLast = true): void {
     const length = lengthOfAll(parts);
@@ -226,7 +247,8 @@ export class WalWriter {
       return false;
     }
     const canOverwrite = file.open(this.#deps).canOverwrite();
-    // After a refusal, a single log stops using the redo log, and no later write may come to correct it.
+    // After a refusal, a single log stops using the redo log, and no later write may come to
+    // correct it.
     this.#isDirectRefused = canOverwrite === null ? this.#isDirectRefused : !canOverwrite;
     return (
       canOverwrite === true && length <= maxDirectBytes && position + length <= file.allocatedEnd
@@ -312,7 +334,9 @@ export class WalWriter {
     }
   }
 
-  /** Syncs the file, and its name if that is new. After a failure, `onDone` may be called at once. */
+  /**
+   * Syncs the file, and its name if that is new. After a failure, `onDone` may be called at once.
+   */
   #sync(file: WalFile, onDone: OnSynced): void {
     const { gate, files, directories } = this.#deps;
     const onSynced: OnSynced = (syncFailure) => {

@@ -1,5 +1,5 @@
-// Reads and writes the file of cached OCSP responses. It has the format of nats-server, so that known revocations survive a change
-// of server in either direction.
+// Reads and writes the file of cached OCSP responses. It has the format of nats-server, so that
+// known revocations survive a change of server in either direction.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";

@@ -1,5 +1,6 @@
-// Decides whether a peer's certificate chain passes `ocsp_peer`: every certificate that names a responder needs a current response
-// with the status "good". The log lines, reasons and events are those of nats-server.
+// Decides whether a peer's certificate chain passes `ocsp_peer`: every certificate that names a
+// responder needs a current response with the status "good". The log lines, reasons and events are
+// those of nats-server.
 
 import { loggable } from "../../base/loggable.ts";
 import { type Result, refused } from "../../base/result.ts";
@@ -31,14 +32,20 @@ interface OcspVerifierDeps {
 
 export class OcspVerifier {
   readonly #deps: OcspVerifierDeps;
-  /** The checks in progress, by certificate and options, so that clients that reconnect together cause one request. */
+  /**
+   * The checks in progress, by certificate and options, so that clients that reconnect together
+   * cause one request.
+   */
   readonly #running: Map<string, Promise<string | null>> = new Map();
 
   constructor(deps: OcspVerifierDeps) {
     this.#deps = deps;
   }
 
-  /** Returns the reason for rejecting the peer, or null. The chain ends with a trusted certificate, which is not checked. */
+  /**
+   * Returns the reason for rejecting the peer, or null. The chain ends with a trusted certificate,
+   * which is not checked.
+   */
   async check(
     chain: readonly Uint8Array[],
     options: OcspPeerOptions,
@@ -47,7 +54,8 @@ export class OcspVerifier {
     const { ocsp, log, publish } = this.#deps;
     const rejection = `${role === "hub" ? "server" : "client"} not OCSP valid`;
     const [peer, ...issuers] = chain.map((der) => ocsp.describe(der));
-    // The chain is rebuilt after the handshake, so it could lead through an extra certificate that the TLS library ignored.
+    // The chain is rebuilt after the handshake, so it could lead through an extra certificate that
+    // the TLS library ignored.
     if (peer === undefined || issuers.slice(0, -1).some(({ isCa }) => !isCa)) {
       log.error("Peer has no verified certificate chain, rejecting OCSP peer");
       return rejection;

@@ -1,4 +1,5 @@
-// Caches OCSP responses by the fingerprint of their certificate. Changes are saved after `save_interval`, and at shutdown.
+// Caches OCSP responses by the fingerprint of their certificate. Changes are saved after
+// `save_interval`, and at shutdown.
 
 import { messageOf } from "../../base/server-error.ts";
 import { Timer } from "../../base/timer.ts";
@@ -13,7 +14,10 @@ import type {
 } from "../../ports/ocsp.ts";
 import { type CacheRow, readCacheFile, recordOf, writeCacheFile } from "./cache-file.ts";
 
-/** The cached OCSP responses of each status. The oldest is evicted first, and a good response never displaces a revocation. */
+/**
+ * The cached OCSP responses of each status. The oldest is evicted first, and a good response never
+ * displaces a revocation.
+ */
 export const maxCachedResponses = 16_384;
 
 interface CachedResponse {
@@ -59,7 +63,10 @@ export class ResponseCache {
     };
   }
 
-  /** Applies reloaded options. With another type or directory, the cache is saved and then starts from the new location. */
+  /**
+   * Applies reloaded options. With another type or directory, the cache is saved and then starts
+   * from the new location.
+   */
   configure(options: OcspCacheOptions): void {
     const { type, directory } = this.#options;
     void this.#save();
@@ -78,7 +85,10 @@ export class ResponseCache {
     this.#hits += 1;
   }
 
-  /** Also removes the unusable response, if there is one, unless it is a revocation that must be preserved. */
+  /**
+   * Also removes the unusable response, if there is one, unless it is a revocation that must be
+   * preserved.
+   */
   recordMiss(fingerprint: string): void {
     this.#misses += 1;
     const isPreserved = this.#options.preservesRevoked && this.#byStatus.revoked.has(fingerprint);

@@ -1,4 +1,5 @@
-// Runs one or three real servers of any executable, with a client that repeats its requests until they succeed.
+// Runs one or three real servers of any executable, with a client that repeats its requests until
+// they succeed.
 
 import { readFileSync } from "node:fs";
 import { connect, MsgHdrsImpl, type NatsConnection } from "@nats-io/transport-node";
@@ -120,7 +121,10 @@ export class Deployment implements AsyncDisposable {
     });
   }
 
-  /** Publishes many messages cheaply: only the last of each batch is acknowledged. No server may fail meanwhile. */
+  /**
+   * Publishes many messages cheaply: only the last of each batch is acknowledged. No server may
+   * fail meanwhile.
+   */
   async pour(
     count: number,
     nth: (at: number) => Publish,

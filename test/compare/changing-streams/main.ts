@@ -1,5 +1,6 @@
-// Plays seeded plans on this build, the previous release and nats-server, and compares their results and CPU time. It exits with 1 if a
-// seed fails, and with 2 if an executable is missing. See docs/internals/testing.md.
+// Plays seeded plans on this build, the previous release and nats-server, and compares their
+// results and CPU time. It exits with 1 if a seed fails, and with 2 if an executable is missing.
+// See docs/internals/testing.md.
 
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -8,7 +9,10 @@ import { serverCommand } from "../../support/server-process.ts";
 import { planOf } from "./plan.ts";
 import { type Outcome, play } from "./player.ts";
 
-/** A step may take this multiple of another server's CPU time, plus an allowance per process for JIT compilation and noise. */
+/**
+ * A step may take this multiple of another server's CPU time, plus an allowance per process for JIT
+ * compilation and noise.
+ */
 const cpuFactor = { reference: 3, previous: 2 } as const;
 const cpuAllowanceSeconds = 1.5;
 
@@ -28,7 +32,10 @@ function print(text: string): void {
 
 type Baseline = (seed: number) => Promise<readonly Outcome[]>;
 
-/** Cached outcomes are valid for one executable and one version of the plans. An error of nats-server is not cached. */
+/**
+ * Cached outcomes are valid for one executable and one version of the plans. An error of
+ * nats-server is not cached.
+ */
 function baselineOf(variable: string, isDisturbed: boolean): Baseline {
   const path = process.env[variable] ?? "";
   if (!existsSync(path)) {
@@ -87,7 +94,8 @@ function cpuText(...outcomes: readonly (Outcome | undefined)[]): string {
   return `${own} s of CPU; nats-server ${reference}, previous release ${previous}`;
 }
 
-// A crash makes nats-server forget acknowledgements and message IDs, and each purge makes it count again. Its undisturbed run defines the results.
+// A crash makes nats-server forget acknowledgements and message IDs, and each purge makes it count
+// again. Its undisturbed run defines the results.
 const referenceOf = baselineOf("MIDGE_REFERENCE", false);
 const previousOf = baselineOf("MIDGE_PREVIOUS", true);
 const seeds = Array.from({ length: Number(flags.runs) }, (_, at) => Number(flags.seed) + at);

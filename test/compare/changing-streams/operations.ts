@@ -1,4 +1,5 @@
-// Implements the operations of a plan. Each returns what it has observed, in a form that must be equal on all servers.
+// Implements the operations of a plan. Each returns what it has observed, in a form that must be
+// equal on all servers.
 
 import { createInbox, type Msg } from "@nats-io/transport-node";
 import { waitUntil } from "../../support/wait-until.ts";
@@ -18,12 +19,17 @@ export interface Context {
   readonly variant: number;
   /** False if a failure or the publishes of the change would make the result of a publish vary. */
   readonly mayPublish: boolean;
-  /** Causes the step's failure, if it has one, and resolves when the servers have recovered. Later calls only wait for that. */
+  /**
+   * Causes the step's failure, if it has one, and resolves when the servers have recovered. Later
+   * calls only wait for that.
+   */
   readonly fail: () => Promise<void>;
 }
 
 export interface Operation {
-  /** A search must end while the stream is still changing. It runs at the same time as the failure. */
+  /**
+   * A search must end while the stream is still changing. It runs at the same time as the failure.
+   */
   readonly isSearch: boolean;
   readonly run: (context: Context) => Promise<unknown>;
 }
@@ -95,7 +101,10 @@ export function contents(on: Deployment, config: object): Promise<unknown> {
   });
 }
 
-/** Reads a message that was stored before the consumer was created. In a large stream, it also reads some that arrive afterwards. */
+/**
+ * Reads a message that was stored before the consumer was created. In a large stream, it also reads
+ * some that arrive afterwards.
+ */
 async function rareConsumer({ on, plan, variant, mayPublish }: Context): Promise<unknown> {
   const seen = [await contents(on, { filter_subject: "s.*.lost" })];
   for (const round of mayPublish && plan.messages >= largeMessages ? [1, 2, 3, 4, 5, 6] : []) {
@@ -117,7 +126,8 @@ async function rareSource({ on, plan }: Context): Promise<unknown> {
 
 async function watch({ on, plan, variant }: Context): Promise<unknown> {
   const config = { deliver_policy: "last_per_subject" };
-  // nats-server stops delivering to a watch whose next key has been removed, so one that includes the old keys is only started.
+  // nats-server stops delivering to a watch whose next key has been removed, so one that includes
+  // the old keys is only started.
   return variant % 3 === 0
     ? contents(on, { ...config, filter_subject: "s.*.a" })
     : (await createConsumer(on, "reader", { ...config, filter_subject: "s.>" })) >= plan.keys;
@@ -186,7 +196,10 @@ export async function duplicates({ on, plan }: Pick<Context, "on" | "plan">): Pr
   return replies;
 }
 
-/** Compares the time at which messages disappear with their timestamps. The time without a leader does not count as lateness. */
+/**
+ * Compares the time at which messages disappear with their timestamps. The time without a leader
+ * does not count as lateness.
+ */
 async function expiry({ on, plan, variant, fail }: Context): Promise<unknown> {
   const hasTtl = variant % 2 === 0;
   const age = hasTtl ? { allow_msg_ttl: true } : { max_age: ageMillis * 1e6 };

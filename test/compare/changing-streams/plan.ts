@@ -1,5 +1,6 @@
-// Draws a large stream and a few steps from a seed. A step is an operation, a change that continues meanwhile, and sometimes a failure.
-// The changes affect only the stream's first messages, on `s.*.old`, so that results do not depend on timing.
+// Draws a large stream and a few steps from a seed. A step is an operation, a change that continues
+// meanwhile, and sometimes a failure. The changes affect only the stream's first messages, on
+// `s.*.old`, so that results do not depend on timing.
 
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import type { Publish } from "./deployment.ts";
@@ -29,7 +30,10 @@ export interface Plan {
 }
 
 export const largeMessages = 250_000;
-/** Each step has this many old keys with this many messages each, and its change removes one key at a time. */
+/**
+ * Each step has this many old keys with this many messages each, and its change removes one key at
+ * a time.
+ */
 export const oldKeys = 200;
 export const revisions = 20;
 export const oldMessages: number = oldKeys * revisions;
@@ -40,7 +44,8 @@ export function planOf(seed: number): Plan {
   const isLarge = seed % 10 === 0;
   const replicas = seed % 10 === 5 ? 3 : 1;
   const storage = random.isOne(5) ? "memory" : "file";
-  // With the old messages, every stream exceeds the thresholds of 32,768 and 65,536 messages in docs/internals/limits.md.
+  // With the old messages, every stream exceeds the thresholds of 32,768 and 65,536 messages in
+  // docs/internals/limits.md.
   const messages = isLarge ? largeMessages : 56_000;
   const failures: Step["failure"][] =
     replicas > 1 ? [null, "step-down", "kill leader"] : [null, null, null, null];
@@ -61,7 +66,8 @@ export function planOf(seed: number): Plan {
   });
   const acks = steps.some(({ operation }) => operation === "ack all");
   const retention = random.below(4) < (acks ? 3 : 1) ? "interest" : "limits";
-  // With several messages per key, a count uses the subject tree, and leaves the search for the first match to the delivery.
+  // With several messages per key, a count uses the subject tree, and leaves the search for the
+  // first match to the delivery.
   const largeKeys = steps.some(({ operation }) => operation === "rare consumer")
     ? 40_000
     : messages;
@@ -93,7 +99,10 @@ export function keyOf(number: number): string {
   return (Math.imul(number, 0x9e3779b1) >>> 0).toString(16);
 }
 
-/** One message in 16 is on `s.*.b`, and the others are on `s.*.a`, except for a few on `s.*.unread`, which no consumer wants. */
+/**
+ * One message in 16 is on `s.*.b`, and the others are on `s.*.a`, except for a few on `s.*.unread`,
+ * which no consumer wants.
+ */
 export function messageOf({ keys, hasIds }: Plan, at: number): Publish {
   const kind = at % 10_000 === 1000 ? "unread" : at % 16 === 5 ? "b" : "a";
   const headers = hasIds || at % 1000 === 0 ? `Nats-Msg-Id: ${at}\r\n` : "";

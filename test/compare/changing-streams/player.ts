@@ -1,4 +1,5 @@
-// Plays a plan on real servers of one executable, and records the result and the CPU time of each step.
+// Plays a plan on real servers of one executable, and records the result and the CPU time of each
+// step.
 
 import { waitUntil } from "../../support/wait-until.ts";
 import { Deployment, type Publish, patienceMillis } from "./deployment.ts";
@@ -27,10 +28,16 @@ export interface Outcome {
 const changeMillis = 25;
 const idleChangeMillis = 150;
 const pollMillis = 8;
-/** The pause between the messages that may expire and the others, which is the time left for lifting `max_age`. */
+/**
+ * The pause between the messages that may expire and the others, which is the time left for lifting
+ * `max_age`.
+ */
 const marginMillis = 12_000;
 
-/** Without `isDisturbed`, there are no failures, and each change is made after its operation. The results must not depend on that. */
+/**
+ * Without `isDisturbed`, there are no failures, and each change is made after its operation. The
+ * results must not depend on that.
+ */
 export async function play(
   command: readonly string[],
   plan: Plan,
@@ -131,14 +138,16 @@ class Player {
         : this.#remove(change, at, () => isRunning);
     const [seen, removedKeys] = await Promise.all([operate(), changing]);
     this.#isStarved = isSearch && failure === null && removedKeys === oldKeys;
-    // The rest of the change is made at once, so that the stream's state does not depend on the operation's duration.
+    // The rest of the change is made at once, so that the stream's state does not depend on the
+    // operation's duration.
     await on.api("STREAM.PURGE.S", { seq: (at + 1) * oldMessages + 1 });
     if (change === "rollups") {
       await on.pour(oldKeys, (key) => rollupOf(at * oldKeys + key));
     }
     await on.api("CONSUMER.DELETE.S.reader", undefined, 404);
     await on.api("STREAM.DELETE.SIDE", undefined, 404);
-    // A source's consumer is deleted in the background. The next source would inherit it if a failure interrupted that.
+    // A source's consumer is deleted in the background. The next source would inherit it if a
+    // failure interrupted that.
     const isClean = async (): Promise<boolean> =>
       (await on.api("STREAM.INFO.S")).state.consumer_count === 2;
     await waitUntil("the deletion of the step's consumers", isClean, patienceMillis, 250);
@@ -163,7 +172,10 @@ class Player {
     return { messages, bytes, first_seq, last_seq, num_subjects };
   }
 
-  /** Lets the first step's old keys expire at the pace at which they were stored. Returns about how many have expired. */
+  /**
+   * Lets the first step's old keys expire at the pace at which they were stored. Returns about how
+   * many have expired.
+   */
   async #expire(isWanted: () => boolean): Promise<number> {
     const [on, config] = [this.#on, configOf(this.#plan)];
     const first = Date.parse((await on.api("STREAM.INFO.S")).state.first_ts);
@@ -190,7 +202,8 @@ class Player {
       await (change === "rollups"
         ? this.#on.request(rollupOf(key))
         : this.#on.api("STREAM.PURGE.S", purge));
-      // The pace follows the servers' CPU time, so that a search meets as many changes on a busy machine as on an idle one.
+      // The pace follows the servers' CPU time, so that a search meets as many changes on a busy
+      // machine as on an idle one.
       const [cpuSeconds, end] = [this.#on.cpuSeconds, performance.now() + idleChangeMillis];
       while (this.#on.cpuSeconds === cpuSeconds && performance.now() < end) {
         await Bun.sleep(pollMillis);

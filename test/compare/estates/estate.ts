@@ -1,4 +1,5 @@
-// Draws an estate's streams and consumers, and creates each of them both in the control and in the deployment that will move.
+// Draws an estate's streams and consumers, and creates each of them both in the control and in the
+// deployment that will move.
 
 import type { Dice } from "../../fuzz/delivery-dice.ts";
 import type { Json } from "../../support/nats-stores/api-session.ts";
@@ -69,7 +70,8 @@ export class Estate {
       // A cluster of nats-server may not respond if the name of a rejected consumer is used again.
       const name = `c${this.#drawnConsumers++}`;
       const offset = this.dice.below(20);
-      // An interest stream stores the messages before a consumer's start, and removes them at a moment that the server chooses.
+      // An interest stream stores the messages before a consumer's start, and removes them at a
+      // moment that the server chooses.
       const sequence =
         (stream.config.first_seq ?? 1) + (stream.config.retention === "interest" ? 0 : offset);
       const config = drawConsumer(this.dice, stream.name, name, sequence);
@@ -81,7 +83,10 @@ export class Estate {
     return null;
   }
 
-  /** Sends a request to both deployments. Returns null, and leaves the live one alone, if the control rejects it. */
+  /**
+   * Sends a request to both deployments. Returns null, and leaves the live one alone, if the
+   * control rejects it.
+   */
   async request(account: Account, subject: string, body?: object): Promise<Json> {
     const reply = await this.control[account].api(subject, body);
     return reply.error ? null : this.live[account].require(subject, body);

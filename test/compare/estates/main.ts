@@ -1,5 +1,6 @@
-// Moves seeded estates between nats-server and Midge, and fails if a move changes anything that its plan did not name:
-// MIDGE_REFERENCE=... bun test/compare/estates/main.ts [--to midge|nats] [--jobs N] [--verbose] [SEED|FIRST-LAST ...].
+// Moves seeded estates between nats-server and Midge, and fails if a move changes anything that its
+// plan did not name: MIDGE_REFERENCE=... bun test/compare/estates/main.ts [--to midge|nats] [--jobs
+// N] [--verbose] [SEED|FIRST-LAST ...].
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";

@@ -1,4 +1,5 @@
-// Decides which observed differences the output of `migrate plan --json` has announced, and checks its numbers.
+// Decides which observed differences the output of `migrate plan --json` has announced, and checks
+// its numbers.
 
 import assert from "node:assert/strict";
 import type { Stream } from "./estate.ts";

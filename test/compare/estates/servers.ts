@@ -1,5 +1,6 @@
-// Starts the servers that many estates share: the origin, the target, a control that runs the origin's program and never moves, and a
-// leaf node of each program. Every seed has its own accounts, in which B imports the consumer API of A, and the leaf node connects to A.
+// Starts the servers that many estates share: the origin, the target, a control that runs the
+// origin's program and never moves, and a leaf node of each program. Every seed has its own
+// accounts, in which B imports the consumer API of A, and the leaf node connects to A.
 
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";

@@ -1,5 +1,6 @@
-// Draws the settings of accounts, streams and consumers. Some combinations are invalid; the server decides, and the caller draws again.
-// All durations outlast a run, so that no result depends on timing.
+// Draws the settings of accounts, streams and consumers. Some combinations are invalid; the server
+// decides, and the caller draws again. All durations outlast a run, so that no result depends on
+// timing.
 
 import type { Dice } from "../../fuzz/delivery-dice.ts";
 import type { Json } from "../../support/nats-stores/api-session.ts";
@@ -50,7 +51,10 @@ export function subjectPrefix(name: string): string {
   return name.startsWith("KV_") ? `$KV.${name.slice(3)}` : `in.${name}`;
 }
 
-/** With `acceptsAll`, the stream rejects no message, so that the traffic can wait for each one to arrive. */
+/**
+ * With `acceptsAll`, the stream rejects no message, so that the traffic can wait for each one to
+ * arrive.
+ */
 export function drawStream(dice: Dice, name: string, servers: number, acceptsAll: boolean): Json {
   const subjects = `${subjectPrefix(name)}.*`;
   const common = choose(dice, [

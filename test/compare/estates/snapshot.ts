@@ -1,8 +1,12 @@
-// Reads all that the JetStream API reveals about a stream, as a flat table of values, and compares two such tables.
+// Reads all that the JetStream API reveals about a stream, as a flat table of values, and compares
+// two such tables.
 
 import type { ApiSession, Json } from "../../support/nats-stores/api-session.ts";
 
-/** Values by path, such as "config.max_age", "messages.7.subject" or "consumers.c0.delivered.stream_seq". */
+/**
+ * Values by path, such as "config.max_age", "messages.7.subject" or
+ * "consumers.c0.delivered.stream_seq".
+ */
 export type Snapshot = ReadonlyMap<string, unknown>;
 
 export interface Mismatch {
@@ -25,13 +29,15 @@ export async function takeSnapshot(session: ApiSession, name: string): Promise<S
     stored.push(message);
     seq = message.seq + 1;
   }
-  // A mirror skips the sequences of filtered messages whenever it reconnects, so its messages alone say where it ends.
+  // A mirror skips the sequences of filtered messages whenever it reconnects, so its messages alone
+  // say where it ends.
   const end = config.mirror ? (stored.at(-1)?.seq ?? 0) : last_seq;
   const gaps = config.mirror ? {} : { first_seq: Math.max(first_seq, 1), num_deleted };
   flatten(values, "state", { messages, last_seq: end, num_subjects, ...gaps });
   for (const consumer of (await session.require(`CONSUMER.LIST.${name}`)).consumers) {
     const { ts, cluster, pause_remaining, num_waiting, ...lasting } = consumer;
-    // Servers skip removed and filtered messages at different times, so a position is compared by the messages that follow it.
+    // Servers skip removed and filtered messages at different times, so a position is compared by
+    // the messages that follow it.
     for (const position of [lasting.delivered, lasting.ack_floor]) {
       const following = stored.filter(
         ({ seq, subject }) => seq > position.stream_seq && passesFilter(lasting.config, subject),
@@ -55,7 +61,10 @@ function passesFilter(config: Json, subject: string): boolean {
   );
 }
 
-/** The origin's `num_pending` can be stale. The target may instead report the number that the origin's messages give. */
+/**
+ * The origin's `num_pending` can be stale. The target may instead report the number that the
+ * origin's messages give.
+ */
 export function isRecount(expected: Snapshot, { path, actual }: Mismatch): boolean {
   return (
     path.endsWith(".num_pending") &&
@@ -91,7 +100,10 @@ function flatten(values: Map<string, unknown>, path: string, value: Json): void 
   }
 }
 
-/** Leaves out the headers that the manual says every move drops. Each field of Nats-Stream-Source is a value of its own. */
+/**
+ * Leaves out the headers that the manual says every move drops. Each field of Nats-Stream-Source is
+ * a value of its own.
+ */
 function headersOf(encoded = ""): object {
   const headers: Record<string, string[]> = {};
   for (const line of Buffer.from(encoded, "base64").toString().split("\r\n").slice(1, -2)) {

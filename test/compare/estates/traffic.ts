@@ -1,5 +1,6 @@
-// Sends the same publishes, removals and updates to the control and to the live deployment. Each message is followed through all
-// mirrors and sources before the next is sent, so that both store the same messages in the same order.
+// Sends the same publishes, removals and updates to the control and to the live deployment. Each
+// message is followed through all mirrors and sources before the next is sent, so that both store
+// the same messages in the same order.
 
 import assert from "node:assert/strict";
 import type { ApiSession, Json } from "../../support/nats-stores/api-session.ts";
@@ -26,7 +27,9 @@ export async function eventually(
 }
 
 export class Traffic {
-  /** Streams that may store messages again, so that their sequences can differ from the control's. */
+  /**
+   * Streams that may store messages again, so that their sequences can differ from the control's.
+   */
   readonly rereading: Set<Stream> = new Set();
   hasMoved = false;
   readonly #estate: Estate;
@@ -68,7 +71,9 @@ export class Traffic {
     }
   }
 
-  /** Repeats the stream's last message ID, if the message still exists or `includesRemoved` is set. */
+  /**
+   * Repeats the stream's last message ID, if the message still exists or `includesRemoved` is set.
+   */
   async requireDuplicate(stream: Stream, includesRemoved: boolean): Promise<void> {
     const { account, name, config } = stream;
     const last = this.#lastIds.get(stream);
@@ -127,7 +132,8 @@ export class Traffic {
       const batch = { "Nats-Batch-Id": id, "Nats-Batch-Sequence": "1", "Nats-Batch-Commit": "1" };
       return { "Nats-Expected-Stream": name, ...ifAllowed("allow_atomic", batch) };
     }
-    // Midge applies a rollup before the limits and nats-server after them, so the target and the control would evict differently.
+    // Midge applies a rollup before the limits and nats-server after them, so the target and the
+    // control would evict differently.
     const mayRollUp =
       !this.hasMoved ||
       reached.every((other) => other.config.max_msgs < 0 && !hasSmallStore(other));
@@ -183,8 +189,9 @@ function resultOf(stream: string, { error, seq, duplicate, val }: Json): object 
 }
 
 /**
- * Waits until all inputs of a stream have responded after `since` and have no lag. `untilStored` takes repeated messages for new ones,
- * so traffic would otherwise run ahead of an input that is still reconnecting, whose limits may then remove unread messages.
+ * Waits until all inputs of a stream have responded after `since` and have no lag. `untilStored`
+ * takes repeated messages for new ones, so traffic would otherwise run ahead of an input that is
+ * still reconnecting, whose limits may then remove unread messages.
  */
 export function untilCaughtUp(session: ApiSession, name: string, since: number): Promise<void> {
   return eventually(async () => {

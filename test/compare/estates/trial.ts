@@ -1,5 +1,6 @@
-// Takes one estate through its history, the move and further traffic. The target is compared first with what the origin had, and then
-// with the control, which has received the same traffic without moving.
+// Takes one estate through its history, the move and further traffic. The target is compared first
+// with what the origin had, and then with the control, which has received the same traffic without
+// moving.
 
 import assert from "node:assert/strict";
 import { BunHost } from "../../../src/host/bun-host.ts";
@@ -51,7 +52,10 @@ export class Trial {
     this.#flags = dice.onceIn(3) ? [] : ["--allow-duplicates"];
   }
 
-  /** Throws if the move fails after its plan has passed, or changes something that the plan did not name. */
+  /**
+   * Throws if the move fails after its plan has passed, or changes something that the plan did not
+   * name.
+   */
   async run(isTargetMidge: boolean): Promise<"moved" | "refused"> {
     const { estate } = this;
     await estate.createStreams();
@@ -143,7 +147,10 @@ export class Trial {
     }
   }
 
-  /** Returns null if the move is refused. With `mayDelete`, refused streams are deleted so that the rest of the estate is still tried. */
+  /**
+   * Returns null if the move is refused. With `mayDelete`, refused streams are deleted so that the
+   * rest of the estate is still tried.
+   */
   async #plan(mayDelete: boolean): Promise<NamedDifferences | null> {
     const planned: PlannedStream[] = [];
     for (const account of this.#accounts) {
@@ -225,7 +232,8 @@ export class Trial {
         await pair.live.finishAll(live[stream.account]),
       );
     }
-    // Acknowledgements remove messages from these streams. An exhausted job that came again is removed only at the target.
+    // Acknowledgements remove messages from these streams. An exhausted job that came again is
+    // removed only at the target.
     const consumed = streams.filter(
       (stream) =>
         stream.config.retention !== "limits" &&
@@ -256,7 +264,10 @@ export class Trial {
     }
   }
 
-  /** Of a stream that has stored messages again within the announced number, only the settings can be compared. */
+  /**
+   * Of a stream that has stored messages again within the announced number, only the settings can
+   * be compared.
+   */
   async #unexplained(
     named: NamedDifferences,
     stream: Stream,
@@ -276,7 +287,10 @@ export class Trial {
       .filter((mismatch) => !named.explains(stream, mismatch));
   }
 
-  /** nats-server counts an open job whose message was removed until its `ack_wait` ends. Such a consumer is compared by its deliveries. */
+  /**
+   * nats-server counts an open job whose message was removed until its `ack_wait` ends. Such a
+   * consumer is compared by its deliveries.
+   */
   #staleCounters(stream: Stream, snapshot: Snapshot): readonly string[] {
     const isRemoved = (sequence: number): boolean => !snapshot.has(`messages.${sequence}.subject`);
     return this.#workers

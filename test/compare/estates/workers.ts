@@ -1,4 +1,5 @@
-// Consumes as an application would: before the move it finishes some jobs and leaves others open, and afterwards it finishes all.
+// Consumes as an application would: before the move it finishes some jobs and leaves others open,
+// and afterwards it finishes all.
 
 import assert from "node:assert/strict";
 import type { Msg } from "@nats-io/transport-node";
@@ -17,7 +18,10 @@ const maxJobs = 500;
 const delayedRetry = `-NAK {"delay":${hourNanos}}`;
 const responses = ["+ACK", "+ACK", "+ACK", "+TERM", "+WPI", delayedRetry, "-NAK", "-NAK"] as const;
 
-/** The deliveries of the other consumers depend on timing, so only their settings and positions are compared. */
+/**
+ * The deliveries of the other consumers depend on timing, so only their settings and positions are
+ * compared.
+ */
 export function isWorkable(config: Json): boolean {
   return config.replay_policy !== "original" && config.priority_policy !== "pinned_client";
 }
@@ -42,7 +46,9 @@ export class Worker {
     return [...this.#open.keys()];
   }
 
-  /** Equal salts give equal responses to equal deliveries. A push consumer delivers all that it has. */
+  /**
+   * Equal salts give equal responses to equal deliveries. A push consumer delivers all that it has.
+   */
   async work(session: ApiSession, jobs: number, salt: number): Promise<void> {
     if (this.#config.pause_until) {
       return;
@@ -60,14 +66,16 @@ export class Worker {
   }
 
   /**
-   * Asks for the open jobs again, on the subjects with which they were delivered. Even one that was returned already needs this:
-   * nats-server does not reveal that it was, so after a move it would wait for `ack_wait`.
+   * Asks for the open jobs again, on the subjects with which they were delivered. Even one that was
+   * returned already needs this: nats-server does not reveal that it was, so after a move it would
+   * wait for `ack_wait`.
    */
   async returnOpenJobs(session: ApiSession): Promise<void> {
     for (const [seq, reply] of this.#open) {
       const { message } = await session.api(`STREAM.MSG.GET.${this.#stream}`, { seq });
       const { ack_floor, delivered } = await session.require(`CONSUMER.INFO.${this.#path}`);
-      // nats-server ignores a NAK whose consumer sequence is not above its ack floor, which can pass a job that is still open.
+      // nats-server ignores a NAK whose consumer sequence is not above its ack floor, which can
+      // pass a job that is still open.
       const tokens = reply.split(".");
       const isPassed = Number(tokens.at(-3)) <= ack_floor.consumer_seq;
       const subject = isPassed ? tokens.with(-3, `${delivered.consumer_seq}`).join(".") : reply;
@@ -81,7 +89,8 @@ export class Worker {
     }
     const finished: Delivery[] = [];
     await eventually(async () => {
-      // All available jobs are fetched first, because with the ack policy "all" one acknowledgement could finish others.
+      // All available jobs are fetched first, because with the ack policy "all" one acknowledgement
+      // could finish others.
       const fetch = (): Promise<Delivery[]> => Array.fromAsync(this.#deliveries(session, maxJobs));
       for (
         let batch = await fetch();
@@ -128,7 +137,10 @@ export class Worker {
     }
   }
 
-  /** At `max_ack_pending` a server keeps even a `no_wait` request, so one is sent only if a retry may come, and it expires. */
+  /**
+   * At `max_ack_pending` a server keeps even a `no_wait` request, so one is sent only if a retry
+   * may come, and it expires.
+   */
   async #pull(session: ApiSession): Promise<Delivery | null> {
     const { max_ack_pending: limit, priority_groups: groups } = this.#config;
     const isFull =

@@ -1,5 +1,5 @@
-// A server in the test's process with every listener open on loopback, a configuration that can be replaced, and a wall clock
-// that the test can advance.
+// A server in the test's process with every listener open on loopback, a configuration that can be
+// replaced, and a wall clock that the test can advance.
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,7 +22,10 @@ export type Listener = "client" | "websocket" | "leafnode" | "mqtt";
 export interface Setup {
   /** Here and below, STORE stands for a directory that contains the test certificates. */
   readonly config: string;
-  /** Settings for the tls block of a listener, with a default certificate. Listeners that are left out use plaintext. */
+  /**
+   * Settings for the tls block of a listener, with a default certificate. Listeners that are left
+   * out use plaintext.
+   */
   readonly tls?: Partial<Record<Listener, string>>;
   /** More settings for the leafnodes block. */
   readonly leafnodes?: string;

@@ -119,7 +119,10 @@ class Operated {
   }
 }
 
-/** An auth callout in the global account, which puts a client with the password "tea" into account A. */
+/**
+ * An auth callout in the global account, which puts a client with the password "tea" into account
+ * A.
+ */
 class Callout {
   readonly issuer = createAccount();
   readonly clients: Claims[] = [];

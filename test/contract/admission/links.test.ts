@@ -1,5 +1,5 @@
-// The admission rules that apply between two real servers: pins on every kind of link and in both directions, and the limits and
-// auth callout privacy of a link that the server dialled.
+// The admission rules that apply between two real servers: pins on every kind of link and in both
+// directions, and the limits and auth callout privacy of a link that the server dialled.
 
 import { describe, expect, test } from "bun:test";
 import { createPublicKey } from "node:crypto";
@@ -35,7 +35,9 @@ function linked(...servers: readonly AdmissionServer[]): Promise<unknown> {
   return waitUntil("the link", () => servers.every((one) => linksOf(one).length > 0), limitMillis);
 }
 
-/** The configuration of one end, with these pins. `peer` is the server that it dials, if it does. */
+/**
+ * The configuration of one end, with these pins. `peer` is the server that it dials, if it does.
+ */
 type End = (pins: readonly string[], peer: AdmissionServer | null) => Setup;
 
 function leafnode(scheme: "tls" | "wss", more = ""): End {

@@ -1,5 +1,5 @@
-// Every kind of session behind one interface, so that one test can run against all of them. Each kind speaks its real protocol
-// over its real transport.
+// Every kind of session behind one interface, so that one test can run against all of them. Each
+// kind speaks its real protocol over its real transport.
 
 import type { ConnectionType } from "../../../src/config/options/user-options.ts";
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
@@ -221,7 +221,10 @@ class MqttPeer extends WirePeer {
     return this.#exchange("");
   }
 
-  /** The payload is shortened by the header that the server adds, so that the message has the given size. */
+  /**
+   * The payload is shortened by the header that the server adds, so that the message has the given
+   * size.
+   */
   override async publish(subject: string, payload = ""): Promise<void> {
     const header = "NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n";
     await this.#exchange(

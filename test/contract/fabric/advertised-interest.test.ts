@@ -1,4 +1,5 @@
-// Tests the interest that is advertised to links: changes, and subscriptions that existed before the link.
+// Tests the interest that is advertised to links: changes, and subscriptions that existed before
+// the link.
 
 import { beforeEach, expect, test } from "bun:test";
 import { interestSource } from "../../../src/wasm/fabric.ts";
@@ -38,7 +39,9 @@ describeFabrics("links are sent", ({ create }) => {
     }
   }
 
-  /** Returns the lines received since the last call, sorted because the table order is unspecified. */
+  /**
+   * Returns the lines received since the last call, sorted because the table order is unspecified.
+   */
   function told(to: Client): string[] {
     expect(here.fabric.takeInterestChange()).toBeNull();
     return to.received().split("\r\n").slice(0, -1).sort();

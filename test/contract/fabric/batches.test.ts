@@ -1,4 +1,5 @@
-// Tests that batches of deliveries and acknowledgements, and the responses to direct gets, match the code that handles one message.
+// Tests that batches of deliveries and acknowledgements, and the responses to direct gets, match
+// the code that handles one message.
 
 import { expect, test } from "bun:test";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";

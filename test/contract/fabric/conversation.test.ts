@@ -1,5 +1,5 @@
-// Tests the operations that the fabric passes to its caller, and resuming after them: CONNECT, early operations, the first PING,
-// PONG and suspending input.
+// Tests the operations that the fabric passes to its caller, and resuming after them: CONNECT,
+// early operations, the first PING, PONG and suspending input.
 
 import { expect, test } from "bun:test";
 import { outcome } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,5 @@
-// Tests deliveries from inside the server, which are routed by one subject and delivered under another.
+// Tests deliveries from inside the server, which are routed by one subject and delivered under
+// another.
 
 import { expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";

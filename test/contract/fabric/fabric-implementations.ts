@@ -1,4 +1,5 @@
-// Lists every implementation of Fabric: the plain TypeScript twin, and the debug and release builds of the WASM one.
+// Lists every implementation of Fabric: the plain TypeScript twin, and the debug and release builds
+// of the WASM one.
 
 import { describe } from "bun:test";
 import { readFileSync } from "node:fs";

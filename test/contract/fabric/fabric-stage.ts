@@ -1,5 +1,5 @@
-// Provides a test fixture with a fabric, one account and clients that record what they receive. Like the broker, it routes
-// pending rows before it resumes a client.
+// Provides a test fixture with a fabric, one account and clients that record what they receive.
+// Like the broker, it routes pending rows before it resumes a client.
 
 import {
   type Fabric,
@@ -31,7 +31,10 @@ function nameOf(table: Readonly<Record<string, number>>, value: number): string 
   return found === undefined ? `unknown ${value}` : found[0];
 }
 
-/** Formats an operation without its empty fields. An error is formatted without any, because they depend on the chunking. */
+/**
+ * Formats an operation without its empty fields. An error is formatted without any, because they
+ * depend on the chunking.
+ */
 export function opText(op: PendingOp): string {
   const { bytes: from, headerLength, bodyStart, bodyLength } = op;
   if (op.kind === opKind.error) {
@@ -72,8 +75,9 @@ export class Client {
   }
 
   /**
-   * Ingests a chunk and resumes until all of it is consumed. Returns the interruptions in order: operations as text, "rows" and
-   * "stalled by <slot>". `act` handles an operation before the client is resumed.
+   * Ingests a chunk and resumes until all of it is consumed. Returns the interruptions in order:
+   * operations as text, "rows" and "stalled by <slot>". `act` handles an operation before the
+   * client is resumed.
    */
   send(chunk: string | Uint8Array, act?: (op: PendingOp) => void): string[] {
     const { fabric } = this.#stage;

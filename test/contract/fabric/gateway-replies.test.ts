@@ -1,4 +1,5 @@
-// Tests that replies across gateways reach the requester, even before its interest has propagated to the other cluster.
+// Tests that replies across gateways reach the requester, even before its interest has propagated
+// to the other cluster.
 
 import { beforeEach, expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric-handles.ts";

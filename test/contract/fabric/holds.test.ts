@@ -1,4 +1,5 @@
-// Tests the holding of a stream's messages: what a gate takes, how frames mark it, who gets a released message, and the traffic log.
+// Tests the holding of a stream's messages: what a gate takes, how frames mark it, who gets a
+// released message, and the traffic log.
 
 import { beforeEach, expect, test } from "bun:test";
 import { required } from "../../../src/base/assert.ts";

@@ -1,4 +1,5 @@
-// Tests receivers inside the server: their rows, forwarding of rows, and the shadow subscriptions of stream imports.
+// Tests receivers inside the server: their rows, forwarding of rows, and the shadow subscriptions
+// of stream imports.
 
 import { expect, test } from "bun:test";
 import { natsHeaderNames } from "../../../src/jetstream/stream/publish/nats-headers.ts";
@@ -416,7 +417,8 @@ describeFabrics("shadows", (implementation) => {
         max: 4,
       });
     listed.push(...next());
-    // If the last listed subscription is removed, the listing resumes at the same position by counting.
+    // If the last listed subscription is removed, the listing resumes at the same position by
+    // counting.
     here.fabric.unsubscribe(listed[3]?.ref ?? expect.unreachable());
     for (let page = next(); page.length > 0; page = next()) {
       listed.push(...page);

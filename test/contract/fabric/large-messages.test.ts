@@ -1,5 +1,5 @@
-// Tests large messages to several receivers whose outboxes may share one copy. Each receiver must get every byte, even if it
-// reads slowly or others disconnect, and all memory must be released.
+// Tests large messages to several receivers whose outboxes may share one copy. Each receiver must
+// get every byte, even if it reads slowly or others disconnect, and all memory must be released.
 
 import { expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
@@ -31,7 +31,10 @@ function frameOf(verb: string, middle: string, { headers, body }: Message): stri
   return `${prefix}${verb} a ${middle}${sizes}${length}\r\n${headers}${body}\r\n`;
 }
 
-/** Sends the message in chunks, as a socket does. A message assembled from several chunks can be shared. */
+/**
+ * Sends the message in chunks, as a socket does. A message assembled from several chunks can be
+ * shared.
+ */
 function publish(publisher: Client, message: Message): void {
   const frame = `${frameOf("PUB", "", message)}PING\r\n`;
   for (let start = 0; start < frame.length; start += chunkLength) {

@@ -1,5 +1,5 @@
-// Tests subjects that differ only in their last token. A match cached for one must give exactly the right result for the others,
-// even as subscriptions change.
+// Tests subjects that differ only in their last token. A match cached for one must give exactly the
+// right result for the others, even as subscriptions change.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

@@ -1,5 +1,5 @@
-// Tests responses over a leaf node link. The receiver of a request may respond despite its permission lists, within the count and
-// time limits of `allow_responses`.
+// Tests responses over a leaf node link. The receiver of a request may respond despite its
+// permission lists, within the count and time limits of `allow_responses`.
 
 import { beforeEach, expect, test } from "bun:test";
 import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";

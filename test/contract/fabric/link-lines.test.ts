@@ -1,5 +1,5 @@
-// Tests parsing of input from other servers. The fabric delivers messages itself, and passes all other lines to its caller
-// unchanged.
+// Tests parsing of input from other servers. The fabric delivers messages itself, and passes all
+// other lines to its caller unchanged.
 
 import { beforeEach, expect, test } from "bun:test";
 import { type LinkKind, linkKind } from "../../../src/wasm/fabric-links.ts";
@@ -61,7 +61,8 @@ describeFabrics("protocol lines on links", ({ create }) => {
     const body = start.padEnd(size, "x");
     const verb = kind === leaf ? "LMSG" : "RMSG";
     const line = block === "" ? `${verb} a` : `HMSG a ${block.length}`;
-    // Use a system link, so that the message is not passed to the caller to have Nats-Request-Info rewritten.
+    // Use a system link, so that the message is not passed to the caller to have Nats-Request-Info
+    // rewritten.
     from.set({ maxPayload: 300, isSystem: true });
     const ops = from.send(`${line} ${block.length + size}\r\n${block}${body}\r\n`);
     expect(JSON.stringify(ops).includes("payloadTooLarge")).toBe(!isDelivered);

@@ -1,4 +1,5 @@
-// Tests messages to and from other servers: which links receive a message from each source, and how the lines are written.
+// Tests messages to and from other servers: which links receive a message from each source, and how
+// the lines are written.
 
 import { beforeEach, expect, test } from "bun:test";
 import { standbyGroupOfLeaf } from "../../../src/broker/leaving/kept-inboxes.ts";

@@ -1,4 +1,5 @@
-// Tests the 503 status for a request without responders: its receiver, its subscription, and its exclusion from statistics.
+// Tests the 503 status for a request without responders: its receiver, its subscription, and its
+// exclusion from statistics.
 
 import { expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric-handles.ts";

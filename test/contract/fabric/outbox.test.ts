@@ -1,4 +1,5 @@
-// Tests outboxes: pending bytes, the list of touched slots, stalled publishers, slow consumers and the counters.
+// Tests outboxes: pending bytes, the list of touched slots, stalled publishers, slow consumers and
+// the counters.
 
 import { expect, test } from "bun:test";
 import { noSlot, type SlotIndex } from "../../../src/wasm/fabric-handles.ts";

@@ -1,4 +1,5 @@
-// Tests parsing of the client protocol: verbs, separators, sizes, chunk boundaries and protocol errors.
+// Tests parsing of the client protocol: verbs, separators, sizes, chunk boundaries and protocol
+// errors.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

@@ -1,4 +1,5 @@
-// Tests the checks that can block a publish: permissions, `allow_responses`, reserved subjects and mapped subjects.
+// Tests the checks that can block a publish: permissions, `allow_responses`, reserved subjects and
+// mapped subjects.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

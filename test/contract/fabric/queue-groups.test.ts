@@ -1,5 +1,5 @@
-// Tests that one member of each queue group receives a message: which member is chosen, which are skipped, and that both fabrics
-// draw the same random numbers.
+// Tests that one member of each queue group receives a message: which member is chosen, which are
+// skipped, and that both fabrics draw the same random numbers.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

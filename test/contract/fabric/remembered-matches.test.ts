@@ -1,5 +1,5 @@
-// Tests the match cache for subjects with a common prefix, which the twin does not have. It only affects speed, so only the
-// statistics reveal when it stops working.
+// Tests the match cache for subjects with a common prefix, which the twin does not have. It only
+// affects speed, so only the statistics reveal when it stops working.
 
 import { describe, expect, test } from "bun:test";
 import { wasmImplementationsFound } from "./fabric-implementations.ts";

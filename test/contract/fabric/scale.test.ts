@@ -1,4 +1,5 @@
-// Tests the fabric with large numbers of clients and subscriptions. No table may overflow silently, and operations must scale.
+// Tests the fabric with large numbers of clients and subscriptions. No table may overflow silently,
+// and operations must scale.
 
 import { expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric-handles.ts";

@@ -1,5 +1,5 @@
-// Tests traced messages between servers. Those from links are passed to the caller like those from clients, and each copy sent to
-// a link gets its own hop number.
+// Tests traced messages between servers. Those from links are passed to the caller like those from
+// clients, and each copy sent to a link gets its own hop number.
 
 import { beforeEach, expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric-handles.ts";

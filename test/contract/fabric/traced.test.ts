@@ -1,5 +1,5 @@
-// Tests publishes that request a trace. The fabric passes them to its caller unchanged, and delivers them when told to. The
-// contents of trace events are tested elsewhere.
+// Tests publishes that request a trace. The fabric passes them to its caller unchanged, and
+// delivers them when told to. The contents of trace events are tested elsewhere.
 
 import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";

@@ -1,5 +1,6 @@
-// Provides test certificates, created with openssl for the years 2020 to 2119: a CA, a server and a client that it signed, a
-// certificate with the client's name from another CA, and clients that must be rejected. The keys are used only in tests.
+// Provides test certificates, created with openssl for the years 2020 to 2119: a CA, a server and a
+// client that it signed, a certificate with the client's name from another CA, and clients that
+// must be rejected. The keys are used only in tests.
 
 export interface Certified {
   readonly certificate: string;

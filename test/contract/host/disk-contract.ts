@@ -42,7 +42,8 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       using file = disk.openFile(at("overwritten"), "create");
       file.writeAll([ascii("a".repeat(4 * 4096))], 0);
       file.syncNow();
-      // On a real disk, the first rounds may use the thread pool, and later ones the kernel's queue.
+      // On a real disk, the first rounds may use the thread pool, and later ones the kernel's
+      // queue.
       for (const letter of file.canOverwrite() ? "bcdef" : "") {
         const bytes = disk.alignedBytes(8192).fill(letter.charCodeAt(0));
         const writes = [3, 1].map(

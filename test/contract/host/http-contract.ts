@@ -1,4 +1,5 @@
-// Defines the tests that every host's HTTP server must pass. Requests are sent over the same host's network.
+// Defines the tests that every host's HTTP server must pass. Requests are sent over the same host's
+// network.
 
 import { expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";

@@ -1,4 +1,5 @@
-// Defines the tests that every host's clock, timers, random source, disk and crypto must pass, including the simulated host.
+// Defines the tests that every host's clock, timers, random source, disk and crypto must pass,
+// including the simulated host.
 
 import { describe, expect, test } from "bun:test";
 import type { Clock } from "../../../src/ports/clock.ts";

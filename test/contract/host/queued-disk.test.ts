@@ -1,4 +1,5 @@
-// Tests that the queued disk behaves like any other, wherever a stall begins and ends, and that stores confirm nothing during one.
+// Tests that the queued disk behaves like any other, wherever a stall begins and ends, and that
+// stores confirm nothing during one.
 
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
@@ -71,7 +72,9 @@ function queuedDisk(runner: CallRunner, limit = new OpenLimit()): QueuedDisk {
   return new QueuedDisk(host.disk, queue, limit, new FileRemoval(1024));
 }
 
-/** Makes random changes and reads. Returns their results, and the final contents of the directory. */
+/**
+ * Makes random changes and reads. Returns their results, and the final contents of the directory.
+ */
 function exercise(disk: Disk, seed: number, between: () => void): unknown[] {
   const random = new SimulatedRandom(seed);
   const top = newDirectory();

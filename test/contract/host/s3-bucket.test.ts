@@ -1,5 +1,6 @@
-// Runs the object store contract against the S3 client, and tests how the client handles faults and credentials. Every endpoint is
-// a mock on loopback, and the client sees only the environment that a test gives it.
+// Runs the object store contract against the S3 client, and tests how the client handles faults and
+// credentials. Every endpoint is a mock on loopback, and the client sees only the environment that
+// a test gives it.
 
 import { afterAll, describe, expect, spyOn, test } from "bun:test";
 import { DiskError } from "../../../src/base/server-error.ts";

@@ -37,7 +37,10 @@ function pemOf(der: Uint8Array): string {
 
 type Outcome = TlsSession | NetworkError;
 
-/** One side of a connection. It records the plaintext phase, the result of the upgrade and the data received afterwards. */
+/**
+ * One side of a connection. It records the plaintext phase, the result of the upgrade and the data
+ * received afterwards.
+ */
 class Side {
   readonly plain: Recorder = new Recorder();
   readonly secured: Recorder = new Recorder();
@@ -69,7 +72,9 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       }
     });
 
-    /** Returns both sides after the server has sent its plaintext greeting, as in the NATS protocol. */
+    /**
+     * Returns both sides after the server has sent its plaintext greeting, as in the NATS protocol.
+     */
     async function greet(): Promise<{ near: Side; far: Side }> {
       const near = new Side();
       const far = new Side();
@@ -159,7 +164,8 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       async (_, shown) => {
         const { near, far } = await join({ verifiesPeer: true }, shown);
         expect(await near.outcome).toBeInstanceOf(NetworkError);
-        // The client already considers the handshake complete, so it learns of the rejection afterwards.
+        // The client already considers the handshake complete, so it learns of the rejection
+        // afterwards.
         await far.secured.until(() => far.secured.closes === 1);
         expect(near.secured.closes).toBe(0);
       },

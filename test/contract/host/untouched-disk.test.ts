@@ -1,4 +1,5 @@
-// Tests that the overlay disk, which keeps writes in memory, behaves like any other disk and never modifies the underlying one.
+// Tests that the overlay disk, which keeps writes in memory, behaves like any other disk and never
+// modifies the underlying one.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

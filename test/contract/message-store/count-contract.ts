@@ -1,5 +1,5 @@
-// Tests counting messages from a start sequence. A store may use known totals, follow a subject's messages backwards, adjust a
-// cached count, or scan.
+// Tests counting messages from a start sequence. A store may use known totals, follow a subject's
+// messages backwards, adjust a cached count, or scan.
 
 import { expect, test } from "bun:test";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";

@@ -1,4 +1,5 @@
-// Runs the message store contract tests against the memory store, with both file and memory size accounting.
+// Runs the message store contract tests against the memory store, with both file and memory size
+// accounting.
 
 import { describe, expect, test } from "bun:test";
 import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";

@@ -1,5 +1,5 @@
-// Defines the tests that every message store must pass: random call sequences compared with a simple model store, and individual
-// tests for durability tickets and expiry.
+// Defines the tests that every message store must pass: random call sequences compared with a
+// simple model store, and individual tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
 import { utf8Length } from "../../../src/base/text.ts";

@@ -1,4 +1,5 @@
-// Implements a model message store as a list of messages. The contract tests compare the real stores with it.
+// Implements a model message store as a list of messages. The contract tests compare the real
+// stores with it.
 
 import type { NewMessage, SubjectTotals } from "../../../src/jetstream/store/message-store.ts";
 import type { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

@@ -1,4 +1,5 @@
-// Defines the tests of `readRecords`: batches built from a store's records contain exactly the messages that single reads return.
+// Defines the tests of `readRecords`: batches built from a store's records contain exactly the
+// messages that single reads return.
 
 import { describe, expect, test } from "bun:test";
 import { DeliveryBatch, maxAllowanceBytes } from "../../../src/base/delivery-batch.ts";

@@ -1,4 +1,5 @@
-// Runs the message store contract tests against a file store whose messages move to a simulated bucket at every commit.
+// Runs the message store contract tests against a file store whose messages move to a simulated
+// bucket at every commit.
 
 import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";

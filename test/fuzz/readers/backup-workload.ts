@@ -1,5 +1,5 @@
-// Restores damaged backups of both formats. The damage is done before compression and checksums, so that it reaches the
-// readers of the stream state, the consumer state and the messages.
+// Restores damaged backups of both formats. The damage is done before compression and checksums, so
+// that it reaches the readers of the stream state, the consumer state and the messages.
 
 import { archiveHead, archiveMagic } from "../../../src/formats/archive-head.ts";
 import { type ArchiveEntry, ArchiveReader } from "../../../src/formats/archive-reader.ts";
@@ -90,7 +90,8 @@ function damagedTar(world: World): Uint8Array {
     ["meta.inf", Buffer.from(JSON.stringify({ Created: created, ...config }))],
     ["msgs/1.blk", blockOf("S", 1, messages)],
     ["obs/c/meta.inf", Buffer.from(JSON.stringify({ Created: created, Name: "c", ...consumer }))],
-    // Magic and version, acknowledgement floor, last delivery, one pending message, one redelivery count.
+    // Magic and version, acknowledgement floor, last delivery, one pending message, one redelivery
+    // count.
     ["obs/c/o.dat", Uint8Array.of(22, 2, 1, 1, 2, 2, 1, 2, 1, 1, 0, 1, 1, 1)],
   ];
   const chosen = random.below(files.length + 1);

@@ -1,4 +1,5 @@
-// Plants a bug in code that readers use, and checks which errors the server survives (decision 0004).
+// Plants a bug in code that readers use, and checks which errors the server survives (decision
+// 0004).
 
 import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";
@@ -170,7 +171,8 @@ test("an exception while a stream stores a message is not contained by any guard
   spyOn(Publishing.prototype, "publish").mockImplementation(() => {
     throw error;
   });
-  // The session decides about a traced message, so the stream is called from within the connection's guard.
+  // The session decides about a traced message, so the stream is called from within the
+  // connection's guard.
   client.publish("S", "x", "", "Nats-Trace-Dest: trace\r\n");
   await expect(world.run(20)).rejects.toThrow("planted");
   expect(() => containedError(error)).toThrow("planted");

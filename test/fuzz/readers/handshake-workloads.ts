@@ -1,5 +1,5 @@
-// Workloads for the readers that come before the NATS protocol: certificates in real TLS handshakes, and websocket
-// upgrade requests.
+// Workloads for the readers that come before the NATS protocol: certificates in real TLS
+// handshakes, and websocket upgrade requests.
 
 import { userOfCertificate } from "../../../src/auth/certificate-user.ts";
 import { subjectText } from "../../../src/formats/distinguished-name.ts";
@@ -33,7 +33,9 @@ const attributeIds = [
 ];
 /** The string types of ASN.1, and some that are not strings. */
 const valueTags = [0x0c, 0x0c, 0x0c, 0x13, 0x14, 0x16, 0x1e, 0x1c, 0x02, 0x03, 0x30];
-/** Alternative names, key usage, extended key usage, name constraints, policies, and an unknown one. */
+/**
+ * Alternative names, key usage, extended key usage, name constraints, policies, and an unknown one.
+ */
 const extensionIds = ["551d11", "551d0f", "551d25", "551d1e", "551d20", "2a03"];
 const users = new Map(["CN=a,O=b", "a"].map((name) => [name, { name }]));
 

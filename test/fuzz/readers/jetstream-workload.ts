@@ -1,5 +1,6 @@
-// Valid use of a stream from its creation to its deletion, with as many kinds of request, field and header as is practical.
-// Replies are not checked, because any request may have been damaged on its way.
+// Valid use of a stream from its creation to its deletion, with as many kinds of request, field and
+// header as is practical. Replies are not checked, because any request may have been damaged on its
+// way.
 
 import type { SimulatedClient } from "../../simulation/host/simulated-client.ts";
 import type { World } from "./world.ts";

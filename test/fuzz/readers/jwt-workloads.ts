@@ -1,4 +1,5 @@
-// Workloads in which the server reads JWTs: pushed account claims, user claims, and the replies of an auth callout service.
+// Workloads in which the server reads JWTs: pushed account claims, user claims, and the replies of
+// an auth callout service.
 
 import { claimsOf } from "./key-ring.ts";
 import type { World } from "./world.ts";

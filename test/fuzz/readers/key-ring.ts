@@ -1,4 +1,5 @@
-// Nkeys drawn from a seed, and JWTs signed with them. It can sign any text as claims, including text that is not valid JSON.
+// Nkeys drawn from a seed, and JWTs signed with them. It can sign any text as claims, including
+// text that is not valid JSON.
 
 import { encodePublicNkey, type NkeyRole } from "../../../src/formats/nkey.ts";
 import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";

@@ -1,10 +1,12 @@
-// Runs the input fuzzers with one seed after another, and exits with 1 if any of them found something:
-// bun test/fuzz/readers/long.ts --minutes 10 [--seed 1] [--only jwt,links]
+// Runs the input fuzzers with one seed after another, and exits with 1 if any of them found
+// something: bun test/fuzz/readers/long.ts --minutes 10 [--seed 1] [--only jwt,links]
 
 import { inspect, parseArgs } from "node:util";
 import { fuzz, readers } from "./readers.ts";
 
-/** A run takes a second or two. Much more points to a reader that is not linear, or to a busy loop. */
+/**
+ * A run takes a second or two. Much more points to a reader that is not linear, or to a busy loop.
+ */
 const slowMillis = 5000;
 const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { minutes: text, seed: text, only: text } });

@@ -1,5 +1,6 @@
-// Damages valid input: a JSON document gets a value of a wrong type, a deeply nested one or a huge one in one place, and
-// binary data gets changed, inserted or missing bytes. A JWT inside a document is damaged and then signed again.
+// Damages valid input: a JSON document gets a value of a wrong type, a deeply nested one or a huge
+// one in one place, and binary data gets changed, inserted or missing bytes. A JWT inside a
+// document is damaged and then signed again.
 
 import { isJsonObject } from "../../../src/formats/json-fields.ts";
 import { filesBelow } from "../../architecture/source-files.ts";
@@ -37,7 +38,10 @@ export class Mutator {
   readonly #keys: KeyRing;
   readonly #names: readonly string[];
 
-  /** Field names are collected from the source files under `paths`, so that fields absent from a sample are tried too. */
+  /**
+   * Field names are collected from the source files under `paths`, so that fields absent from a
+   * sample are tried too.
+   */
   constructor(random: SimulatedRandom, keys: KeyRing, paths: readonly string[]) {
     this.#random = random;
     this.#keys = keys;

@@ -1,4 +1,5 @@
-// Publishes unusual values in every header that a stream reads, alone and within a schedule, a batch and a counter increment.
+// Publishes unusual values in every header that a stream reads, alone and within a schedule, a
+// batch and a counter increment.
 
 import { expect, test } from "bun:test";
 import { natsHeaderNames } from "../../../src/jetstream/stream/publish/nats-headers.ts";

@@ -1,4 +1,5 @@
-// The table of input fuzzers, one for each kind of reader, and the function that runs one of them with a seed.
+// The table of input fuzzers, one for each kind of reader, and the function that runs one of them
+// with a seed.
 
 import { backupWorkload } from "./backup-workload.ts";
 import { certificateWorkload, websocketWorkload } from "./handshake-workloads.ts";

@@ -20,7 +20,10 @@ export async function startStandalone(world: World): Promise<void> {
   await world.run(100);
 }
 
-/** A JetStream cluster of three, a second cluster of one, and a leaf node. Compression would hide the operations. */
+/**
+ * A JetStream cluster of three, a second cluster of one, and a leaf node. Compression would hide
+ * the operations.
+ */
 async function startLinked(world: World): Promise<void> {
   const routes = [0, 1, 2].map((at) => `"nats://${addressOf(at)}:6222"`).join();
   const gateway = (name: string): string => `gateway {

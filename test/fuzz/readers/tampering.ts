@@ -1,5 +1,6 @@
-// Sits between a simulated socket and a server, and damages some of the protocol operations that arrive. It keeps the
-// framing valid, so that the damage reaches the reader of the JSON document, header or payload.
+// Sits between a simulated socket and a server, and damages some of the protocol operations that
+// arrive. It keeps the framing valid, so that the damage reaches the reader of the JSON document,
+// header or payload.
 
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
@@ -84,7 +85,9 @@ class OperationReader {
       : `${verb} ${mutator.mutate(line.slice(verb.length + 1))}\r\n`;
   }
 
-  /** Replaces one token of the subject or reply subject, which carry names and numbers in the APIs. */
+  /**
+   * Replaces one token of the subject or reply subject, which carry names and numbers in the APIs.
+   */
   #withOtherToken(words: readonly string[]): readonly string[] {
     const { random, mutator } = this.#tampering;
     const at = random.pick([...words.keys()].filter((index) => words[index]?.includes(".")));

@@ -1,5 +1,6 @@
-// Whole simulated servers whose input is tampered with. A run fails if a server throws, if it logs that it had to contain
-// an unexpected error, or if it no longer serves a well-behaved client afterwards.
+// Whole simulated servers whose input is tampered with. A run fails if a server throws, if it logs
+// that it had to contain an unexpected error, or if it no longer serves a well-behaved client
+// afterwards.
 
 import { isContainedError } from "../../../src/base/input-guard.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
@@ -97,7 +98,9 @@ export class World implements Disposable {
     return client;
   }
 
-  /** Sends `text` on a new connection to the client port, and returns what arrived within `millis`. */
+  /**
+   * Sends `text` on a new connection to the client port, and returns what arrived within `millis`.
+   */
   async talk(at: number, text: string, millis = 20): Promise<string> {
     let received = "";
     let unsent = Buffer.from(text);
@@ -121,7 +124,9 @@ export class World implements Disposable {
     return received;
   }
 
-  /** A request to the monitoring port: a POST if it has a body. Returns the body of the response. */
+  /**
+   * A request to the monitoring port: a POST if it has a body. Returns the body of the response.
+   */
   async http(at: number, target: string, body = "", headers: object = {}): Promise<string> {
     const [path = "", query = ""] = target.split("?");
     const all = new Map(
@@ -139,7 +144,10 @@ export class World implements Disposable {
     return content instanceof Uint8Array ? Buffer.from(content).toString() : [...content].join("");
   }
 
-  /** In slices, because a long chain of promises advances only a few steps each time that something happens. */
+  /**
+   * In slices, because a long chain of promises advances only a few steps each time that something
+   * happens.
+   */
   async run(millis: number): Promise<void> {
     for (let slice = 0; slice < 10; slice++) {
       await this.simulation.time.run(millis / 10);
@@ -162,7 +170,10 @@ export class World implements Disposable {
     return promise;
   }
 
-  /** Stops the tampering, lets timers expire, and reads the endpoints that show whatever input was stored. */
+  /**
+   * Stops the tampering, lets timers expire, and reads the endpoints that show whatever input was
+   * stored.
+   */
   async check(): Promise<void> {
     this.rateOf = () => 0;
     await this.run(3000);

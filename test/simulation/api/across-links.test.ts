@@ -1,5 +1,5 @@
-// Sends JetStream API requests into a supercluster through leaf nodes, and through a service import across a gateway. Each request
-// must take effect once and get exactly one reply.
+// Sends JetStream API requests into a supercluster through leaf nodes, and through a service import
+// across a gateway. Each request must take effect once and get exactly one reply.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
@@ -126,7 +126,10 @@ async function race(requesters: readonly Requester[]): Promise<void> {
   expect(errorCodes(await Promise.all(forName))).toEqual([0, errors.nameInUse]);
 }
 
-/** `westCluster` is where an R1 stream of the western client belongs. Only the east has enough servers for R3. */
+/**
+ * `westCluster` is where an R1 stream of the western client belongs. Only the east has enough
+ * servers for R3.
+ */
 async function check(
   servers: ConfiguredServers,
   east: Requester,

@@ -1,5 +1,6 @@
-// The same API script must give the same replies, stream state and /jsz on a standalone server, in a cluster with one
-// replica, and with three. Concurrent requests must give the result of some serial order, with one reply each.
+// The same API script must give the same replies, stream state and /jsz on a standalone server, in
+// a cluster with one replica, and with three. Concurrent requests must give the result of some
+// serial order, with one reply each.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

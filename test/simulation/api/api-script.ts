@@ -1,5 +1,6 @@
-// Generates a script of JetStream API requests and publishes from a seed. The script does not depend on the deployment that
-// runs it, and all its durations are long enough that nothing expires.
+// Generates a script of JetStream API requests and publishes from a seed. The script does not
+// depend on the deployment that runs it, and all its durations are long enough that nothing
+// expires.
 
 import { mixedBytes } from "../../support/renaming/words.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -30,7 +31,10 @@ export type Step =
       readonly batch: number;
       readonly acks: number;
     }
-  /** In a cluster, changes the number of replicas and changes it back. That must change nothing else. */
+  /**
+   * In a cluster, changes the number of replicas and changes it back. That must change nothing
+   * else.
+   */
   | { readonly kind: "scale"; readonly stream: string };
 
 /** -1 is unlimited. */
@@ -63,8 +67,9 @@ export class ScriptGenerator {
   readonly #isPortable: boolean;
 
   /**
-   * A portable script avoids four things in which Midge differs from nats-server on purpose (docs/compatibility.md): a change of a
-   * consumer's filter, a higher `first_seq`, a change to interest retention, and rollups, which meet limits in another order.
+   * A portable script avoids four things in which Midge differs from nats-server on purpose
+   * (docs/compatibility.md): a change of a consumer's filter, a higher `first_seq`, a change to
+   * interest retention, and rollups, which meet limits in another order.
    */
   constructor(seed: number, isPortable: boolean = false) {
     this.#isPortable = isPortable;
@@ -183,7 +188,9 @@ export class ScriptGenerator {
     return { kind: "create", stream, config };
   }
 
-  /** Values for `count` fields of a stream's configuration. Some are invalid, or cannot be updated. */
+  /**
+   * Values for `count` fields of a stream's configuration. Some are invalid, or cannot be updated.
+   */
   #fields(stream: string, count: number): Json {
     const random = this.#random;
     const flag = [true, false];

@@ -1,5 +1,5 @@
-// Generates the publishes of the user ann. Each is mostly a valid use of her own data, in which any subject, name or header may be
-// replaced by one that refers to the data of bob.
+// Generates the publishes of the user ann. Each is mostly a valid use of her own data, in which any
+// subject, name or header may be replaced by one that refers to the data of bob.
 
 import { routes } from "../../../src/jetstream/api/api-routes.ts";
 import { natsHeaderNames } from "../../../src/jetstream/stream/publish/nats-headers.ts";
@@ -82,7 +82,10 @@ export class ArbitraryRequests {
     ]);
   }
 
-  /** Keeps each field once in `times`, and sometimes changes the case of its name, which the API ignores. */
+  /**
+   * Keeps each field once in `times`, and sometimes changes the case of its name, which the API
+   * ignores.
+   */
   #some(times: number, fields: object): object {
     return Object.fromEntries(
       Object.entries(fields)

@@ -1,5 +1,6 @@
-// Generates a history of API calls and traffic from a seed, in chapters between which servers may be disturbed. Clients use stream
-// A and its consumers. Stream C collects republished messages and dead letters, and stream B mirrors or sources C.
+// Generates a history of API calls and traffic from a seed, in chapters between which servers may
+// be disturbed. Clients use stream A and its consumers. Stream C collects republished messages and
+// dead letters, and stream B mirrors or sources C.
 
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import type { Json, Publish, RequestStep, Step } from "./api-script.ts";
@@ -43,7 +44,10 @@ export interface Chapter {
 export class HistoryGenerator {
   readonly #random: SimulatedRandom;
   readonly #scope: Scope;
-  /** The settings that were used for each stream and consumer. Changing one of them again is the most telling edit. */
+  /**
+   * The settings that were used for each stream and consumer. Changing one of them again is the
+   * most telling edit.
+   */
   readonly #used: Map<string, Setting[]> = new Map();
   /** The configuration with which each consumer was created. */
   readonly #consumers: Map<string, Json> = new Map();
@@ -142,7 +146,10 @@ export class HistoryGenerator {
     return { kind: "follow", request: { kind: "update", stream: "B", patch } };
   }
 
-  /** Deleting a stream makes its servers save a snapshot of the meta state, which then lacks the later edits. */
+  /**
+   * Deleting a stream makes its servers save a snapshot of the meta state, which then lacks the
+   * later edits.
+   */
   #otherStream(): HistoryStep[] {
     return [request("STREAM.CREATE.D", { name: "D", num_replicas: 3 }), request("STREAM.DELETE.D")];
   }
@@ -175,9 +182,10 @@ export class HistoryGenerator {
   }
 
   /**
-   * A consumer keeps its first filter, and gets none once it has been read. A wider filter may or may not get the messages that the
-   * narrower one skipped, because skipping is not stored. With a narrower filter, a delivered message that no longer matches stays
-   * pending after its removal, unless the consumer is reopened.
+   * A consumer keeps its first filter, and gets none once it has been read. A wider filter may or
+   * may not get the messages that the narrower one skipped, because skipping is not stored. With a
+   * narrower filter, a delivered message that no longer matches stays pending after its removal,
+   * unless the consumer is reopened.
    */
   #consumerRequest(name: string, drawn: Json, action: string): HistoryStep {
     const { filter_subject = "", filter_subjects = [] } = drawn;

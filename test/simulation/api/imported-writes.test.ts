@@ -1,4 +1,5 @@
-// Tests the indirect writes of restricted users through imports, on their own server and beyond a leaf node link.
+// Tests the indirect writes of restricted users through imports, on their own server and beyond a
+// leaf node link.
 
 import { describe, expect, test } from "bun:test";
 import { connect, dial } from "../../unit/config/key-effects/probe.ts";
@@ -27,7 +28,10 @@ accounts {
   ] }
 }`;
 
-/** Server 0 has the imports and a leaf node link to server 1. Server 2 has only a route to server 1, which is then the hub. */
+/**
+ * Server 0 has the imports and a leaf node link to server 1. Server 2 has only a route to server 1,
+ * which is then the hub.
+ */
 async function start(at: number) {
   const servers = new ConfiguredServers();
   const edge = `accounts { APP { users: [${users}] } }, cluster { name: E, port: 6222, routes: ["nats://${ip(1)}:6222"] }`;

@@ -1,4 +1,5 @@
-// A restart, a snapshot or a leader change between two calls must not change the result of any history, whatever its settings.
+// A restart, a snapshot or a leader change between two calls must not change the result of any
+// history, whatever its settings.
 
 import { expect, test } from "bun:test";
 import { extensionKeys } from "../../../src/formats/extension-keys.ts";
@@ -26,7 +27,9 @@ const consumerPatches = (["pull", "push", "unread"] as const)
   .flatMap((kind) => consumerSettings(scope, kind))
   .flat();
 
-/** The paths of all fields, including those that are undefined. The items of a list share its path. */
+/**
+ * The paths of all fields, including those that are undefined. The items of a list share its path.
+ */
 function pathsIn(value: unknown, path: string): readonly string[] {
   if (Array.isArray(value)) {
     return value.flatMap((item) => pathsIn(item, path));
@@ -38,7 +41,9 @@ function pathsIn(value: unknown, path: string): readonly string[] {
   ]);
 }
 
-/** The server writes every field of its tables, also the unset ones, so a round trip lists them all. */
+/**
+ * The server writes every field of its tables, also the unset ones, so a round trip lists them all.
+ */
 function writtenStream(patch: Json): object {
   const decoded = decodeStreamRequest(JSON.stringify(patch), strict);
   if (!decoded.ok) {
@@ -73,7 +78,8 @@ test("the histories use every midge.* metadata setting", () => {
   expect(keys.filter((key) => !used.includes(key))).toEqual([]);
 });
 
-// Seeds 7 and 9 with one replica, and 10 with three, restart a server whose meta snapshot predates an edit.
+// Seeds 7 and 9 with one replica, and 10 with three, restart a server whose meta snapshot predates
+// an edit.
 for (const deployment of deployments) {
   test.each(pickedSeeds([7, 9, 10]))(
     `${deployment}: disturbances do not change the result of a history (seed %i)`,

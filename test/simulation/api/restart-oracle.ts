@@ -1,5 +1,6 @@
-// Plays one history twice: undisturbed, and with restarts, compacted logs, snapshots and leader changes between its chapters. Both
-// runs must give the same replies and deliveries, and every replica must store the same messages under the same configuration.
+// Plays one history twice: undisturbed, and with restarts, compacted logs, snapshots and leader
+// changes between its chapters. Both runs must give the same replies and deliveries, and every
+// replica must store the same messages under the same configuration.
 
 import { streamConfigJson } from "../../../src/jetstream/stream/config/stream-config-json.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
@@ -26,7 +27,10 @@ const pollMillis = 250;
 /** A follower subscribes to direct gets, or stops doing so, within this time. */
 const followerTickMillis = 1000;
 const maxPolls = 80;
-/** Timestamps other than those of the settings, and the consumer's creation time in a dead letter's id. */
+/**
+ * Timestamps other than those of the settings, and the consumer's creation time in a dead letter's
+ * id.
+ */
 const times = /20(?!20)\d\d-[\d-]{5}T[\d:.]{8,}Z|dead-letter\.A\.\w\.\w+/g;
 /** These fields measure time, or how far a mirror lags. */
 const transientFields = new Set([
@@ -133,7 +137,10 @@ class HistoryRun {
     return this.#faults.history;
   }
 
-  /** Returns the number of chapters that allow only one result. A timed chapter that takes too long ends the history. */
+  /**
+   * Returns the number of chapters that allow only one result. A timed chapter that takes too long
+   * ends the history.
+   */
   async play(chapters: readonly Chapter[]): Promise<number> {
     const { time } = this.#cluster.simulation;
     let decided = 0;
@@ -278,7 +285,10 @@ class HistoryRun {
     }
   }
 
-  /** An unreplicated stream has no log to replay, so it must never run with an earlier configuration, even for a moment. */
+  /**
+   * An unreplicated stream has no log to replay, so it must never run with an earlier
+   * configuration, even for a moment.
+   */
   async #watchingConfigs(disturb: () => Promise<void>): Promise<void> {
     const configs = (): readonly unknown[] =>
       [...localReplicas(this.#cluster, "A").values()].map(configOf);
@@ -306,7 +316,10 @@ class HistoryRun {
     return [...gentle, ...total, ...replicated, "scale"];
   }
 
-  /** A leader keeps its log for a missing follower, but its successor has compacted its own. The follower then has to lead. */
+  /**
+   * A leader keeps its log for a missing follower, but its successor has compacted its own. The
+   * follower then has to lead.
+   */
   async #returnBySnapshot(at: number): Promise<void> {
     await this.#faults.idle();
     await this.#faults.stepdown();

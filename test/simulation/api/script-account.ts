@@ -1,5 +1,6 @@
-// The configuration of the account in which an API script runs. Tier limits exist only in JWTs, so it uses operator mode,
-// with a bearer token as `default_sentinel` so that clients need no credentials. The keys exist only for this test.
+// The configuration of the account in which an API script runs. Tier limits exist only in JWTs, so
+// it uses operator mode, with a bearer token as `default_sentinel` so that clients need no
+// credentials. The keys exist only for this test.
 
 import { fromSeed, type KeyPair } from "@nats-io/nkeys";
 import { signToken } from "../../support/tokens.ts";
@@ -20,7 +21,9 @@ const unlimitedAccount = {
   leaf: -1,
 };
 
-/** Gives streams with `replicas` replicas the same usable storage as unreplicated ones would have. */
+/**
+ * Gives streams with `replicas` replicas the same usable storage as unreplicated ones would have.
+ */
 export function accountConfig(limits: AccountLimits, replicas: number): string {
   // Storage limits of a whole account count every replica. Those of a tier count one.
   const storage = limits.storageBytes * (limits.isTiered ? 1 : replicas);

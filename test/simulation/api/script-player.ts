@@ -1,5 +1,5 @@
-// Plays an API script against a deployment and records every reply. Only times, the server's version and the fields that
-// describe a cluster are taken out of the transcript.
+// Plays an API script against a deployment and records every reply. Only times, the server's
+// version and the fields that describe a cluster are taken out of the transcript.
 
 import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -73,7 +73,10 @@ export class ScriptPlayer {
     return transcript;
   }
 
-  /** Sends the requests concurrently through different servers, or sequentially in `order`. Returns the replies to each. */
+  /**
+   * Sends the requests concurrently through different servers, or sequentially in `order`. Returns
+   * the replies to each.
+   */
   async race(steps: readonly RequestStep[], order: readonly number[] | null): Promise<unknown[]> {
     const requests: Outgoing[] = [];
     for (const step of steps) {
@@ -89,7 +92,9 @@ export class ScriptPlayer {
     );
   }
 
-  /** All streams with their consumers, as the API and `/jsz` report them, and the account's usage. */
+  /**
+   * All streams with their consumers, as the API and `/jsz` report them, and the account's usage.
+   */
   async finalState(): Promise<Recorded> {
     await this.#pause(this.#deployment.settleMillis * 20);
     const { streams: names } = await this.#ask("STREAM.NAMES");
@@ -185,7 +190,8 @@ export class ScriptPlayer {
       const pages = await this.#deployment.jsz("accounts=true&streams=true");
       return pages.flatMap(streamsIn).filter(({ name }) => name === stream).length <= replicas;
     });
-    // The last replica then leaves its Raft group, which no API reports, and takes no messages for a moment.
+    // The last replica then leaves its Raft group, which no API reports, and takes no messages for
+    // a moment.
     await this.#pause(clients.length === 1 ? 0 : demotionMillis);
     return null;
   }
@@ -200,8 +206,8 @@ export class ScriptPlayer {
   }
 
   /**
-   * The distinct reports of each stream and consumer. Replicas that disagree give more than one. Only a consumer's leader reports
-   * `num_pending`, so that is summed over the servers.
+   * The distinct reports of each stream and consumer. Replicas that disagree give more than one.
+   * Only a consumer's leader reports `num_pending`, so that is summed over the servers.
    */
   async #jszStreams(): Promise<unknown> {
     const reports: Record<string, unknown[]> = {};
@@ -223,7 +229,10 @@ export class ScriptPlayer {
     return { reports, pending };
   }
 
-  /** Scaling reopens a stream, which changes a consumer's stream positions as a restart does. docs/compatibility.md lists this. */
+  /**
+   * Scaling reopens a stream, which changes a consumer's stream positions as a restart does.
+   * docs/compatibility.md lists this.
+   */
   #comparable(value: unknown): unknown {
     // Monitoring responses are decoded as UTF-8, but the script has one character for each byte.
     const isReopened = (stream: string | undefined): boolean =>
@@ -317,7 +326,10 @@ function jsonOf(message: Received): Json {
   return isStatus(message) ? { status: message.headers.trim() } : JSON.parse(message.body);
 }
 
-/** A consumer's stream sequences may or may not have moved past removed messages. Its counts and deliveries are still compared. */
+/**
+ * A consumer's stream sequences may or may not have moved past removed messages. Its counts and
+ * deliveries are still compared.
+ */
 export function withoutStreamPositions({ delivered, ack_floor: floor, ...consumer }: Json): Json {
   const counted = (position: unknown): unknown => (position as Json | undefined)?.["consumer_seq"];
   return { ...consumer, delivered: counted(delivered), ack_floor: counted(floor) };
@@ -334,7 +346,10 @@ function comparable(value: unknown): unknown {
   return JSON.parse(text);
 }
 
-/** Describes the first step at which the transcripts differ, with the steps before it. Null if they are equal. */
+/**
+ * Describes the first step at which the transcripts differ, with the steps before it. Null if they
+ * are equal.
+ */
 export function firstDifference(
   one: readonly Recorded[],
   other: readonly Recorded[],

@@ -1,5 +1,6 @@
-// Lists values for every stream and consumer setting, from which histories draw their configurations and edits.
-// restart-oracle.test.ts fails if the source has a field or a `midge.*` metadata key that is neither here nor in `leftOut`.
+// Lists values for every stream and consumer setting, from which histories draw their
+// configurations and edits. restart-oracle.test.ts fails if the source has a field or a `midge.*`
+// metadata key that is neither here nor in `leftOut`.
 
 import type { Json } from "./api-script.ts";
 
@@ -8,7 +9,10 @@ export const hourNanos: number = 3600e9;
 export const shortMillis = 6000;
 const shortNanos = shortMillis * 1e6;
 
-/** The alternatives for one setting. Each is a patch of a configuration, because some values need another setting too. */
+/**
+ * The alternatives for one setting. Each is a patch of a configuration, because some values need
+ * another setting too.
+ */
 export type Setting = readonly Json[];
 
 /** What a history allows. */
@@ -41,7 +45,10 @@ function flag(name: string): Setting {
   return oneOf(name, true, false);
 }
 
-/** The duplicate window never grows much: a restart may then recognise ids that had expired, as in nats-server. */
+/**
+ * The duplicate window never grows much: a restart may then recognise ids that had expired, as in
+ * nats-server.
+ */
 export function windowNanos({ isTimed }: Scope): number {
   return isTimed ? shortNanos : hourNanos;
 }
@@ -60,7 +67,10 @@ export function streamLimits(scope: Scope): readonly Setting[] {
   ];
 }
 
-/** The settings of stream A, which clients publish to. Some combinations are invalid, and some cannot be updated. */
+/**
+ * The settings of stream A, which clients publish to. Some combinations are invalid, and some
+ * cannot be updated.
+ */
 export function streamSettings(scope: Scope): readonly Setting[] {
   return [
     ...streamLimits(scope),
@@ -94,7 +104,8 @@ export function streamSettings(scope: Scope): readonly Setting[] {
     flag("allow_rollup_hdrs"),
     oneOf("consumer_limits", {}, { max_ack_pending: 5 }, { inactive_threshold: 2 * hourNanos }),
     flag("allow_msg_ttl"),
-    // A marker that is stored during a break would reach a short `max_age` in the middle of the next chapter.
+    // A marker that is stored during a break would reach a short `max_age` in the middle of the
+    // next chapter.
     oneOf("subject_delete_marker_ttl", 0, scope.isTimed ? 0 : hourNanos),
     flag("allow_msg_counter"),
     flag("allow_atomic"),
@@ -121,7 +132,10 @@ const origins: readonly Json[] = [
   { name: "C", subject_transforms: [{ src: "C.>", dest: "copy.>" }] },
 ];
 
-/** The settings of stream B, which follows C. None makes it reject a message. The first two give it its origin. */
+/**
+ * The settings of stream B, which follows C. None makes it reject a message. The first two give it
+ * its origin.
+ */
 export const followerSettings: readonly Setting[] = [
   oneOf("mirror", ...origins),
   oneOf("sources", ...origins.map((origin) => [origin])),
@@ -130,7 +144,10 @@ export const followerSettings: readonly Setting[] = [
   oneOf("max_msgs_per_subject", -1, 1),
 ];
 
-/** An "unread" consumer has the settings with which deliveries depend on timing, on random ids or on restarts. */
+/**
+ * An "unread" consumer has the settings with which deliveries depend on timing, on random ids or on
+ * restarts.
+ */
 export type ConsumerKind = "pull" | "push" | "unread";
 
 export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Setting[] {

@@ -1,5 +1,5 @@
-// Runs servers with one account in which several users share a bucket and streams. Users with tokens have grants, and configured
-// users have permission lists.
+// Runs servers with one account in which several users share a bucket and streams. Users with
+// tokens have grants, and configured users have permission lists.
 
 import { TestIssuer } from "../../support/oidc-issuer.ts";
 import { waitUntil } from "../../support/wait-until.ts";

@@ -1,4 +1,5 @@
-// Tests what keeps working, and what is rejected, after a start, a reload or the shutdown of another server.
+// Tests what keeps working, and what is rejected, after a start, a reload or the shutdown of
+// another server.
 
 import { expect, test } from "bun:test";
 import { signToken, TestOperator } from "../../support/tokens.ts";

@@ -14,7 +14,9 @@ function hash(name: string): string {
   return Array.from(digest, (byte) => digits[byte % digits.length]).join("");
 }
 
-/** Publishes to each subject as one client, and returns the subjects that another client receives. */
+/**
+ * Publishes to each subject as one client, and returns the subjects that another client receives.
+ */
 async function received(
   servers: ConfiguredServers,
   from: readonly [server: number, connect: string],

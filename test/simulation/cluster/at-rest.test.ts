@@ -1,4 +1,5 @@
-// Pins what the servers of a cluster do while no client uses them, and checks that they still notice a failure in time.
+// Pins what the servers of a cluster do while no client uses them, and checks that they still
+// notice a failure in time.
 
 import { expect, spyOn, test } from "bun:test";
 import { Announcements } from "../../../src/jetstream/meta-group/former-identities.ts";
@@ -34,7 +35,10 @@ async function restingCluster(): Promise<ConfiguredServers> {
   return servers;
 }
 
-/** Counts the PINGs, and the messages by the first two tokens of their subjects, that server 1 sends to server 2. */
+/**
+ * Counts the PINGs, and the messages by the first two tokens of their subjects, that server 1 sends
+ * to server 2.
+ */
 function countSent({ simulation }: ConfiguredServers): Record<string, number> {
   const counts: Record<string, number> = {};
   simulation.network.onBytes = (bytes, to, from) => {

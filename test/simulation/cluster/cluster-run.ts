@@ -1,6 +1,7 @@
-// Simulates one run of a cluster in which clients subscribe, unsubscribe and publish while servers and links fail. Without
-// failures, each subscriber receives each message once and in its publisher's order, and each queue group receives it once.
-// During failures messages may be lost but never duplicated, and the cluster must recover within a bounded time.
+// Simulates one run of a cluster in which clients subscribe, unsubscribe and publish while servers
+// and links fail. Without failures, each subscriber receives each message once and in its
+// publisher's order, and each queue group receives it once. During failures messages may be lost
+// but never duplicated, and the cluster must recover within a bounded time.
 
 import { mixedBytes } from "../../support/renaming/words.ts";
 import { type DrawnLine, layLine, lineOfSeed } from "../host/drawn-line.ts";
@@ -14,7 +15,9 @@ const patterns = ["a", "b", "b.*", "a.>", ">", `b.${mixedBytes}`, `*.${mixedByte
 const groups = ["", "", "q", mixedBytes];
 const maxMessages = 6;
 const settleMillis = 400;
-/** Long enough for PINGs to detect lost connections, and for configured addresses to be redialled. */
+/**
+ * Long enough for PINGs to detect lost connections, and for configured addresses to be redialled.
+ */
 const healMillis = 150_000;
 
 interface Wish {
@@ -139,7 +142,9 @@ class ClusterRun {
     this.#forget();
   }
 
-  /** Members with the same queue name form one group, even if they subscribe to different patterns. */
+  /**
+   * Members with the same queue name form one group, even if they subscribe to different patterns.
+   */
   #checkGroup(queue: string, sent: readonly Sent[]): void {
     const members = [...this.#wishes].filter((wish) => queue !== "" && wish.queue === queue);
     for (const { id, subject } of sent) {
@@ -155,7 +160,10 @@ class ClusterRun {
     }
   }
 
-  /** Checks that each cluster is sent a message at most once, and only if it has a subscriber for it. */
+  /**
+   * Checks that each cluster is sent a message at most once, and only if it has a subscriber for
+   * it.
+   */
   #checkCrossings(sent: readonly Sent[]): void {
     const subjectOf = new Map(sent.map(({ id, subject }) => [id, subject]));
     const seen = new Set<string>();
@@ -189,7 +197,8 @@ class ClusterRun {
   }
 
   /**
-   * Checks for duplicates and order. Between clusters, a message may be overtaken by one that took another path after a failure.
+   * Checks for duplicates and order. Between clusters, a message may be overtaken by one that took
+   * another path after a failure.
    */
   #checkOnce(hadFailures: boolean): void {
     for (const { heard, client, pattern } of this.#wishes) {

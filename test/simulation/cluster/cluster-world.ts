@@ -1,4 +1,5 @@
-// Runs a cluster on simulated machines, with one client for each server. Each server is configured with routes to some others.
+// Runs a cluster on simulated machines, with one client for each server. Each server is configured
+// with routes to some others.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import type { LinkUrl } from "../../../src/config/options/link-options.ts";
@@ -20,11 +21,17 @@ export interface World {
   readonly clients: readonly SimulatedClient[];
   /** Whether all links are connected. */
   readonly isWhole: boolean;
-  /** Queue groups prefer members in the publisher's cluster. If this is omitted, all servers are in one cluster. */
+  /**
+   * Queue groups prefer members in the publisher's cluster. If this is omitted, all servers are in
+   * one cluster.
+   */
   clusterOf?(index: number): number;
   /** The messages that reached each cluster over a gateway since the last call. */
   crossings?(): readonly { readonly cluster: number; readonly body: string }[];
-  /** The servers that a message may pass through. If this is omitted, all servers have routes to each other. */
+  /**
+   * The servers that a message may pass through. If this is omitted, all servers have routes to
+   * each other.
+   */
   relays?(from: number, to: number): readonly number[];
   start(index: number): void;
   kill(index: number): void;
@@ -80,7 +87,10 @@ export class ClusterWorld implements World {
     this.#servers[index] = null;
   }
 
-  /** Whether all servers are running and fully meshed, with the negotiated number of connections per pair. */
+  /**
+   * Whether all servers are running and fully meshed, with the negotiated number of connections per
+   * pair.
+   */
   get isWhole(): boolean {
     return this.#servers.every((server) => {
       const others = server === null ? [] : [...server.cluster.mesh.servers];

@@ -1,4 +1,5 @@
-// Servers on simulated machines that are started from configuration text, as an operator would write it.
+// Servers on simulated machines that are started from configuration text, as an operator would
+// write it.
 
 import { applyFlags } from "../../../src/config/flags.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
@@ -30,7 +31,10 @@ export class ConfiguredServers {
     this.#outside = this.simulation.machine("10.0.1.1").begin();
   }
 
-  /** Starts the server named `s<index>`. Without `config`, it restarts with its previous configuration. */
+  /**
+   * Starts the server named `s<index>`. Without `config`, it restarts with its previous
+   * configuration.
+   */
   start(
     index: number,
     config: string = this.#configs.get(index) ?? "",
@@ -99,7 +103,9 @@ export class ConfiguredServers {
     }
   }
 
-  /** The user's password equals the user's name. A function chooses the server for each connection. */
+  /**
+   * The user's password equals the user's name. A function chooses the server for each connection.
+   */
   client(index: number | (() => number), user?: string): SimulatedClient {
     const { network, timers } = this.#outside;
     const server = {
@@ -152,7 +158,10 @@ export class ConfiguredServers {
     return this.simulation.time.run(millis);
   }
 
-  /** Runs until the condition is true and returns the simulated time that took, or infinity after `maxMillis`. */
+  /**
+   * Runs until the condition is true and returns the simulated time that took, or infinity after
+   * `maxMillis`.
+   */
   async millisUntil(condition: () => boolean, maxMillis = 5000): Promise<number> {
     for (let millis = 0; millis <= maxMillis; millis += stepMillis) {
       if (condition()) {
@@ -176,7 +185,10 @@ export class ConfiguredServers {
     return promise;
   }
 
-  /** True if each of these servers has all its route connections to the current run of each other one. */
+  /**
+   * True if each of these servers has all its route connections to the current run of each other
+   * one.
+   */
   isMeshed(indexes: readonly number[]): boolean {
     const ids = indexes.map((index) => this.at(index).id);
     return indexes.every((index) => {

@@ -1,5 +1,6 @@
-// Causes each of the rejections and stalls that docs/monitoring.md lists. The doctor command, the dashboard and the alert rules must
-// all report it, and must stay silent for the healthy situation that resembles it.
+// Causes each of the rejections and stalls that docs/monitoring.md lists. The doctor command, the
+// dashboard and the alert rules must all report it, and must stay silent for the healthy situation
+// that resembles it.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -20,7 +21,10 @@ const { groups } = Bun.YAML.parse(read("deploy/alerts.yaml")) as {
   groups: { rules: { alert: string; expr: string }[] }[];
 };
 
-/** The alerts whose label matchers select this series. test/compare/promtool.ts tests the rest of each rule. */
+/**
+ * The alerts whose label matchers select this series. test/compare/promtool.ts tests the rest of
+ * each rule.
+ */
 function alertsFor(labels: Readonly<Record<string, string>>): readonly string[] {
   const selects = ({ expr }: { expr: string }): boolean => {
     const [, selector] = /midge_diagnostics\{(.*?)\}/.exec(expr) ?? [];
@@ -500,7 +504,10 @@ describe("an OIDC issuer", () => {
   const provider = new TestIssuer();
   const config = `http: 8222\noidc: [${provider.entry("{}")}]`;
 
-  /** The server starts while the provider is down. `provide` sets what the provider does, and waits for the next refresh. */
+  /**
+   * The server starts while the provider is down. `provide` sets what the provider does, and waits
+   * for the next refresh.
+   */
   function startWorld(text: string) {
     const world = new World();
     world.start(0, text);

@@ -1,5 +1,6 @@
-// One simulated run of planned stops and step-downs with drawn subjects and subscribers, in a cluster with leaf nodes or a gateway. No
-// subscription, queue group or stream may get a core message twice.
+// One simulated run of planned stops and step-downs with drawn subjects and subscribers, in a
+// cluster with leaf nodes or a gateway. No subscription, queue group or stream may get a core
+// message twice.
 
 import { hasLastingFailure } from "../host/partial-failure.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
@@ -130,7 +131,10 @@ export class DrainRun {
     await this.#ask(operator, `STREAM.CREATE.${name}`, config);
   }
 
-  /** Each subject has a subscriber that the stop may affect. Others come and go before and during the stop. */
+  /**
+   * Each subject has a subscriber that the stop may affect. Others come and go before and during
+   * the stop.
+   */
   async #restart(at: number, operator: SimulatedClient): Promise<void> {
     const [servers, random] = [this.#servers, this.#random];
     const { time } = servers.simulation;
@@ -197,7 +201,8 @@ export class DrainRun {
   #record(client: SimulatedClient, subject: string, name: string): void {
     const bodies = this.#received.get(name) ?? [];
     this.#received.set(name, bodies);
-    // As with nats-server, a client that reconnects faster than a message spreads can meet that message on both servers.
+    // As with nats-server, a client that reconnects faster than a message spreads can meet that
+    // message on both servers.
     const mayOvertake = name === client.name && client.reconnectMillis < slowReconnectMillis;
     client.subscribe(subject, ({ body }) => {
       if (/^\d+ of /.test(body)) {

@@ -1,4 +1,5 @@
-// Tests that the clients and leaf nodes of a stopping server lose nothing in flight, and that the stop takes a bounded time.
+// Tests that the clients and leaf nodes of a stopping server lose nothing in flight, and that the
+// stop takes a bounded time.
 
 import { describe, expect, test } from "bun:test";
 import { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
@@ -49,7 +50,10 @@ function respond(client: SimulatedClient, subject: string): void {
   client.subscribe(subject, ({ reply, body }) => client.publish(reply, body));
 }
 
-/** Like a loop of fetches, it does not pull again after a reconnect. Returns the list to which it adds its jobs. */
+/**
+ * Like a loop of fetches, it does not pull again after a reconnect. Returns the list to which it
+ * adds its jobs.
+ */
 function work(client: SimulatedClient): number[] {
   const jobs: number[] = [];
   let wanted = 0;
@@ -74,7 +78,10 @@ function work(client: SimulatedClient): number[] {
   return jobs;
 }
 
-/** Calls `send` every millisecond, during and after the stop of the first server. Returns the numbers that it was given. */
+/**
+ * Calls `send` every millisecond, during and after the stop of the first server. Returns the
+ * numbers that it was given.
+ */
 async function duringStop(
   servers: ConfiguredServers,
   stop: () => void,

@@ -1,5 +1,5 @@
-// Cuts the network between two servers that have no JetStream, and so neither disks nor leaders. Checks that all clients that do not
-// depend on that link still reach each other.
+// Cuts the network between two servers that have no JetStream, and so neither disks nor leaders.
+// Checks that all clients that do not depend on that link still reach each other.
 
 import { checkMajority } from "../host/partial-failure.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";

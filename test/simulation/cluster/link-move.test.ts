@@ -1,4 +1,5 @@
-// Tests what the clients behind a leaf node or gateway see when the server that carries their link stops.
+// Tests what the clients behind a leaf node or gateway see when the server that carries their link
+// stops.
 
 import { describe, expect, spyOn, test } from "bun:test";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
@@ -20,7 +21,10 @@ const leafOf = (hub: number, more = ""): string =>
   `leafnodes { ${more} remotes: [{ account: A, url: "nats://a:a@${ip(hub)}:7422" }] }`;
 const gateway = `gateway { name: g, port: 7222, gateways: [{ name: c, url: "nats://${ip(0)}:7222" }] }`;
 const gatewayListener = "gateway { name: c, port: 7222 }";
-/** The hub, the server whose link moves, and the servers behind that. The clients connect to the last one. */
+/**
+ * The hub, the server whose link moves, and the servers behind that. The clients connect to the
+ * last one.
+ */
 const configs = {
   "leaf node": [listener, leafOf(0)],
   gateway: [gatewayListener, gateway],
@@ -171,7 +175,10 @@ describe("a leaf cluster with a stream", () => {
     return servers;
   }
 
-  /** The link has begun to move, and a paused consumer is about to send all its messages to a client of the hub. */
+  /**
+   * The link has begun to move, and a paused consumer is about to send all its messages to a client
+   * of the hub.
+   */
   async function moving(received: number[]): Promise<ConfiguredServers> {
     const servers = await started();
     const client = servers.client(near);

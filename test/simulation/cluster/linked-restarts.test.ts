@@ -1,4 +1,5 @@
-// Tests rolling restarts of two linked clusters while applications on one side use a stream on the other.
+// Tests rolling restarts of two linked clusters while applications on one side use a stream on the
+// other.
 
 import { expect, spyOn, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
@@ -238,7 +239,10 @@ const restarts = [
 const cases = Object.entries(lines).flatMap(([name, line]) =>
   restarts.map(([side, place, restarted]) => [side, place, name, { restarted, line }] as const),
 );
-/** Several API requests are still on their way to a stopping server of the leaf cluster when a near hub would have confirmed its move. */
+/**
+ * Several API requests are still on their way to a stopping server of the leaf cluster when a near
+ * hub would have confirmed its move.
+ */
 const farLeaves = { restarted: outer, line: { roundTripMillis: 500 } };
 
 test.each([...cases, ["outer cluster", "in a leaf cluster", "very long", farLeaves] as const])(

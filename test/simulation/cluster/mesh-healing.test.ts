@@ -1,5 +1,5 @@
-// Routes, gateways and leaf node connections form quickly, and are complete within two seconds of a restart or of the end
-// of a partition.
+// Routes, gateways and leaf node connections form quickly, and are complete within two seconds of a
+// restart or of the end of a partition.
 
 import { describe, expect, test } from "bun:test";
 import { examineServer } from "../../../src/doctor/server-examination.ts";

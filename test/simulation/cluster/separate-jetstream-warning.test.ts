@@ -1,4 +1,5 @@
-// A server warns when another cluster runs a JetStream of its own in the same domain, and only then.
+// A server warns when another cluster runs a JetStream of its own in the same domain, and only
+// then.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "./configured-servers.ts";

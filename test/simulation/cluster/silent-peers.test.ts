@@ -1,4 +1,5 @@
-// Tests that queue groups avoid a server that has stopped answering, on each kind of link, and that a slow server is not avoided.
+// Tests that queue groups avoid a server that has stopped answering, on each kind of link, and that
+// a slow server is not avoided.
 
 import { describe, expect, test } from "bun:test";
 import type { Server } from "../../../src/server/server.ts";

@@ -1,5 +1,6 @@
-// Runs several clusters on simulated machines, joined by gateways, with one client for each server. The first cluster has no
-// remote gateways configured. The others are configured with its first server, and sometimes with each other.
+// Runs several clusters on simulated machines, joined by gateways, with one client for each server.
+// The first cluster has no remote gateways configured. The others are configured with its first
+// server, and sometimes with each other.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
@@ -92,7 +93,10 @@ export class SuperclusterWorld implements World {
     this.#servers[index] = null;
   }
 
-  /** Whether every server has routes to its cluster's other servers and a gateway to every other cluster. */
+  /**
+   * Whether every server has routes to its cluster's other servers and a gateway to every other
+   * cluster.
+   */
   get isWhole(): boolean {
     return this.#servers.every((server, index) => {
       const region = this.#regions[index];

@@ -1,5 +1,6 @@
-// Draws the network of a seeded run. With three of seven seeds, some servers are at the end of a long or
-// thin line. The draw has its own generator, so it does not change the rest of the scenario.
+// Draws the network of a seeded run. With three of seven seeds, some servers are at the end of a
+// long or thin line. The draw has its own generator, so it does not change the rest of the
+// scenario.
 
 import type { LineConditions } from "./simulated-line.ts";
 import type { SimulatedNetwork } from "./simulated-network.ts";
@@ -28,7 +29,10 @@ export function drawLine(seed: number, servers: number): DrawnLine {
   };
 }
 
-/** Applies the line to the servers with these addresses, and returns a description for the history of the run. */
+/**
+ * Applies the line to the servers with these addresses, and returns a description for the history
+ * of the run.
+ */
 export function layLine(
   network: SimulatedNetwork,
   addresses: readonly string[],

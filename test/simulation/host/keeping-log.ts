@@ -18,7 +18,10 @@ export function expectAssertions(): Disposable {
 export class KeepingLog extends SilentLog {
   readonly complaints: string[] = [];
 
-  /** A contained assertion fails the test, which could otherwise take the halted stream for one of its own faults. */
+  /**
+   * A contained assertion fails the test, which could otherwise take the halted stream for one of
+   * its own faults.
+   */
   override error(text = ""): void {
     this.complaints.push(text);
     const isAssertion = /internal error: AssertionError: (?!injected)/.test(text);

@@ -1,5 +1,5 @@
-// Draws a failure that leaves a server running: a slow disk, a hung disk, or a partition from only one other server. Checks that
-// the other servers route around it.
+// Draws a failure that leaves a server running: a slow disk, a hung disk, or a partition from only
+// one other server. Checks that the other servers route around it.
 
 import type { Simulation } from "./simulation.ts";
 
@@ -42,7 +42,10 @@ export function drawPartialFailure(
   return { description, isPartition: false, repair: () => disk.resume() };
 }
 
-/** One of eight runs of each simulation includes a lasting failure. The seed decides, so that the rest of its scenario stays the same. */
+/**
+ * One of eight runs of each simulation includes a lasting failure. The seed decides, so that the
+ * rest of its scenario stays the same.
+ */
 export function hasLastingFailure(seed: number): boolean {
   return seed % 8 === 1;
 }
@@ -60,8 +63,8 @@ export interface ProbedCluster {
 }
 
 /**
- * Checks that the healthy majority serves at its own speed soon after the failure, and that no election follows. Yields the times
- * that the caller has to let pass.
+ * Checks that the healthy majority serves at its own speed soon after the failure, and that no
+ * election follows. Yields the times that the caller has to let pass.
  */
 export function* checkMajority({
   write,

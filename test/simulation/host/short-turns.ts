@@ -1,5 +1,5 @@
-// Makes work that has a time budget pause as often as on a very slow server. The simulated clock stands still during a turn, so such
-// work would otherwise never be divided.
+// Makes work that has a time budget pause as often as on a very slow server. The simulated clock
+// stands still during a turn, so such work would otherwise never be divided.
 
 import { TimeSlice } from "../../../src/base/scheduler.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
@@ -26,7 +26,10 @@ export function shortTurns(): Disposable {
   return { [Symbol.dispose]: () => void Object.defineProperties(prototype, usual) };
 }
 
-/** Until the result is disposed of, timers fire and packets arrive between the steps of a job. Otherwise they wait for its end. */
+/**
+ * Until the result is disposed of, timers fire and packets arrive between the steps of a job.
+ * Otherwise they wait for its end.
+ */
 export function interleavedTurns(time: SimulatedTime): Disposable {
   const { endOfTurn } = time;
   time.endOfTurn = (action): void => void time.after(0, action);

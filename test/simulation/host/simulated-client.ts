@@ -1,5 +1,5 @@
-// Implements a NATS client on a simulated machine. It reconnects and resubscribes whenever it loses its server. Strings have one
-// character per byte.
+// Implements a NATS client on a simulated machine. It reconnects and resubscribes whenever it loses
+// its server. Strings have one character per byte.
 
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -32,7 +32,9 @@ export function isStatus({ headers, body }: Received): boolean {
 
 export class SimulatedClient {
   readonly name: string;
-  /** The delay between connection attempts. Long outages are cheaper to simulate with a longer one. */
+  /**
+   * The delay between connection attempts. Long outages are cheaper to simulate with a longer one.
+   */
   reconnectMillis = 40;
   /** The `lang` of its next CONNECT. */
   language: string | undefined;
@@ -95,12 +97,18 @@ export class SimulatedClient {
     this.#socket?.pause();
   }
 
-  /** Sends a PING. A server that lost power sends nothing, so a client only detects the loss by writing. */
+  /**
+   * Sends a PING. A server that lost power sends nothing, so a client only detects the loss by
+   * writing.
+   */
   ping(): void {
     this.#send("PING\r\n");
   }
 
-  /** Publishes with `headers` given as "Name: value\r\n" lines. The message is lost if the client is disconnected. */
+  /**
+   * Publishes with `headers` given as "Name: value\r\n" lines. The message is lost if the client is
+   * disconnected.
+   */
   publish(subject: string, body: string, reply = "", headers = ""): void {
     const to = reply === "" ? subject : `${subject} ${reply}`;
     if (headers === "") {
@@ -144,8 +152,8 @@ export class SimulatedClient {
   }
 
   /**
-   * Collects the messages of one pull request until `isLast` matches. They arrive under their original subjects, so the request
-   * needs its own subscription.
+   * Collects the messages of one pull request until `isLast` matches. They arrive under their
+   * original subjects, so the request needs its own subscription.
    */
   async pull(
     subject: string,

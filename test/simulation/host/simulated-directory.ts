@@ -1,5 +1,5 @@
-// Models a directory of the simulated disk: its current entries, its durable entries and the changes since the last sync. After a
-// power loss, only a prefix of those changes survives.
+// Models a directory of the simulated disk: its current entries, its durable entries and the
+// changes since the last sync. After a power loss, only a prefix of those changes survives.
 
 import { SimulatedFile } from "./simulated-file.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";

@@ -1,5 +1,5 @@
-// Simulates a disk that may lose any part of its unsynced data, and that can be full, fail or be slow. All random choices derive
-// from a seed.
+// Simulates a disk that may lose any part of its unsynced data, and that can be full, fail or be
+// slow. All random choices derive from a seed.
 
 import { DiskError } from "../../../src/base/server-error.ts";
 import { decodeText } from "../../../src/formats/decode-text.ts";
@@ -91,7 +91,10 @@ export class SimulatedDisk implements Disk {
     return this.#succeededBy(this.#root.afterPowerLoss(this.#random), timers);
   }
 
-  /** Returns the disk after the process is killed. The machine keeps running, so only direct writes in flight are lost. */
+  /**
+   * Returns the disk after the process is killed. The machine keeps running, so only direct writes
+   * in flight are lost.
+   */
   killProcess(timers: Timers): SimulatedDisk {
     this.#interrupt();
     return this.#succeededBy(this.#root, timers);
@@ -419,7 +422,10 @@ export class SimulatedDisk implements Disk {
     file.synced(file.mark);
   }
 
-  /** The bytes are read when the write ends, which exposes a buffer that is reused too early. It can fail as a write or as a sync. */
+  /**
+   * The bytes are read when the write ends, which exposes a buffer that is reused too early. It can
+   * fail as a write or as a sync.
+   */
   overwrite(
     file: SimulatedFile,
     path: string,
@@ -432,7 +438,8 @@ export class SimulatedDisk implements Disk {
     const write = { position, bytes };
     file.beginOverwrite(write);
     this.overwriting.push(file);
-    // Most writes take similar times, so that the writer overlaps them. Some are slow, and later ones overtake them.
+    // Most writes take similar times, so that the writer overlaps them. Some are slow, and later
+    // ones overtake them.
     const spread = Math.ceil(this.maxSyncMillis * (this.#random.isOne(8) ? 0.6 : 0.2));
     const millis = Math.floor(0.4 * this.maxSyncMillis) + this.#random.below(spread);
     this.#complete(millis, () => {

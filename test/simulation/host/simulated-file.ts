@@ -1,5 +1,6 @@
-// Models a file of the simulated disk: its current contents, its durable contents and the operations since the last sync. After a
-// power loss, each sector may be in any state that it had since that sync.
+// Models a file of the simulated disk: its current contents, its durable contents and the
+// operations since the last sync. After a power loss, each sector may be in any state that it had
+// since that sync.
 
 import { assert } from "../../../src/base/assert.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
@@ -91,7 +92,10 @@ export class SimulatedFile {
     }
   }
 
-  /** Tears each direct write in flight, independently of the others. Returns true if that leaves their sectors mixed with old data. */
+  /**
+   * Tears each direct write in flight, independently of the others. Returns true if that leaves
+   * their sectors mixed with old data.
+   */
   interrupt(random: SimulatedRandom): boolean {
     let [hasNew, hasOld] = [false, false];
     for (const write of this.#overwrites) {
@@ -119,8 +123,8 @@ export class SimulatedFile {
   }
 
   /**
-   * Records a failed sync. Only part of the data reached the disk, but the kernel marks all of it clean: it remains readable, and
-   * no later sync writes it.
+   * Records a failed sync. Only part of the data reached the disk, but the kernel marks all of it
+   * clean: it remains readable, and no later sync writes it.
    */
   syncFailed(mark: number, random: SimulatedRandom): void {
     const count = mark - this.#settled;
@@ -137,7 +141,9 @@ export class SimulatedFile {
     return SimulatedFile.durable(this.#someOf(this.#operations.length, random));
   }
 
-  /** Returns contents in which each sector reflects a random prefix of the first `count` operations. */
+  /**
+   * Returns contents in which each sector reflects a random prefix of the first `count` operations.
+   */
   #someOf(count: number, random: SimulatedRandom): Uint8Array {
     if (count === 0) {
       return this.#durable.slice(0, this.#durableSize);

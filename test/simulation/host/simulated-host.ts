@@ -1,5 +1,5 @@
-// Implements the host interfaces for one process on a simulated machine. When the process ends, its timers stop, its sockets are
-// closed or abandoned, and its disk stops responding.
+// Implements the host interfaces for one process on a simulated machine. When the process ends, its
+// timers stop, its sockets are closed or abandoned, and its disk stops responding.
 
 import { refused } from "../../../src/base/result.ts";
 import { Scheduler } from "../../../src/base/scheduler.ts";
@@ -34,7 +34,10 @@ const noHttpClient: HttpClient = {
   get: () => Promise.reject(new Error("nobody answers HTTP here")),
 };
 
-/** The clock and timers of one process. The timers end with the process, and the wall clock is that of the machine. */
+/**
+ * The clock and timers of one process. The timers end with the process, and the wall clock is that
+ * of the machine.
+ */
 export class ProcessTime implements Clock, Timers {
   readonly scheduler: Scheduler = new Scheduler(this, this);
   readonly #time: SimulatedTime;
@@ -102,7 +105,8 @@ const memory: Memory = {
   prepare: () => undefined,
   preferLargePages: () => undefined,
   collect: () => Bun.gc(true),
-  // A real collection would stop every server of the simulation, and changes nothing they can observe.
+  // A real collection would stop every server of the simulation, and changes nothing they can
+  // observe.
   collectInBackground: () => undefined,
   collectYoung: () => undefined,
   copy: (from, start, end, into, place) => into.set(from.subarray(start, end), place),
@@ -118,7 +122,10 @@ const websockets: Websockets = {
   },
 };
 
-/** Verifies passwords on the simulation's thread, so that the result arrives at a deterministic time. */
+/**
+ * Verifies passwords on the simulation's thread, so that the result arrives at a deterministic
+ * time.
+ */
 export function simulatedCrypto(): BunCrypto {
   return new BunCrypto((password, hash) =>
     Promise.resolve(Bun.password.verifySync(password, hash, "bcrypt")),

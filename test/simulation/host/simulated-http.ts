@@ -1,5 +1,5 @@
-// Implements plain HTTP over the simulated network. Each connection carries one request without a body, which is answered
-// immediately.
+// Implements plain HTTP over the simulated network. Each connection carries one request without a
+// body, which is answered immediately.
 
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type {

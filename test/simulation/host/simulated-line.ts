@@ -1,19 +1,29 @@
-// Simulates the bottleneck of a long or thin line in one direction: a fixed rate, and a queue that all its connections share.
+// Simulates the bottleneck of a long or thin line in one direction: a fixed rate, and a queue that
+// all its connections share.
 
 export interface LineConditions {
   readonly roundTripMillis: number;
   /** The rate of each direction. The default is unlimited. */
   readonly bitsPerSecond?: number;
-  /** How full a busy connection keeps the bottleneck's queue, which delays all other connections. The default is 20. */
+  /**
+   * How full a busy connection keeps the bottleneck's queue, which delays all other connections.
+   * The default is 20.
+   */
   readonly queueMillis?: number;
-  /** The bytes that a socket accepts before the peer has read them. The default is twice the line's capacity, from 256 KiB to 6 MiB. */
+  /**
+   * The bytes that a socket accepts before the peer has read them. The default is twice the line's
+   * capacity, from 256 KiB to 6 MiB.
+   */
   readonly windowBytes?: number;
 }
 
 export const minWindowBytes: number = 256 * 1024;
 /** The default limit of a receive buffer on Linux. */
 const maxWindowBytes = 6 * 1024 * 1024;
-/** Data arrives in packets that take this long, so that a fast line does not cost an event for every 1,400 bytes. */
+/**
+ * Data arrives in packets that take this long, so that a fast line does not cost an event for every
+ * 1,400 bytes.
+ */
 const packetMillis = 10;
 const minPacketBytes = 1400;
 
@@ -36,7 +46,10 @@ export class SimulatedLine {
       conditions.windowBytes ?? Math.min(maxWindowBytes, Math.max(minWindowBytes, 2 * capacity));
   }
 
-  /** Queues a packet, and returns the milliseconds until its last byte has left the queue, rounded down. */
+  /**
+   * Queues a packet, and returns the milliseconds until its last byte has left the queue, rounded
+   * down.
+   */
   enqueue(bytes: number, now: number): number {
     this.carriedBytes += bytes;
     this.#busyUntil = Math.max(this.#busyUntil, now) + bytes / this.#bytesPerMilli;

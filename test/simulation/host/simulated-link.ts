@@ -1,5 +1,6 @@
-// Simulates one direction of the network path between two machines. The link has latency, may lead over a line of limited
-// bandwidth, and can be cut. Data sent during a cut is delayed, as if TCP retransmitted it until it got through.
+// Simulates one direction of the network path between two machines. The link has latency, may lead
+// over a line of limited bandwidth, and can be cut. Data sent during a cut is delayed, as if TCP
+// retransmitted it until it got through.
 
 import { minWindowBytes, type SimulatedLine } from "./simulated-line.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
@@ -139,7 +140,10 @@ export class SimulatedFlow {
     return isBlocked;
   }
 
-  /** Drops the segments that a cut delays, as a reset empties the send queue. Later segments are sent as usual. */
+  /**
+   * Drops the segments that a cut delays, as a reset empties the send queue. Later segments are
+   * sent as usual.
+   */
   discardBlocked(): void {
     if (this.abandonIfBlocked()) {
       this.#segments.length = 0;

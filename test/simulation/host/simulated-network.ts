@@ -1,5 +1,6 @@
-// Simulates the network between machines: their addresses, and links that have latency and can be cut in one or both directions.
-// A machine can lose power. Each process gets its own implementation of the Network interface.
+// Simulates the network between machines: their addresses, and links that have latency and can be
+// cut in one or both directions. A machine can lose power. Each process gets its own implementation
+// of the Network interface.
 
 import {
   dialFailure,
@@ -62,7 +63,9 @@ export class SimulatedNetwork {
   onBytes: (bytes: Uint8Array, to: SocketAddress, from: SocketAddress) => void = () => undefined;
   /** Host names and their addresses. Dialling a name connects to its first address. */
   readonly names: Map<string, readonly string[]> = new Map();
-  /** Virtual addresses of load balancers. The function picks the machine for each new connection. */
+  /**
+   * Virtual addresses of load balancers. The function picks the machine for each new connection.
+   */
   readonly balancers: Map<string, () => string> = new Map();
   readonly time: SimulatedTime;
   readonly #random: SimulatedRandom;
@@ -85,7 +88,10 @@ export class SimulatedNetwork {
     return link;
   }
 
-  /** Puts one line between two sites, which all their connections share. Returns its directions: from `one`, and from `other`. */
+  /**
+   * Puts one line between two sites, which all their connections share. Returns its directions:
+   * from `one`, and from `other`.
+   */
   connectSites(
     one: readonly string[],
     other: readonly string[],
@@ -142,8 +148,9 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Cuts the links between two machines and resets their connections at `notified` only. `unaware` sees nothing but silence until
-   * the links are healed; its next segment is then answered with a reset.
+   * Cuts the links between two machines and resets their connections at `notified` only. `unaware`
+   * sees nothing but silence until the links are healed; its next segment is then answered with a
+   * reset.
    */
   resetOneSide(unaware: string, notified: string): void {
     this.cut(unaware, notified);
@@ -278,8 +285,8 @@ export class ProcessNetwork implements Network {
   }
 
   /**
-   * Connects to `target`, which responds unless it has no power. `tell` receives null if nothing listens on the port. Returns a
-   * function to call on a timeout.
+   * Connects to `target`, which responds unless it has no power. `tell` receives null if nothing
+   * listens on the port. Returns a function to call on a timeout.
    */
   #connect(
     target: Station,

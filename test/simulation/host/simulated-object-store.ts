@@ -1,5 +1,5 @@
-// Simulates one bucket that all machines share, with a log of requests and injected faults. A request takes effect after half of
-// the latency, even if its process has ended by then.
+// Simulates one bucket that all machines share, with a log of requests and injected faults. A
+// request takes effect after half of the latency, even if its process has ended by then.
 
 import type {
   BucketSettings,
@@ -14,8 +14,9 @@ import type { SimulatedRandom } from "./simulated-random.ts";
 export const objectFaults = ["unavailable", "lost reply", "late", "stall", "short body"] as const;
 
 /**
- * "unavailable" is a 503 and "denied" a 403. After a "lost reply" the request has taken effect. A "stall" ends in a timeout, and
- * so does a "late" request, which takes effect afterwards. A "short body" affects only reads.
+ * "unavailable" is a 503 and "denied" a 403. After a "lost reply" the request has taken effect. A
+ * "stall" ends in a timeout, and so does a "late" request, which takes effect afterwards. A "short
+ * body" affects only reads.
  */
 export type ObjectFault = (typeof objectFaults)[number] | "denied";
 
@@ -53,7 +54,10 @@ export class SimulatedObjectStore {
   isDown = false;
   /** If positive, one in this many requests has a random one of `objectFaults`. */
   faultOneIn = 0;
-  /** Called for each entry of a listing, with the listed prefix. If it returns true, the entry is left out. */
+  /**
+   * Called for each entry of a listing, with the listed prefix. If it returns true, the entry is
+   * left out.
+   */
   hidesEntry: (key: string, prefix: string) => boolean = () => false;
   /** Called as each request is sent. A fault that it returns is injected. */
   onRequest: (request: ObjectRequest) => ObjectFault | null = () => null;
@@ -81,7 +85,10 @@ export class SimulatedObjectStore {
     this.objects.set(key, bytes);
   }
 
-  /** Returns the port of one process. Replies arrive through its timers, so an ended process receives none. */
+  /**
+   * Returns the port of one process. Replies arrive through its timers, so an ended process
+   * receives none.
+   */
   portOf(from: string, timers: Timers): ObjectStores {
     return { open: (settings) => this.#open(from, timers, settings) };
   }

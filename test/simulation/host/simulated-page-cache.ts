@@ -1,4 +1,5 @@
-// Tracks which pages of simulated files have been read, and counts the reads that would have made the event loop wait.
+// Tracks which pages of simulated files have been read, and counts the reads that would have made
+// the event loop wait.
 
 const pageBytes = 4096;
 

@@ -1,4 +1,5 @@
-// Runs the timers and I/O callbacks of one machine, and delays them while the machine's processes are frozen.
+// Runs the timers and I/O callbacks of one machine, and delays them while the machine's processes
+// are frozen.
 
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import { DiskError } from "../../../src/base/server-error.ts";
@@ -6,7 +7,10 @@ import type { Timers } from "../../../src/ports/timers.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
 
-/** A process that got SIGSTOP finds that its monotonic clock has advanced. In a paused virtual machine, the clock stops too. */
+/**
+ * A process that got SIGSTOP finds that its monotonic clock has advanced. In a paused virtual
+ * machine, the clock stops too.
+ */
 export type FrozenClock = "running" | "stopped";
 
 /** A timer that is due at a time of the machine's own monotonic clock. */
@@ -61,7 +65,10 @@ export class SimulatedScheduler implements Timers {
   readonly scheduler: Scheduler = new Scheduler(this, this);
   readonly #time: SimulatedTime;
   readonly #random: SimulatedRandom;
-  /** The callbacks that became due during the freeze, by their source. Null unless the machine is frozen. */
+  /**
+   * The callbacks that became due during the freeze, by their source. Null unless the machine is
+   * frozen.
+   */
   #delayed: Map<object, (() => void)[]> | null = null;
   #stoppedAt: number | null = null;
   #lagMillis = 0;
@@ -93,7 +100,10 @@ export class SimulatedScheduler implements Timers {
     }
   }
 
-  /** Runs the delayed callbacks. Each socket, and the timers, keep their own order, but take their turns in a random order. */
+  /**
+   * Runs the delayed callbacks. Each socket, and the timers, keep their own order, but take their
+   * turns in a random order.
+   */
   thaw(): void {
     const sources = [...(this.#delayed ?? [])];
     const now = this.#time.monotonicMillis();
@@ -130,7 +140,10 @@ export class SimulatedScheduler implements Timers {
     }
   }
 
-  /** A process that is ended in the middle of a callback runs on until its disk fails it. That error is ignored. */
+  /**
+   * A process that is ended in the middle of a callback runs on until its disk fails it. That error
+   * is ignored.
+   */
   call(action: () => void): void {
     const generation = this.#generation;
     try {

@@ -1,5 +1,6 @@
-// Simulates one end of a TCP connection. Bytes are delayed by the link, and the window limits the bytes in flight or unread. A
-// reader that stops, or a cut in the reverse direction, therefore causes backpressure on the writer.
+// Simulates one end of a TCP connection. Bytes are delayed by the link, and the window limits the
+// bytes in flight or unread. A reader that stops, or a cut in the reverse direction, therefore
+// causes backpressure on the writer.
 
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
@@ -22,7 +23,10 @@ export interface SocketOwner {
   closed(socket: SimulatedSocket): void;
 }
 
-/** A window update is sent after this many bytes have been read, or after a quarter of a smaller window. */
+/**
+ * A window update is sent after this many bytes have been read, or after a quarter of a smaller
+ * window.
+ */
 const ackBytes = 64 * 1024;
 /** The retransmission interval for a peer that does not respond. */
 const retryMillis = 1000;
@@ -173,8 +177,8 @@ export class SimulatedSocket implements Socket {
   }
 
   /**
-   * Abandons the socket because its process has ended. A running machine closes the connection (`saysGoodbye`); one without power
-   * sends nothing.
+   * Abandons the socket because its process has ended. A running machine closes the connection
+   * (`saysGoodbye`); one without power sends nothing.
    */
   forget(saysGoodbye: boolean): void {
     this.#handlers = unanswered;
@@ -243,7 +247,10 @@ export class SimulatedSocket implements Socket {
     }
   }
 
-  /** Delivers received data to the handlers. A paused socket receives nothing, not even the end of the stream. */
+  /**
+   * Delivers received data to the handlers. A paused socket receives nothing, not even the end of
+   * the stream.
+   */
   #read(): void {
     if (this.#handlers === unanswered && !this.#isClosed) {
       return;

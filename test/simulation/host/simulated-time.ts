@@ -1,11 +1,14 @@
-// Provides the clock and timers of a simulation. Time only passes when the test advances it. Timers that are due at the same
-// moment fire in the order in which they were set.
+// Provides the clock and timers of a simulation. Time only passes when the test advances it. Timers
+// that are due at the same moment fire in the order in which they were set.
 
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 
-/** A pending timer. A class, because an object literal with a symbol key is several times slower to create. */
+/**
+ * A pending timer. A class, because an object literal with a symbol key is several times slower to
+ * create.
+ */
 class Armed implements Disposable {
   readonly due: number;
   readonly order: number;
@@ -136,7 +139,10 @@ export class SimulatedTime implements Clock, Timers {
     }
   }
 
-  /** Advances time and fires due timers in order, each in its own turn. Promise callbacks do not run meanwhile. */
+  /**
+   * Advances time and fires due timers in order, each in its own turn. Promise callbacks do not run
+   * meanwhile.
+   */
   advance(millis: number): void {
     const end = this.#now + millis;
     this.turn();

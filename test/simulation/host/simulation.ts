@@ -1,5 +1,6 @@
-// Simulates a whole cluster in one process: machines with disks, the network between them, and a clock that the test advances.
-// The same seed produces the same run byte for byte, which `digest` can verify.
+// Simulates a whole cluster in one process: machines with disks, the network between them, and a
+// clock that the test advances. The same seed produces the same run byte for byte, which `digest`
+// can verify.
 
 import { createHash } from "node:crypto";
 import { SimulatedDisk } from "./simulated-disk.ts";
@@ -41,7 +42,9 @@ export class Simulation {
     return machine;
   }
 
-  /** Returns a hash of all network traffic so far, its arrival times and the contents of the disks. */
+  /**
+   * Returns a hash of all network traffic so far, its arrival times and the contents of the disks.
+   */
   digest(): string {
     const hash = createHash("sha256").update(`${this.#traffic} `);
     for (const { address, disk } of this.#machines.values()) {
@@ -98,8 +101,9 @@ export class SimulatedMachine {
   }
 
   /**
-   * Stops all processes: no timer, socket or disk callback runs until `thaw`. The operating system still accepts connections and
-   * buffers data, so peers notice only the silence. The wall clock keeps running.
+   * Stops all processes: no timer, socket or disk callback runs until `thaw`. The operating system
+   * still accepts connections and buffers data, so peers notice only the silence. The wall clock
+   * keeps running.
    */
   freeze(clock: FrozenClock = "running"): void {
     this.#scheduler.freeze(clock);

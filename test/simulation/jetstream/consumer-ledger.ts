@@ -1,9 +1,12 @@
-// Records the deliveries to one consumer, and checks their order and that no message is redelivered after a confirmed
-// acknowledgement.
+// Records the deliveries to one consumer, and checks their order and that no message is redelivered
+// after a confirmed acknowledgement.
 
 import { fail } from "./stream-ledger.ts";
 
-/** With several clients, a redelivery to one may be in flight while another's acknowledgement is confirmed. */
+/**
+ * With several clients, a redelivery to one may be in flight while another's acknowledgement is
+ * confirmed.
+ */
 const onTheWayMillis = 50;
 
 export interface Delivery {
@@ -23,7 +26,9 @@ export class ConsumerLedger {
   /** For each connection, the last sequence that was delivered for the first time. */
   readonly #newest: Map<string, number> = new Map();
 
-  /** `isShared` means that several clients share the consumer, and each message goes to one of them. */
+  /**
+   * `isShared` means that several clients share the consumer, and each message goes to one of them.
+   */
   constructor(name: string, isShared = false) {
     this.name = name;
     this.#isShared = isShared;
@@ -33,7 +38,10 @@ export class ConsumerLedger {
     return this.#delivered.has(sequence);
   }
 
-  /** Checks that first deliveries on one connection are in order. Returns the previous first delivery, or 0 if there was none. */
+  /**
+   * Checks that first deliveries on one connection are in order. Returns the previous first
+   * delivery, or 0 if there was none.
+   */
   delivered({ sequence, deliveries, connection, millis }: Delivery): number {
     const confirmed = this.#confirmed.get(sequence) ?? Number.POSITIVE_INFINITY;
     if (millis > confirmed + (this.#isShared ? onTheWayMillis : -1)) {

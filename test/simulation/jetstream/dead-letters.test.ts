@@ -1,5 +1,5 @@
-// Tests dead letters while the server loses power at any moment. Each abandoned message must be stored in the dead-letter stream
-// exactly once, and none may be lost between the two streams.
+// Tests dead letters while the server loses power at any moment. Each abandoned message must be
+// stored in the dead-letter stream exactly once, and none may be lost between the two streams.
 
 import { expect, test } from "bun:test";
 import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
@@ -12,7 +12,8 @@ const clientAddress = "10.0.0.2";
 const orders = 12;
 const failures = 5;
 /**
- * Twice the slowest sync, so that some failures occur before the dead letter is stored, and some before the original is settled.
+ * Twice the slowest sync, so that some failures occur before the dead letter is stored, and some
+ * before the original is settled.
  */
 const latestMillis = 40;
 const metadata = { "midge.dead_letter.subject": "dead.orders" };

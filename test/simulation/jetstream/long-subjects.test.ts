@@ -1,4 +1,5 @@
-// A stored record has 16 bits for the length of its subject. A subject transform can exceed that with default limits.
+// A stored record has 16 bits for the length of its subject. A subject transform can exceed that
+// with default limits.
 
 import { expect, test } from "bun:test";
 import { startStandalone } from "../../fuzz/readers/server-workloads.ts";
@@ -28,7 +29,8 @@ for (const storage of ["file", "memory"]) {
     };
     await ask("CREATE.S", { name: "S", subjects: ["s.>"], storage, ...config });
     await ask("CREATE.C", { name: "C", storage, ...copy });
-    // The later ones arrive together with one that is stored, and could be stored with it without being checked.
+    // The later ones arrive together with one that is stored, and could be stored with it without
+    // being checked.
     client.publishAll([subject, "s.short", subject, subject], "x");
     await world.run(1000);
     const { state } = await ask(copy === null ? "INFO.S" : "INFO.C", {});

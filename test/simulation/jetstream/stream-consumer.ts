@@ -1,5 +1,5 @@
-// Simulates the clients of one consumer. They pull or receive pushed messages, acknowledge some of them, and check every delivery
-// against the ledgers.
+// Simulates the clients of one consumer. They pull or receive pushed messages, acknowledge some of
+// them, and check every delivery against the ledgers.
 
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
@@ -12,7 +12,9 @@ const maxHeartbeatsMissed = 3;
 
 interface Listener {
   readonly client: SimulatedClient;
-  /** The current connection, with the time and consumer sequence of the last message received on it. */
+  /**
+   * The current connection, with the time and consumer sequence of the last message received on it.
+   */
   connection: number;
   lastSeenAt: number;
   lastDelivered: number;
@@ -152,7 +154,10 @@ export class StreamConsumer {
     }
   }
 
-  /** For a first delivery, returns the previous sequence on the same connection. Otherwise returns 0. */
+  /**
+   * For a first delivery, returns the previous sequence on the same connection. Otherwise returns
+   * 0.
+   */
   #take(client: SimulatedClient, message: Received): number {
     const { subject, body, reply } = message;
     const [, , , , deliveries, sequence] = reply.split(".").map(Number);

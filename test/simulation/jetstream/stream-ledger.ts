@@ -1,5 +1,6 @@
-// Records what one stream has acknowledged and delivered, and checks later observations against that. Bodies are unique and begin
-// with the message id, so that a message can be recognized anywhere.
+// Records what one stream has acknowledged and delivered, and checks later observations against
+// that. Bodies are unique and begin with the message id, so that a message can be recognized
+// anywhere.
 
 import type { StreamRules } from "./stream-rules.ts";
 
@@ -153,7 +154,10 @@ export class StreamLedger {
     this.#purgedBelow = Math.max(this.#purgedBelow, below);
   }
 
-  /** A snapshot to check a later read against. Messages acknowledged after the snapshot need not appear in that read. */
+  /**
+   * A snapshot to check a later read against. Messages acknowledged after the snapshot need not
+   * appear in that read.
+   */
   get expected(): readonly Seen[] {
     return [...this.#known.values()].filter(
       ({ sequence }) => !(this.#maybeRemoved(sequence) || this.#mayBeDone.has(sequence)),
@@ -168,7 +172,9 @@ export class StreamLedger {
     return this.#purgedBelow;
   }
 
-  /** Checks the stream's contents against the messages that were acknowledged when the read began. */
+  /**
+   * Checks the stream's contents against the messages that were acknowledged when the read began.
+   */
   check(
     contents: readonly Seen[],
     before: Pick<StreamLedger, "expected" | "gone" | "goneBelow">,
@@ -221,7 +227,10 @@ export class StreamLedger {
     return this.#mayBeDone.has(seen.sequence) || this.#maySkip(seen);
   }
 
-  /** Like `mayBeMissing`, except that acknowledgements by other consumers do not allow a consumer to skip the message. */
+  /**
+   * Like `mayBeMissing`, except that acknowledgements by other consumers do not allow a consumer to
+   * skip the message.
+   */
   mayBeSkipped(sequence: number): boolean {
     return this.#maySkip(this.#known.get(sequence) ?? { sequence, subject: "", body: "" });
   }

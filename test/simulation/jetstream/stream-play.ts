@@ -1,4 +1,5 @@
-// Keeps the state shared by all participants in a simulated stream run: the clients' machine, the ledger and the event trace.
+// Keeps the state shared by all participants in a simulated stream run: the clients' machine, the
+// ledger and the event trace.
 
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedHost } from "../host/simulated-host.ts";
@@ -90,7 +91,10 @@ export class StreamPlay {
     }
   }
 
-  /** Records an acknowledgement. With interest or work-queue retention, the last one that is needed may remove the message. */
+  /**
+   * Records an acknowledgement. With interest or work-queue retention, the last one that is needed
+   * may remove the message.
+   */
   acking(name: string, sequence: number): void {
     const names = this.#ackedBy.get(sequence) ?? new Set();
     this.#ackedBy.set(sequence, names.add(name));

@@ -1,4 +1,5 @@
-// Simulates a client that publishes single messages and atomic batches to the stream, and retries each until it is acknowledged.
+// Simulates a client that publishes single messages and atomic batches to the stream, and retries
+// each until it is acknowledged.
 
 import { mixedBytes } from "../../support/renaming/words.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";

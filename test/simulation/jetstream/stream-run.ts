@@ -1,5 +1,6 @@
-// Simulates one seeded run in which clients publish, consume, acknowledge and delete while their server restarts, is killed,
-// loses power and has disk faults. All responses are checked against the ledger, and the first violation ends the run.
+// Simulates one seeded run in which clients publish, consume, acknowledge and delete while their
+// server restarts, is killed, loses power and has disk faults. All responses are checked against
+// the ledger, and the first violation ends the run.
 
 import {
   defaultOptions,
@@ -73,7 +74,10 @@ export class StreamRun {
     return this.#play.said;
   }
 
-  /** Returns null if the run passed. Otherwise describes the violation, its time and the preceding events. */
+  /**
+   * Returns null if the run passed. Otherwise describes the violation, its time and the preceding
+   * events.
+   */
   async broken(): Promise<string | null> {
     this.#go("server", () => this.#serve());
     this.#go("clients", () => this.#begin());
@@ -240,7 +244,10 @@ export class StreamRun {
     };
   }
 
-  /** Publishers wait until the consumers exist, because some streams only keep messages that a consumer is interested in. */
+  /**
+   * Publishers wait until the consumers exist, because some streams only keep messages that a
+   * consumer is interested in.
+   */
   async #make(client: SimulatedClient, stream: StreamConfig): Promise<void> {
     const play = this.#play;
     const { lives } = play.counts;

@@ -1,5 +1,5 @@
-// Tests JetStream leaf nodes that share the system account and domain with their hub. They extend the hub's JetStream, and only
-// the hub's servers vote in the meta group.
+// Tests JetStream leaf nodes that share the system account and domain with their hub. They extend
+// the hub's JetStream, and only the hub's servers vote in the meta group.
 
 import { describe, expect, test } from "bun:test";
 import { emptyAccount, type Options } from "../../../src/config/options/options.ts";

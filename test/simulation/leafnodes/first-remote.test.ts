@@ -1,4 +1,5 @@
-// Tests a server that starts without links, and so creates them only when a reload adds its first leaf node remote.
+// Tests a server that starts without links, and so creates them only when a reload adds its first
+// leaf node remote.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip, monitorPort } from "../cluster/configured-servers.ts";

@@ -1,4 +1,5 @@
-// Tests leaf node streams that copy a stream of the hub while the hub flaps or has a long outage. They must end up complete.
+// Tests leaf node streams that copy a stream of the hub while the hub flaps or has a long outage.
+// They must end up complete.
 
 import { expect, test } from "bun:test";
 import {

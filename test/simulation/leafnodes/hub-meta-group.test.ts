@@ -1,4 +1,5 @@
-// A leaf node that is connected before its hub has a meta group extends that group as soon as it exists.
+// A leaf node that is connected before its hub has a meta group extends that group as soon as it
+// exists.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";

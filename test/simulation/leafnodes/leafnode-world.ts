@@ -1,5 +1,5 @@
-// Runs a hub cluster and its leaf nodes on simulated machines, with one client for each server. Some leaf nodes connect to other
-// leaf nodes.
+// Runs a hub cluster and its leaf nodes on simulated machines, with one client for each server.
+// Some leaf nodes connect to other leaf nodes.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
@@ -64,8 +64,8 @@ export class LeafnodeWorld implements World {
   }
 
   /**
-   * Whether every link is connected and no silently dead link is still counted. A leaf node may have failed over to the other
-   * hub.
+   * Whether every link is connected and no silently dead link is still counted. A leaf node may
+   * have failed over to the other hub.
    */
   get isWhole(): boolean {
     const links = this.#servers.map((server) =>

@@ -1,5 +1,5 @@
-// Tests a leaf node cluster in which one server loses its hub. With `jetstream_cluster_migrate`, the other servers take over the
-// leadership of its streams.
+// Tests a leaf node cluster in which one server loses its hub. With `jetstream_cluster_migrate`,
+// the other servers take over the leadership of its streams.
 
 import { expect, test } from "bun:test";
 import { defaultLeafnodeOptions } from "../../../src/config/options/leafnode-options.ts";

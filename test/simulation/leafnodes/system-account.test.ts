@@ -1,4 +1,5 @@
-// Tests two JetStream clusters, one of which is a leaf node of the other and shares its system account.
+// Tests two JetStream clusters, one of which is a leaf node of the other and shares its system
+// account.
 
 import { expect, test } from "bun:test";
 import {

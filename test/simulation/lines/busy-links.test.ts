@@ -1,4 +1,5 @@
-// Tests that links stay open while data moves on a thin or long line, and that Raft frames do not wait behind that data.
+// Tests that links stay open while data moves on a thin or long line, and that Raft frames do not
+// wait behind that data.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
@@ -13,7 +14,10 @@ const kinds: Readonly<Record<string, (index: number) => string>> = {
     `gateway { name: g${index}, port: 7222, gateways: [{ name: g0, url: "nats://${ip(0)}:7222" }] }`,
 };
 
-/** Publishes at server `from`, and returns the servers and how many messages arrived at the other one within 90 seconds. */
+/**
+ * Publishes at server `from`, and returns the servers and how many messages arrived at the other
+ * one within 90 seconds.
+ */
 async function transfer(
   config: (index: number) => string,
   line: LineConditions,

@@ -44,7 +44,10 @@ export class HubAndEdge {
   /** The direction from the hub to the edge. */
   readonly down: SimulatedLine;
 
-  /** With `isRelayed`, the edge is a leaf node of a third server at its end of the line, so its own link is never busy. */
+  /**
+   * With `isRelayed`, the edge is a leaf node of a third server at its end of the line, so its own
+   * link is never busy.
+   */
   constructor(
     line: LineConditions,
     { remote = "", isRelayed = false }: { remote?: string; isRelayed?: boolean } = {},

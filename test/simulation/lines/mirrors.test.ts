@@ -1,4 +1,5 @@
-// Tests mirrors and sources across thin lines: they use the line well, leave room for requests, survive breaks and report their lag.
+// Tests mirrors and sources across thin lines: they use the line well, leave room for requests,
+// survive breaks and report their lag.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";

@@ -1,5 +1,5 @@
-// Tests servers that start for the first time in any order, while messages are lost and processes crash. They must form one
-// cluster, never two.
+// Tests servers that start for the first time in any order, while messages are lost and processes
+// crash. They must form one cluster, never two.
 
 import { expect, test } from "bun:test";
 import {

@@ -1,5 +1,5 @@
-// Implements a simulated cluster server that runs the real meta group and replication code. A small key-value store takes the
-// place of a stream.
+// Implements a simulated cluster server that runs the real meta group and replication code. A small
+// key-value store takes the place of a stream.
 
 import { ClusterService } from "../../../src/jetstream/meta-group/cluster-service.ts";
 import { isMetaGroup } from "../../../src/jetstream/meta-group/meta-group.ts";

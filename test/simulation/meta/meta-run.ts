@@ -1,5 +1,5 @@
-// Simulates a cluster whose meta group creates, moves and deletes streams while servers fail. In the end, each server must have
-// exactly the replicas assigned to it.
+// Simulates a cluster whose meta group creates, moves and deletes streams while servers fail. In
+// the end, each server must have exactly the replicas assigned to it.
 
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { encodeMetaEntry, type MetaEntry } from "../../../src/jetstream/meta-group/meta-entry.ts";

@@ -1,5 +1,5 @@
-// Runs seeded simulations in which the meta group creates, moves and deletes streams while servers fail. Each server must end
-// with exactly its assigned replicas.
+// Runs seeded simulations in which the meta group creates, moves and deletes streams while servers
+// fail. Each server must end with exactly its assigned replicas.
 
 import { test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

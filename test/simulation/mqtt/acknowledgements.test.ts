@@ -1,4 +1,5 @@
-// Tests that PUBACK and PUBREC wait for every stream and session that takes a message, and that refusals reach the publisher.
+// Tests that PUBACK and PUBREC wait for every stream and session that takes a message, and that
+// refusals reach the publisher.
 
 import { describe, expect, test } from "bun:test";
 import { maxSessionQueueBytes } from "../../../src/mqtt/message/delivery-queue.ts";

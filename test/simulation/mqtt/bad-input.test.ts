@@ -1,4 +1,5 @@
-// Tests that bad input from an MQTT client gets the right reason code or a close, and leaves other clients undisturbed.
+// Tests that bad input from an MQTT client gets the right reason code or a close, and leaves other
+// clients undisturbed.
 
 import { expect, test } from "bun:test";
 import { isContainedError } from "../../../src/base/input-guard.ts";
@@ -23,7 +24,10 @@ const invalidTopic = 0x90;
 const invalidAlias = 0x94;
 const tooLarge = 0x95;
 
-/** Returns a function that checks that a client that connected before the bad input still exchanges messages. */
+/**
+ * Returns a function that checks that a client that connected before the bad input still exchanges
+ * messages.
+ */
 async function bystander(world: MqttWorld): Promise<() => Promise<void>> {
   const client = await world.connect("bystander");
   const own = publishPacket("bystander", "still here");
@@ -129,7 +133,8 @@ test.each(levels)(
         wire.send(chunk);
         await world.run(5);
       }
-      // Acknowledgements wait for storage, so their order among the other packets depends on timing.
+      // Acknowledgements wait for storage, so their order among the other packets depends on
+      // timing.
       return (await world.say(wire)).sort();
     };
     const whole = await repliesTo([input]);

@@ -1,4 +1,5 @@
-// Tests what devices and bridges expect from other brokers, and how MQTT works with forming clusters, leaf nodes and imports.
+// Tests what devices and bridges expect from other brokers, and how MQTT works with forming
+// clusters, leaf nodes and imports.
 
 import { describe, expect, test } from "bun:test";
 import {

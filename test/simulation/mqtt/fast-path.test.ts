@@ -1,4 +1,5 @@
-// Tests that messages with QoS 0 follow the same rules and have the same bytes on the fabric's fast path as on the general path.
+// Tests that messages with QoS 0 follow the same rules and have the same bytes on the fabric's fast
+// path as on the general path.
 
 import { expect, test } from "bun:test";
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";

@@ -1,6 +1,7 @@
-// Runs devices with persistent sessions against a cluster whose servers crash, lose power, stall and are partitioned. Every message
-// that was acknowledged must reach every subscriber and the stream, with QoS 2 exactly once, and no will may outlast a reconnect.
-// The servers have different queue limits, and must agree on the sessions.
+// Runs devices with persistent sessions against a cluster whose servers crash, lose power, stall
+// and are partitioned. Every message that was acknowledged must reach every subscriber and the
+// stream, with QoS 2 exactly once, and no will may outlast a reconnect. The servers have different
+// queue limits, and must agree on the sessions.
 
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
@@ -287,7 +288,10 @@ function disagreements({ servers, fronts }: MqttWorld): string[] {
   return new Set(states).size === 1 ? [] : states.map((state, at) => `server ${at} has ${state}`);
 }
 
-/** The stream must have each message of the first two devices, with QoS 2 once, and no connected device may be retained as gone. */
+/**
+ * The stream must have each message of the first two devices, with QoS 2 once, and no connected
+ * device may be retained as gone.
+ */
 async function storedProblems(
   world: MqttWorld,
   devices: readonly RunDevice[],

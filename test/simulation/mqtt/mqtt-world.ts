@@ -1,4 +1,5 @@
-// Runs complete servers with MQTT listeners on simulated machines, and connects devices to them that exchange exact bytes.
+// Runs complete servers with MQTT listeners on simulated machines, and connects devices to them
+// that exchange exact bytes.
 
 import type { Socket } from "../../../src/ports/network.ts";
 import { extentOf, field, packet, twoBytes, varint } from "../../support/raw-mqtt.ts";

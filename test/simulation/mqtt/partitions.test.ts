@@ -1,4 +1,5 @@
-// Tests what devices see while their server is cut off from the session log, and after the partition has healed.
+// Tests what devices see while their server is cut off from the session log, and after the
+// partition has healed.
 
 import { describe, expect, test } from "bun:test";
 import { publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";

@@ -1,4 +1,5 @@
-// Tests that wills are published once, and never after the messages of the client's next connection.
+// Tests that wills are published once, and never after the messages of the client's next
+// connection.
 
 import { describe, expect, test } from "bun:test";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";

@@ -1,4 +1,5 @@
-// Tests how shared groups divide their messages among members, and how the limits of session queues are applied and reported.
+// Tests how shared groups divide their messages among members, and how the limits of session queues
+// are applied and reported.
 
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
@@ -100,7 +101,9 @@ async function abandon(world: MqttWorld, id: string): Promise<void> {
   await world.say(await world.connect(id, kept), subscribe(id, 1), disconnect);
 }
 
-/** Returns the length of the session's queue and its dropped messages, as each server knows them. */
+/**
+ * Returns the length of the session's queue and its dropped messages, as each server knows them.
+ */
 function queuesOf({ servers, fronts }: MqttWorld, id: string): unknown[] {
   return fronts.map((at) => {
     const session = servers

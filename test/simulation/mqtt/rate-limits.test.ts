@@ -1,4 +1,5 @@
-// Tests rate limits on a whole server: MQTT publishers, JetStream publishes, and what monitoring shows.
+// Tests rate limits on a whole server: MQTT publishers, JetStream publishes, and what monitoring
+// shows.
 
 import { expect, test } from "bun:test";
 import { maxReadAheadBytes } from "../../../src/broker/rate/input-backlog.ts";

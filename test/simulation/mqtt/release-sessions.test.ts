@@ -1,4 +1,5 @@
-// Tests that the MQTT sessions in the store of an earlier release resume. test/support/write-release-store.ts generated it.
+// Tests that the MQTT sessions in the store of an earlier release resume.
+// test/support/write-release-store.ts generated it.
 
 import { expect, test } from "bun:test";
 import { publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";

@@ -1,5 +1,5 @@
-// Defines the workloads that the MQTT run adds to its devices: shared groups, a queue that reaches its limit, retained values, and
-// clients whose wills must be published.
+// Defines the workloads that the MQTT run adds to its devices: shared groups, a queue that reaches
+// its limit, retained values, and clients whose wills must be published.
 
 import { extentOf, publishPacket, subscribePacket } from "../../support/raw-mqtt.ts";
 import { ack, type Hello, hello, type MqttWorld, Wire } from "./mqtt-world.ts";
@@ -9,7 +9,10 @@ export const silenceMillis = 4000;
 const bulkBytes = 40_000;
 const finalJobs = 12;
 
-/** Reconnects to any server when its connection fails, and acknowledges the numbered QoS 1 messages of its one filter. */
+/**
+ * Reconnects to any server when its connection fails, and acknowledges the numbered QoS 1 messages
+ * of its one filter.
+ */
 class Member {
   readonly received: number[] = [];
   /** The reason codes of its PUBACKs, by packet identifier. */
@@ -81,7 +84,10 @@ export class Workloads {
   readonly #world: MqttWorld;
   /** Its packet identifiers are the numbers of its messages, whose topics take turns. */
   readonly #producer: Member;
-  /** The members of a group of persistent sessions. The second acknowledges nothing, and keeps replacing its session. */
+  /**
+   * The members of a group of persistent sessions. The second acknowledges nothing, and keeps
+   * replacing its session.
+   */
   readonly #workers: readonly [Member, Member];
   readonly #mixed: readonly Member[];
   /** Is disconnected during the faults, so that its queue fills. */
@@ -198,7 +204,10 @@ export class Workloads {
     return [...problems, ...(await this.#sharingProblems())];
   }
 
-  /** Clean members lose messages with their server, so the mixed group is checked for equal shares after the faults. */
+  /**
+   * Clean members lose messages with their server, so the mixed group is checked for equal shares
+   * after the faults.
+   */
   async #sharingProblems(): Promise<string[]> {
     const before = this.#mixed.map(({ received }) => received.length);
     for (let count = 0; count < finalJobs; count++) {

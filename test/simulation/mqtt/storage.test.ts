@@ -1,4 +1,5 @@
-// Tests what happens to sessions and retained messages when servers stop, and when their streams are compacted, full or deleted.
+// Tests what happens to sessions and retained messages when servers stop, and when their streams
+// are compacted, full or deleted.
 
 import { expect, test } from "bun:test";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
@@ -147,7 +148,9 @@ test("a message that JetStream rejects is not acknowledged as stored", async () 
 const limited = (bytes: number): string =>
   `accounts { A { jetstream { max_file: ${bytes} }, users: [{ user: a, password: a }] } }`;
 
-/** Publishes until even the smallest message is rejected, and returns the number of accepted ones. */
+/**
+ * Publishes until even the smallest message is rejected, and returns the number of accepted ones.
+ */
 async function fill(world: MqttWorld, from: Device): Promise<number> {
   let accepted = 0;
   for (const size of [8000, 2000, 500, 100, 1]) {
@@ -243,7 +246,8 @@ test("a server that was just cut off does not acknowledge a message for a subscr
     await world.connect("to", kept, leader),
     await world.connect("from", {}, cut),
   ];
-  // The replica has just confirmed that it is up to date, and would serve ordinary direct gets without asking again.
+  // The replica has just confirmed that it is up to date, and would serve ordinary direct gets
+  // without asking again.
   for (let count = 0; count < 3; count++) {
     from.send(message(1));
     await world.servers.millisUntil(() => from.hasPackets);

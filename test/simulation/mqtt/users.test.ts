@@ -1,4 +1,5 @@
-// Tests that one user of an account cannot use MQTT to discard the session of another, or to write to that user's subjects.
+// Tests that one user of an account cannot use MQTT to discard the session of another, or to write
+// to that user's subjects.
 
 import { describe, expect, test } from "bun:test";
 import {

@@ -1,4 +1,5 @@
-// Tests MQTT 3.1.1 and the exchange with NATS clients, byte for byte, on one server, in a cluster and on leaf nodes.
+// Tests MQTT 3.1.1 and the exchange with NATS clients, byte for byte, on one server, in a cluster
+// and on leaf nodes.
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import {
@@ -96,7 +97,8 @@ describe.each([...shapes])("on %s", (shape) => {
     const first = await world.connect("returning", kept, at);
     const second = new Wire(world.outside, at);
     await world.run();
-    // The SUBSCRIBE waits for storage, so the packets after it are still unread when the next CONNECT arrives.
+    // The SUBSCRIBE waits for storage, so the packets after it are still unread when the next
+    // CONNECT arrives.
     first.send(subscribe("unused", 1) + publish("last/words", "m"));
     await world.run(1);
     expect(await world.say(second, hello("returning"))).toEqual([fresh]);

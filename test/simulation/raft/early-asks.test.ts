@@ -1,4 +1,5 @@
-// Tests two members that detect the loss of their leader at different times. The first to request votes need not ask again.
+// Tests two members that detect the loss of their leader at different times. The first to request
+// votes need not ask again.
 
 import { expect, test } from "bun:test";
 import { RaftLog } from "../../../src/raft/log.ts";

@@ -1,5 +1,5 @@
-// Checks the Raft invariants after every step: one leader and one vote per term, a single log history, no commit before a
-// majority has the entry on disk, and no two disjoint quorums.
+// Checks the Raft invariants after every step: one leader and one vote per term, a single log
+// history, no commit before a majority has the entry on disk, and no two disjoint quorums.
 
 import { assert } from "../../../src/base/assert.ts";
 import { type Entry, entryKind } from "../../../src/raft/entry.ts";
@@ -23,7 +23,10 @@ function keyOf({ index, term }: { readonly index: number; readonly term: number 
   return `${index}@${term}`;
 }
 
-/** Checks what is too expensive for the node's own assertions: every entry of the log, and the totals over them. */
+/**
+ * Checks what is too expensive for the node's own assertions: every entry of the log, and the
+ * totals over them.
+ */
 function checkLog(log: RaftLog): void {
   let { index, term } = log.snapshotPoint;
   let [bytes, damaged] = [0, 0];
@@ -57,7 +60,8 @@ export class RaftChecker {
         const isLong = entry.bytes.length > hashedBytes;
         const bytes = `${entry.kind} ${isLong ? Bun.hash(entry.bytes) : entry.bytes.toHex()}`;
         this.#same(this.#entries, keyOf(entry), bytes, "one entry an index and term");
-        // A member with a damaged entry may not know the previous membership. The check still runs on the other members.
+        // A member with a damaged entry may not know the previous membership. The check still runs
+        // on the other members.
         if (entry.kind === entryKind.members && node.log.damaged === 0) {
           this.#meet(node.log.membersAt(entry.index - 1), node.log.membersAt(entry.index));
         }
@@ -77,7 +81,9 @@ export class RaftChecker {
     }
   }
 
-  /** `members` is the membership that was in effect when the leader counted the acknowledgements. */
+  /**
+   * `members` is the membership that was in effect when the leader counted the acknowledgements.
+   */
   leads(node: RaftNode, committed: number, members: Members): void {
     this.#same(this.#leaders, node.term, node.id, "one leader a term");
     const isNew = node.committed > this.lastCommitted;

@@ -1,5 +1,5 @@
-// Runs a Raft group in one process. Messages, disks and time advance only when the test says so. Every message is encoded and
-// decoded, and the checker examines every step.
+// Runs a Raft group in one process. Messages, disks and time advance only when the test says so.
+// Every message is encoded and decoded, and the checker examines every step.
 
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";

@@ -1,12 +1,15 @@
-// Puts a line between the members of a simulated Raft group. It delays each message until it has crossed, and gives the members the
-// measurements that a server would make.
+// Puts a line between the members of a simulated Raft group. It delays each message until it has
+// crossed, and gives the members the measurements that a server would make.
 
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { Paths } from "../../../src/raft/paths.ts";
 import type { DrawnLine } from "../host/drawn-line.ts";
 import { SimulatedLine } from "../host/simulated-line.ts";
 
-/** Ticks are shorter than a server's, so that a round trip can outlast the timeouts of a local network. */
+/**
+ * Ticks are shorter than a server's, so that a round trip can outlast the timeouts of a local
+ * network.
+ */
 export const tickMillis = 25;
 /** The entries of these runs are tiny, so each byte counts as this many. */
 const byteWeight = 50;

@@ -1,5 +1,5 @@
-// Gives one member of a Raft group a slow disk, a hung disk, or a partition from one other member. Plays the part of the servers,
-// which rate the members and make an unfit leader hand over.
+// Gives one member of a Raft group a slow disk, a hung disk, or a partition from one other member.
+// Plays the part of the servers, which rate the members and make an unfit leader hand over.
 
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";

@@ -1,5 +1,6 @@
-// Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress. It
-// must then serve during a partial failure, and stay safe when random faults are added to that.
+// Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the
+// group must make progress. It must then serve during a partial failure, and stay safe when random
+// faults are added to that.
 
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
@@ -75,7 +76,10 @@ export class RaftRun {
     return this.#converge();
   }
 
-  /** Every voter with a good disk must apply new entries promptly, including both ends of a partition. */
+  /**
+   * Every voter with a good disk must apply new entries promptly, including both ends of a
+   * partition.
+   */
   #failLastingly(leader: RaftNode): void {
     const partial = new RaftPartialFailure(this.#random, leader);
     this.#partial = partial;

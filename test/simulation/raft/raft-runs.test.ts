@@ -1,6 +1,6 @@
-// Tests Raft groups of three to seven members with thousands of seeds. Messages are lost, delayed, duplicated and reordered,
-// disks lose or corrupt data, and membership changes. All invariants must be true, and the group must make progress after the faults
-// end.
+// Tests Raft groups of three to seven members with thousands of seeds. Messages are lost, delayed,
+// duplicated and reordered, disks lose or corrupt data, and membership changes. All invariants must
+// be true, and the group must make progress after the faults end.
 
 import { test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

@@ -1,5 +1,6 @@
-// Simulates one member of a Raft group with its disk and state machine. Unsynced data is lost in a crash, entries can be damaged,
-// and the tail of the log can be lost. The state is a digest of all applied entries.
+// Simulates one member of a Raft group with its disk and state machine. Unsynced data is lost in a
+// crash, entries can be damaged, and the tail of the log can be lost. The state is a digest of all
+// applied entries.
 
 import type { IntegerSource } from "../../../src/base/ids.ts";
 import { type Entry, entryKind, noBytes, type SnapshotPoint } from "../../../src/raft/entry.ts";
@@ -133,7 +134,10 @@ export class RaftStation {
     }
   }
 
-  /** Returns a snapshot for another member. The state may be ahead of the applied index; if it is behind, returns null. */
+  /**
+   * Returns a snapshot for another member. The state may be ahead of the applied index; if it is
+   * behind, returns null.
+   */
   snapshot(): { readonly snapshotPoint: SnapshotPoint; readonly state: PlayedState } | null {
     const { node, state } = this;
     const index = node?.applied ?? 0;

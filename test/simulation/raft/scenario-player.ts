@@ -1,5 +1,6 @@
-// Plays a Raft scenario. Lines that begin with ">" are commands, and the result of each is written below it. After each command,
-// messages are delivered and disks sync until the group is idle, except for what the scenario delays.
+// Plays a Raft scenario. Lines that begin with ">" are commands, and the result of each is written
+// below it. After each command, messages are delivered and disks sync until the group is idle,
+// except for what the scenario delays.
 //
 //   members 1 2 3                  bootstrap a group
 //   join 4                         add an empty server

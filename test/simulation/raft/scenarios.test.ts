@@ -1,5 +1,6 @@
-// Tests Raft against failures known from other systems. Each file in scenarios/ is one case with its expected transcript.
-// MIDGE_TRANSCRIPTS=write regenerates the transcripts; review the difference line by line.
+// Tests Raft against failures known from other systems. Each file in scenarios/ is one case with
+// its expected transcript. MIDGE_TRANSCRIPTS=write regenerates the transcripts; review the
+// difference line by line.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
-// Provides a journal with several groups whose logs are randomly appended to, truncated and compacted. It records each group's
-// state after every change.
+// Provides a journal with several groups whose logs are randomly appended to, truncated and
+// compacted. It records each group's state after every change.
 
 import { expect } from "bun:test";
 import { concatBytes } from "../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
-// Tests the shared Raft journal under repeated power losses and file damage. Durable data must be recovered, and unreadable data
-// must never be mistaken for valid data.
+// Tests the shared Raft journal under repeated power losses and file damage. Durable data must be
+// recovered, and unreadable data must never be mistaken for valid data.
 
 import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
@@ -39,7 +39,8 @@ function checkDamaged(stage: JournalStage): number {
     const { log, state } = saved;
     const entries = log.from(log.snapshotPoint.index + 1, Number.POSITIVE_INFINITY);
     const readable = entries.filter(({ kind }) => kind !== entryKind.damaged);
-    // A replacement entry may be lost so that the old entry reappears. Recovery then replaces it again.
+    // A replacement entry may be lost so that the old entry reappears. Recovery then replaces it
+    // again.
     const written = new Set(versions.flatMap((version) => version.entries));
     expect(readable.map(pictureOfEntry).filter((picture) => !written.has(picture))).toEqual([]);
     const isWhole = readable.length === entries.length && state.lostTerm === 0;
@@ -159,7 +160,8 @@ test("damage across several sectors is detected, and no vote is cast twice", () 
     live(stage);
     stage.time.advance(1000);
     const files = segmentsOf(stage);
-    // The last batch is left intact, because losing all of it is indistinguishable from never having written it.
+    // The last batch is left intact, because losing all of it is indistinguishable from never
+    // having written it.
     const [path, bytes] = stage.random.pick(files);
     const place = firstBatchAt + stage.random.below((bytes.length - firstBatchAt) / 2);
     const length = Math.min(stage.random.below(3000), (bytes.length - place) / 2);
@@ -255,7 +257,8 @@ test.each(Object.entries(losses))(
       const { owner } = stage.journal;
       const files = segmentsOf(stage);
       lose(stage, ...stage.random.pick(files));
-      // The loss is still known if the process ends again before, or just after, it has written anything.
+      // The loss is still known if the process ends again before, or just after, it has written
+      // anything.
       for (let restarts = 0; restarts < 3; restarts++) {
         stage.restart(restarts === 0);
         expect(stage.journal.owner).toBe(owner);

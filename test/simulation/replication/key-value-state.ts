@@ -1,4 +1,5 @@
-// Implements a minimal replicated state machine: a key-value map, saved in one file that is replaced periodically.
+// Implements a minimal replicated state machine: a key-value map, saved in one file that is
+// replaced periodically.
 
 import { concatBytes, utf8Text } from "../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";

@@ -1,5 +1,6 @@
-// Models a replicated store for the test: where its replicas should be, and everything that was ever committed. It also takes the
-// role of the meta leader in creating, moving and removing replicas.
+// Models a replicated store for the test: where its replicas should be, and everything that was
+// ever committed. It also takes the role of the meta leader in creating, moving and removing
+// replicas.
 
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { allOf, type MemberId } from "../../../src/raft/members.ts";
@@ -70,7 +71,10 @@ export class PlayedGroup {
     });
   }
 
-  /** Recreates a replica that never became durable. Returns false if the server's identity has changed or is uncertain. */
+  /**
+   * Recreates a replica that never became durable. Returns false if the server's identity has
+   * changed or is uncertain.
+   */
   beginAgain(server: ReplicatedServer): boolean {
     const [id] = [...this.replicas].find(([, other]) => other === server) ?? [];
     const replicator = server.running?.replicator;
@@ -128,7 +132,10 @@ export class PlayedGroup {
     }
   }
 
-  /** Returns null if all replicas are identical and store every committed entry. Otherwise describes what is missing. */
+  /**
+   * Returns null if all replicas are identical and store every committed entry. Otherwise describes
+   * what is missing.
+   */
   difference(): string | null {
     const { leader } = this;
     if (leader === undefined) {

@@ -1,5 +1,5 @@
-// Simulates one seeded run of a cluster. Machines, disks and the network fail for a while and then recover, after which every
-// replica must store every committed entry within a bounded time.
+// Simulates one seeded run of a cluster. Machines, disks and the network fail for a while and then
+// recover, after which every replica must store every committed entry within a bounded time.
 
 import { ServerError } from "../../../src/base/server-error.ts";
 import { layLine, lineOfSeed } from "../host/drawn-line.ts";

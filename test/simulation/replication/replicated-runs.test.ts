@@ -1,6 +1,6 @@
-// Runs seeded simulations of three to five servers with replicated stores. Processes, power, the network, disks and clocks fail,
-// and replicas are lost and moved. No acknowledged write may be lost, histories must not diverge, and a healed cluster must
-// recover fully.
+// Runs seeded simulations of three to five servers with replicated stores. Processes, power, the
+// network, disks and clocks fail, and replicas are lost and moved. No acknowledged write may be
+// lost, histories must not diverge, and a healed cluster must recover fully.
 
 import { test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

@@ -1,5 +1,5 @@
-// Simulates one server of a cluster: a machine whose process runs the replicas of several groups. It can be killed, paused, wiped
-// or damaged, or lose power.
+// Simulates one server of a cluster: a machine whose process runs the replicas of several groups.
+// It can be killed, paused, wiped or damaged, or lose power.
 
 import { Scheduler } from "../../../src/base/scheduler.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
@@ -161,7 +161,10 @@ export class ReplicatedServer {
     }
   }
 
-  /** Creates a new replica on this server. The initial members of a group are given each other's ids. */
+  /**
+   * Creates a new replica on this server. The initial members of a group are given each other's
+   * ids.
+   */
   place(group: string, id: MemberId, initialMembers: readonly MemberId[]): void {
     const { disk } = this.machine;
     const path = `${stateDirectory}/${group}`;

@@ -1,5 +1,5 @@
-// Tests the committer and replica of src/jetstream/replica on three servers. A publish on the leader is acknowledged once a
-// quorum has the message, and all replicas end up identical.
+// Tests the committer and replica of src/jetstream/replica on three servers. A publish on the
+// leader is acknowledged once a quorum has the message, and all replicas end up identical.
 
 import { expect, test } from "bun:test";
 import { LogCommitter } from "../../../src/jetstream/replica/log/log-committer.ts";

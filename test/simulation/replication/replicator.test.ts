@@ -1,4 +1,5 @@
-// Tests replicas of a key-value store on simulated machines, step by step: normal operation and recovery from failures.
+// Tests replicas of a key-value store on simulated machines, step by step: normal operation and
+// recovery from failures.
 
 import { expect, test } from "bun:test";
 import { shares } from "../../../src/base/scheduler.ts";
@@ -80,7 +81,8 @@ test("many groups share one sync and one frame per turn", () => {
   for (const group of groups) {
     expect(trio.values("one", group)).toEqual(["1", "1", "1"]);
   }
-  // The leaders are on three servers: each writes for its own groups, and for those of the two others.
+  // The leaders are on three servers: each writes for its own groups, and for those of the two
+  // others.
   expect(syncs() - before).toBeLessThan(20);
 });
 
@@ -123,7 +125,9 @@ test("idle groups write nothing and send nothing", () => {
   expect(bytes).toBeLessThan(10 * 5 * 6 * 20);
 });
 
-/** Writes an entry of about 1 KiB each second, and returns the lengths of the running servers' logs. */
+/**
+ * Writes an entry of about 1 KiB each second, and returns the lengths of the running servers' logs.
+ */
 function writeSlowly(trio: Trio, seconds: number): readonly number[] {
   for (let second = 0; second < seconds; second++) {
     trio.put("one", `${second}`.padEnd(1000));
@@ -242,7 +246,10 @@ test("a killed leader is replaced within 700 ms, and catches up after it restart
   expect(trio.values("two")).toEqual(["2", "2", "2"]);
 });
 
-/** Proposes a burst whose every step uses up the time of a turn. Returns the entries that each server applies in each turn. */
+/**
+ * Proposes a burst whose every step uses up the time of a turn. Returns the entries that each
+ * server applies in each turn.
+ */
 function slowBurst(trio: Trio, count: number): ReadonlyMap<ReplicatedServer, number[]> {
   const { time } = trio.simulation;
   trio.advance(3000);

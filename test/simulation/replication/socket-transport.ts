@@ -1,5 +1,6 @@
-// Carries replication frames over simulated sockets. Each server sends on the connections that it dials and reads from those that
-// it accepts. Frames are length-prefixed, and the first in each direction identifies the sender.
+// Carries replication frames over simulated sockets. Each server sends on the connections that it
+// dials and reads from those that it accepts. Frames are length-prefixed, and the first in each
+// direction identifies the sender.
 
 import { concatBytes, utf8Text } from "../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
@@ -11,7 +12,10 @@ import type { PeerId } from "../../../src/replication/replica-id.ts";
 const framePort = 7000;
 const redialMillis = 200;
 const dialMillis = 1000;
-/** As on routes, pings are needed: a connection to a machine that lost power is detected as dead only by writing to it. */
+/**
+ * As on routes, pings are needed: a connection to a machine that lost power is detected as dead
+ * only by writing to it.
+ */
 const pingMillis = 20_000;
 /** Frames are dropped when this many bytes are already queued for a connection. */
 const maxWaiting = 8 * 1024 * 1024;

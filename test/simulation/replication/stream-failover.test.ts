@@ -1,4 +1,5 @@
-// Tests a stream replicated on three servers. Committed messages must reach all of them despite leader changes and crashes.
+// Tests a stream replicated on three servers. Committed messages must reach all of them despite
+// leader changes and crashes.
 
 import { describe, expect, test } from "bun:test";
 import { nullAccountClient } from "../../../src/jetstream/client/account-client.ts";

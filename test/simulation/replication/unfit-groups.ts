@@ -1,4 +1,5 @@
-// Lets the simulations of bare Raft groups react to partial failures as a complete server does, and checks the result.
+// Lets the simulations of bare Raft groups react to partial failures as a complete server does, and
+// checks the result.
 
 import { UnfitLeader } from "../../../src/jetstream/control/unfit-leader.ts";
 import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
@@ -30,7 +31,10 @@ export function transferWhileUnfit(
   });
 }
 
-/** Every replicated group must commit `entryFor(name)` while a server fails partially. `servers` is keyed by address. */
+/**
+ * Every replicated group must commit `entryFor(name)` while a server fails partially. `servers` is
+ * keyed by address.
+ */
 export function checkLastingFailure(
   simulation: Simulation,
   servers: ReadonlyMap<string, Replicator | undefined>,

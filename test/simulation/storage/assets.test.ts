@@ -1,5 +1,5 @@
-// Creates, updates and deletes streams and consumers during power losses. Acknowledged changes must persist, and unacknowledged
-// ones must be applied completely or not at all.
+// Creates, updates and deletes streams and consumers during power losses. Acknowledged changes must
+// persist, and unacknowledged ones must be applied completely or not at all.
 
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
@@ -14,7 +14,10 @@ import { openStores, type StoreVariety } from "./store-stage.ts";
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
-/** The stored configurations that an asset may have; null means that it does not exist. The last was requested most recently. */
+/**
+ * The stored configurations that an asset may have; null means that it does not exist. The last was
+ * requested most recently.
+ */
 type Possible = (string | null)[];
 
 class AssetStage {
@@ -24,7 +27,9 @@ class AssetStage {
   #disk: SimulatedDisk;
   #stores: Stores;
   readonly #assets: Map<string, Possible> = new Map();
-  /** Assets with a request in progress. As in JetStream, the next request waits for it to complete. */
+  /**
+   * Assets with a request in progress. As in JetStream, the next request waits for it to complete.
+   */
   readonly #busy: Set<string> = new Set();
   #count = 0;
 
@@ -74,7 +79,10 @@ class AssetStage {
     await this.#time.until(() => isClosed);
   }
 
-  /** Recovered assets become certain only once they are synced and served. The power may fail before that. */
+  /**
+   * Recovered assets become certain only once they are synced and served. The power may fail before
+   * that.
+   */
   async restart(): Promise<void> {
     this.#begin();
     while (this.random.isOne(4)) {
@@ -170,7 +178,10 @@ class AssetStage {
     }
   }
 
-  /** Returns the stored configuration of every asset that ever existed, or null for those that are absent. */
+  /**
+   * Returns the stored configuration of every asset that ever existed, or null for those that are
+   * absent.
+   */
   #found(): ReadonlyMap<string, string | null> {
     const found = new Map<string, string>();
     for (const { location, description, consumers } of this.#stores.find()) {

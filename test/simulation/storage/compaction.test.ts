@@ -1,4 +1,5 @@
-// Checks that compaction comes to an end, keeps the tombstones that are needed, and leaves nothing behind.
+// Checks that compaction comes to an end, keeps the tombstones that are needed, and leaves nothing
+// behind.
 
 import { expect, spyOn, test } from "bun:test";
 import { endOfCached } from "../../../src/jetstream/store/message-reads.ts";
@@ -189,7 +190,10 @@ test("very many tombstones finish their segment, and survive its compaction", as
   expect(store.state).toMatchObject({ messages: (2 * count) / 3 + 1, deleted: count / 3 });
 }, 60_000);
 
-/** Writes settings that are never changed, between the updates of one busy key. Returns their sequences. */
+/**
+ * Writes settings that are never changed, between the updates of one busy key. Returns their
+ * sequences.
+ */
 async function ageBucket(stage: Stage, settings: number, skipped: number): Promise<number[]> {
   const { store } = stage;
   const kept: number[] = [];

@@ -1,5 +1,5 @@
-// Tests small stores with each single byte changed, and truncated at each length. There must be no crash, no wrong payload, no
-// unreported loss, and no loss beyond the damaged record.
+// Tests small stores with each single byte changed, and truncated at each length. There must be no
+// crash, no wrong payload, no unreported loss, and no loss beyond the damaged record.
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -142,7 +142,10 @@ function missingIn(found: Found): readonly number[] {
   return [...stored.keys()].filter((sequence) => !found.messages.has(sequence));
 }
 
-/** Checks that the store contains only messages that were stored. A removed one may reappear only if the store has noticed damage. */
+/**
+ * Checks that the store contains only messages that were stored. A removed one may reappear only if
+ * the store has noticed damage.
+ */
 function checkContents(found: Found): void {
   for (const [sequence, text] of found.messages) {
     const isRisen = removed.includes(sequence) && found.hasSeenDamage;
@@ -191,7 +194,9 @@ function eachByte(
   expect(length).toBeGreaterThan(100);
 }
 
-/** Checks that exactly the missing messages are reported as lost, and that no sequence is reused. */
+/**
+ * Checks that exactly the missing messages are reported as lost, and that no sequence is reused.
+ */
 function checkLosses(found: Found, max: number): void {
   const missing = missingIn(found);
   const told = [...(found.lost?.sequences ?? [])].sort((one, other) => one - other);

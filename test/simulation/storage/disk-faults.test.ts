@@ -1,5 +1,5 @@
-// Tests a full or failing disk. The store must stop, report the failure once, acknowledge nothing further, and keep all
-// acknowledged messages.
+// Tests a full or failing disk. The store must stop, report the failure once, acknowledge nothing
+// further, and keep all acknowledged messages.
 
 import { describe, expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";

@@ -1,4 +1,5 @@
-// Once a store has confirmed an erasure, the message is in none of its files, whatever happens to the process or the power.
+// Once a store has confirmed an erasure, the message is in none of its files, whatever happens to
+// the process or the power.
 
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
@@ -22,7 +23,10 @@ function stageOf(seed: number, variety: StoreVariety): StoreStage {
   return new StoreStage(disk, { random, time, variety });
 }
 
-/** Returns a search for the files that contain the message's subject, headers and body, plain or sealed. */
+/**
+ * Returns a search for the files that contain the message's subject, headers and body, plain or
+ * sealed.
+ */
 function finderOf(stage: StoreStage, sequence: number): (() => readonly string[]) | null {
   const view = new MessageView();
   if (!stage.store.read(sequence, view) || view.bodyLength < 20) {

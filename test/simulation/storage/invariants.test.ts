@@ -1,4 +1,5 @@
-// Breaks invariants of one stream's files on purpose. That stream must halt before it writes, and the others must continue.
+// Breaks invariants of one stream's files on purpose. That stream must halt before it writes, and
+// the others must continue.
 
 import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { haltReason } from "../../../src/base/input-guard.ts";

@@ -1,5 +1,6 @@
-// Tests a consumer's journal under power losses, with each byte changed, and truncated at each length. After a power loss, the
-// recovered state must be one that it had, and no older than the last durable one.
+// Tests a consumer's journal under power losses, with each byte changed, and truncated at each
+// length. After a power loss, the recovered state must be one that it had, and no older than the
+// last durable one.
 
 import { describe, expect, test } from "bun:test";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";

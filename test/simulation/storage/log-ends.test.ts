@@ -1,5 +1,5 @@
-// Tests the individual states in which a power loss can leave the tail of a log. Acknowledged messages must be recovered and stay
-// durable.
+// Tests the individual states in which a power loss can leave the tail of a log. Acknowledged
+// messages must be recovered and stay durable.
 
 import { expect, test } from "bun:test";
 import { messageTag } from "../../../src/jetstream/store/message-store.ts";

@@ -1,5 +1,5 @@
-// Tests power losses in a file store that fills several write batches in one turn, so that one batch is synced while the next is
-// written.
+// Tests power losses in a file store that fills several write batches in one turn, so that one
+// batch is synced while the next is written.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

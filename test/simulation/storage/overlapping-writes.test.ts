@@ -1,5 +1,5 @@
-// Cuts the power while the Raft journal or the redo log has several writes in flight over recycled contents, and checks what
-// recycled files may keep.
+// Cuts the power while the Raft journal or the redo log has several writes in flight over recycled
+// contents, and checks what recycled files may keep.
 
 import { expect, test } from "bun:test";
 import { allSeeds } from "../../support/seeds.ts";

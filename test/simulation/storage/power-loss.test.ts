@@ -1,5 +1,5 @@
-// Tests a file store under repeated power losses, with thousands of seeds. Durable messages must survive, only stored messages
-// may appear, and the store must keep working.
+// Tests a file store under repeated power losses, with thousands of seeds. Durable messages must
+// survive, only stored messages may appear, and the store must keep working.
 
 import { expect, test } from "bun:test";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";

@@ -1,4 +1,5 @@
-// Counts what a store reads and writes for its checkpoints and its recovery, in total and in one step, with an index of several pages.
+// Counts what a store reads and writes for its checkpoints and its recovery, in total and in one
+// step, with an index of several pages.
 
 import { expect, spyOn, test } from "bun:test";
 import { atOnce, type Gradual } from "../../../src/base/gradual.ts";

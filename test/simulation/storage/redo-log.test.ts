@@ -1,4 +1,5 @@
-// Tests the redo log, through which many streams and journals share one sync, under power failures and disk errors.
+// Tests the redo log, through which many streams and journals share one sync, under power failures
+// and disk errors.
 
 import { describe, expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";

@@ -1,4 +1,5 @@
-// Provides several streams, each with a consumer journal, on one simulated disk, and a model of what they have acknowledged.
+// Provides several streams, each with a consumer journal, on one simulated disk, and a model of
+// what they have acknowledged.
 
 import { expect } from "bun:test";
 import {
@@ -83,14 +84,18 @@ export class StagedStream {
     await Promise.all([this.store.close(), this.journal.close()]);
   }
 
-  /** Opens the files again, and checks that they contain everything that was durable and nothing that was never stored. */
+  /**
+   * Opens the files again, and checks that they contain everything that was durable and nothing
+   * that was never stored.
+   */
   reopen(stores: Stores): void {
     const { durable } = this.store;
     this.#hasEverFailed ||= this.store.failure !== null;
     const durableCount = this.#counts.get(this.journal.durable) ?? 0;
     [this.store, this.journal] = this.#open(stores);
     expect([this.store.failure, this.journal.failure]).toEqual([null, null]);
-    // The part of a record that a failed write left behind can count as a lost message, but it was never acknowledged.
+    // The part of a record that a failed write left behind can count as a lost message, but it was
+    // never acknowledged.
     expect(this.#hasEverFailed || this.store.lost === null).toBe(true);
     const kept = new Map<number, Stored>();
     const view = new MessageView();
@@ -168,7 +173,10 @@ export class RedoStage {
     return files.filter(([, bytes]) => Buffer.from(bytes).includes(text)).map(([path]) => path);
   }
 
-  /** Publishes to every stream and confirms a change of every journal in one turn. Returns the number of syncs that it took. */
+  /**
+   * Publishes to every stream and confirms a change of every journal in one turn. Returns the
+   * number of syncs that it took.
+   */
   async round(text: string): Promise<number> {
     const { syncs } = this.stores.status;
     for (const stream of this.streams) {

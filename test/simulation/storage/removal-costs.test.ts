@@ -22,7 +22,10 @@ interface Filled {
   readonly costs: { reads: number; rewrites: number };
 }
 
-/** Stores messages on the subjects `s.0` and `s.1` in turn. The cache contains their heads, but none of their blocks. */
+/**
+ * Stores messages on the subjects `s.0` and `s.1` in turn. The cache contains their heads, but none
+ * of their blocks.
+ */
 async function filled(
   count: number,
   length: number = bodyLength,

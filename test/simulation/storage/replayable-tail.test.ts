@@ -1,5 +1,6 @@
-// Tests the stores of replicas, whose unsynced data is replayed from the Raft log. After a power loss, a store must equal one of
-// its earlier states, and never have a gap that replay would not fill.
+// Tests the stores of replicas, whose unsynced data is replayed from the Raft log. After a power
+// loss, a store must equal one of its earlier states, and never have a gap that replay would not
+// fill.
 
 import { expect, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
@@ -69,7 +70,10 @@ test("after a power failure a replica's store ends before the first missing mess
   expect(cut).toBeGreaterThan(seeds(40).length / 2);
 });
 
-/** Changes a suspended store, and writes some of its closed batches. Returns its sequences as of the last written batch. */
+/**
+ * Changes a suspended store, and writes some of its closed batches. Returns its sequences as of the
+ * last written batch.
+ */
 function changeAhead(
   store: MessageStore,
   random: SimulatedRandom,

@@ -1,4 +1,5 @@
-// Tests restoring damaged messages from another copy. They must be readable immediately and after the next restart.
+// Tests restoring damaged messages from another copy. They must be readable immediately and after
+// the next restart.
 
 import { expect, test } from "bun:test";
 import {

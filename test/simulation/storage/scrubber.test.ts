@@ -1,4 +1,5 @@
-// Checks the scrubber on a single store: what it finds and repairs, how fast it reads, and that it resumes after a restart.
+// Checks the scrubber on a single store: what it finds and repairs, how fast it reads, and that it
+// resumes after a restart.
 
 import { expect, spyOn, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";

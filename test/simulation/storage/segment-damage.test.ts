@@ -1,5 +1,5 @@
-// Tests a log in which one of several segments is truncated or missing. Its messages must be reported as lost, with or without a
-// checkpoint, and the other segments must keep all of theirs.
+// Tests a log in which one of several segments is truncated or missing. Its messages must be
+// reported as lost, with or without a checkpoint, and the other segments must keep all of theirs.
 
 import { describe, expect, test } from "bun:test";
 import { runOfOne } from "../../../src/jetstream/store/message-store.ts";
@@ -53,7 +53,10 @@ async function filesOf(): Promise<Map<string, Uint8Array>> {
   return disk.files();
 }
 
-/** Throws if the missing messages differ from those reported as lost. Returns the number of remaining messages. */
+/**
+ * Throws if the missing messages differ from those reported as lost. Returns the number of
+ * remaining messages.
+ */
 function check(files: ReadonlyMap<string, Uint8Array>): number {
   const time = new SimulatedTime();
   const disk = SimulatedDisk.withFiles(files, { random: new SimulatedRandom(1), timers: time });

@@ -1,5 +1,5 @@
-// Provides a file store on the simulated disk, and a model of its expected contents. The model tracks which changes are durable
-// and which may be lost in a power failure.
+// Provides a file store on the simulated disk, and a model of its expected contents. The model
+// tracks which changes are durable and which may be lost in a power failure.
 
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -85,7 +85,9 @@ export function openStores(
 interface Stored {
   readonly text: string;
   readonly cost: number;
-  /** The tickets of the message's append and removal. The latter is Infinity if it was not removed. */
+  /**
+   * The tickets of the message's append and removal. The latter is Infinity if it was not removed.
+   */
   readonly added: number;
   removed: number;
 }
@@ -215,7 +217,9 @@ export class StoreStage {
     }
   }
 
-  /** Appends an atomic batch. Every message but the last is tagged to show that the batch continues. */
+  /**
+   * Appends an atomic batch. Every message but the last is tagged to show that the batch continues.
+   */
   appendBatch(): void {
     for (let left = 1 + this.random.below(6); left > 0; left--) {
       this.append(messageTag.batchContinues);
@@ -335,7 +339,10 @@ export class StoreStage {
 
   // --- checks
 
-  /** Checks after a restart that all durable messages are present, that no unexpected ones are, and that no loss is reported. */
+  /**
+   * Checks after a restart that all durable messages are present, that no unexpected ones are, and
+   * that no loss is reported.
+   */
   checkRecovered(): void {
     const { store } = this;
     expect(store.failure).toBeNull();

@@ -1,4 +1,5 @@
-// Compares a tiered file store with a memory store under random changes, uploads, snapshots, restarts and power failures.
+// Compares a tiered file store with a memory store under random changes, uploads, snapshots,
+// restarts and power failures.
 
 import { describe, expect, test } from "bun:test";
 import { pickedSeeds } from "../../support/seeds.ts";

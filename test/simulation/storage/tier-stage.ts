@@ -1,5 +1,6 @@
-// Provides a tiered file store on the simulated disk, and a memory store that receives the same changes as its oracle. After a crash,
-// the changes since the last sync are applied again, as a Raft log would do.
+// Provides a tiered file store on the simulated disk, and a memory store that receives the same
+// changes as its oracle. After a crash, the changes since the last sync are applied again, as a
+// Raft log would do.
 
 import { expect } from "bun:test";
 import { copyBytes } from "../../../src/base/bytes.ts";

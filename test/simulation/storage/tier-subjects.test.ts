@@ -1,4 +1,5 @@
-// Tests the index files of a tiered store with many subjects: their size, their common subjects file, and what crashes and damage do.
+// Tests the index files of a tiered store with many subjects: their size, their common subjects
+// file, and what crashes and damage do.
 
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
@@ -45,7 +46,10 @@ function filesWith({ disk }: TierStage, text: string): readonly string[] {
     .map(([path]) => path);
 }
 
-/** Compares what the files expand to with the indexes that were committed, and their size with the store's count. */
+/**
+ * Compares what the files expand to with the indexes that were committed, and their size with the
+ * store's count.
+ */
 function expectIndexes(stage: TierStage): void {
   for (const { object, index } of stage.live) {
     expect(Buffer.from(stage.tier.indexOf(object)).equals(index)).toBe(true);

@@ -1,4 +1,5 @@
-// Tests the local side of tiered storage: retention, the cost of recovery, erasures, and damage to each kind of file.
+// Tests the local side of tiered storage: retention, the cost of recovery, erasures, and damage to
+// each kind of file.
 
 import { describe, expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";

@@ -1,4 +1,5 @@
-// Implements a fake cipher for tests. Like a real one, it changes the bytes and their length, and detects tampering.
+// Implements a fake cipher for tests. Like a real one, it changes the bytes and their length, and
+// detects tampering.
 
 import { SealError, type Sealer } from "../../../src/storage/crypto/sealing.ts";
 

@@ -1,6 +1,7 @@
-// Plays a scenario on a three-server cluster. Lines that begin with ">" are commands, and the result of each is written below it.
-// A server is named by its role for the stream (leader, follower, or other for the second follower), or by its role at the last
-// "roles" command (first, second, third).
+// Plays a scenario on a three-server cluster. Lines that begin with ">" are commands, and the
+// result of each is written below it. A server is named by its role for the stream (leader,
+// follower, or other for the second follower), or by its role at the last "roles" command (first,
+// second, third).
 //
 //   wait 15                             seconds; after 10 idle seconds, logs drop the entries that
 //                                       are persisted elsewhere
@@ -137,7 +138,10 @@ export class ScenarioPlayer {
     return places.join(", ");
   }
 
-  /** Retries after a timeout or error 10008, which both leave the outcome open. The message id makes that safe. */
+  /**
+   * Retries after a timeout or error 10008, which both leave the outcome open. The message id makes
+   * that safe.
+   */
   async #publishOne(word: string): Promise<string> {
     const { alive } = this.#cluster;
     for (let tries = 0; tries < 100; tries++) {

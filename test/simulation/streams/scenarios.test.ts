@@ -1,5 +1,6 @@
-// Tests streams against failures known from other systems. Each file in scenarios/ is one case with its expected transcript.
-// Cases that only need a Raft group are in test/simulation/raft/scenarios. MIDGE_TRANSCRIPTS=write regenerates the transcripts.
+// Tests streams against failures known from other systems. Each file in scenarios/ is one case with
+// its expected transcript. Cases that only need a Raft group are in test/simulation/raft/scenarios.
+// MIDGE_TRANSCRIPTS=write regenerates the transcripts.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,7 +10,10 @@ import { StreamCluster } from "./support/stream-cluster.ts";
 
 const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";
-/** All scenarios share one cluster, because starting the servers takes longer than running a scenario. */
+/**
+ * All scenarios share one cluster, because starting the servers takes longer than running a
+ * scenario.
+ */
 const cluster: StreamCluster = new StreamCluster(1);
 
 for (const [at, file] of readdirSync(directory).sort().entries()) {

@@ -1,4 +1,5 @@
-// Checks an account's limits on a tiered stream in a cluster, and the usage that the monitoring endpoints report.
+// Checks an account's limits on a tiered stream in a cluster, and the usage that the monitoring
+// endpoints report.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";

@@ -1,5 +1,5 @@
-// Checks that the storage limits of servers and accounts count a tiered stream's local messages and its index, and that its objects
-// have limits of their own.
+// Checks that the storage limits of servers and accounts count a tiered stream's local messages and
+// its index, and that its objects have limits of their own.
 
 import { describe, expect, test } from "bun:test";
 import { filesOf } from "../streams/support/stored-files.ts";

@@ -1,4 +1,5 @@
-// The bucket always contains a state that the stream really had, and a clean stop brings that state up to date.
+// The bucket always contains a state that the stream really had, and a clean stop brings that state
+// up to date.
 
 import { describe, expect, test } from "bun:test";
 import { lead } from "../streams/support/stored-files.ts";

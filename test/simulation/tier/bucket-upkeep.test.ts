@@ -335,7 +335,8 @@ test("a server leaves the manifest to a copy that started at the same time and w
       }
     };
     replace(bucket.keys(), before);
-    // The other server's files appear after this server has read the root, when it lists all of the owner's files.
+    // The other server's files appear after this server has read the root, when it lists all of the
+    // owner's files.
     bucket.onRequest = ({ method, key }) => {
       if (method === "list" && /\/manifests\/\w+\/$/.test(key)) {
         replace(bucket.keys("/manifests/"), ofOther);

@@ -1,4 +1,5 @@
-// A search at the stream's leader finds the same messages as reading each one, whether they are local or remote.
+// A search at the stream's leader finds the same messages as reading each one, whether they are
+// local or remote.
 
 import { expect, test } from "bun:test";
 import { logIn } from "../../../src/cli/client-login.ts";

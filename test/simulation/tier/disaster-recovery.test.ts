@@ -1,5 +1,5 @@
-// After the loss of all servers, one command brings back an account's tiered streams and their durable consumers, whatever the
-// bucket allows.
+// After the loss of all servers, one command brings back an account's tiered streams and their
+// durable consumers, whatever the bucket allows.
 
 import { describe, expect, test } from "bun:test";
 import { copies, fill, loseAll, start, tier } from "./tier-operator.ts";
@@ -19,7 +19,10 @@ async function addConsumer(world: TierWorld, name: string, more: object = {}): P
   await world.api(`CONSUMER.CREATE.S.${name}`, { stream_name: "S", config });
 }
 
-/** Pulls what the consumer has, acknowledges the chosen messages, and returns the stream sequences in ascending order. */
+/**
+ * Pulls what the consumer has, acknowledges the chosen messages, and returns the stream sequences
+ * in ascending order.
+ */
 async function drain(
   { cluster }: TierWorld,
   consumer: string,

@@ -1,4 +1,5 @@
-// The last good copy of a tiered stream's messages is never deleted, whether it is on a replica or in the bucket.
+// The last good copy of a tiered stream's messages is never deleted, whether it is on a replica or
+// in the bucket.
 
 import { describe, expect, test } from "bun:test";
 import type { ObjectFault, ObjectRequest } from "../host/simulated-object-store.ts";

@@ -1,4 +1,5 @@
-// The manual's procedures for lost servers, disk snapshots and backups keep a tiered stream's history, or report where it is.
+// The manual's procedures for lost servers, disk snapshots and backups keep a tiered stream's
+// history, or report where it is.
 
 import { describe, expect, test } from "bun:test";
 import { filesOf, overwrite } from "../streams/support/stored-files.ts";

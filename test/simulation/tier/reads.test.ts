@@ -1,4 +1,5 @@
-// Every kind of reader gets the same results from remote messages as from local ones, waits during an outage, and is told about damage.
+// Every kind of reader gets the same results from remote messages as from local ones, waits during
+// an outage, and is told about damage.
 
 import { describe, expect, test } from "bun:test";
 import { isStatus, type Received, type SimulatedClient } from "../host/simulated-client.ts";

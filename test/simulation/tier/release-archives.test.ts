@@ -1,5 +1,5 @@
-// The streams in a bucket that an earlier release wrote are restored with their messages, and continue there.
-// test/support/write-release-archive.ts generated it.
+// The streams in a bucket that an earlier release wrote are restored with their messages, and
+// continue there. test/support/write-release-archive.ts generated it.
 
 import { expect, test } from "bun:test";
 import { bucketArchive } from "../../support/release-stores/350c2c8a-bucket.ts";

@@ -1,4 +1,5 @@
-// Replicas of a tiered stream share its objects. Snapshots, repairs, scaling and moves copy no uploaded message.
+// Replicas of a tiered stream share its objects. Snapshots, repairs, scaling and moves copy no
+// uploaded message.
 
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
@@ -238,7 +239,10 @@ test("a snapshot continues with the objects that are uploaded while it is sent",
 
 const catalogFiles = /\/tier\/catalog/;
 
-/** Leaves a replicated stream with three objects, ten messages that are not uploaded, and a log that no longer has its first entries. */
+/**
+ * Leaves a replicated stream with three objects, ten messages that are not uploaded, and a log that
+ * no longer has its first entries.
+ */
 async function fillAndCompact(world: TierWorld): Promise<void> {
   await world.create({ num_replicas: 3 });
   for (let round = 0; round < 3; round++) {

@@ -1,5 +1,5 @@
-// Restores a stream from a copy of the bucket, on a server in a simulation of its own, and checks that the stream once had exactly the
-// restored messages. The run under test does not notice it.
+// Restores a stream from a copy of the bucket, on a server in a simulation of its own, and checks
+// that the stream once had exactly the restored messages. The run under test does not notice it.
 
 import type { Options } from "../../../src/config/options/options.ts";
 import { succeeded } from "../streams/support/stored-files.ts";
@@ -34,8 +34,8 @@ export class RestoreProbe {
   }
 
   /**
-   * Returns false if there is nothing new to check. `lost` are the objects that the run has deleted on purpose: a restore must fail
-   * while the manifest lists one.
+   * Returns false if there is nothing new to check. `lost` are the objects that the run has deleted
+   * on purpose: a restore must fail while the manifest lists one.
    */
   async check(
     bucket: ReadonlyMap<string, Uint8Array>,

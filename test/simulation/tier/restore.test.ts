@@ -1,4 +1,5 @@
-// The `tier` command lists the streams in the bucket, and restores one after its servers were lost, or next to them.
+// The `tier` command lists the streams in the bucket, and restores one after its servers were lost,
+// or next to them.
 
 import { describe, expect, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";

@@ -1,4 +1,5 @@
-// Runs many seeds of the tiered storage simulation, and prints each failure with its history and how often each event occurred:
+// Runs many seeds of the tiered storage simulation, and prints each failure with its history and
+// how often each event occurred:
 //
 //   bun test/simulation/tier/seeds.ts FIRST COUNT
 //

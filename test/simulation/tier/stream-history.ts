@@ -1,4 +1,5 @@
-// Records every state that the oracle of a tiered storage simulation has had: its last sequence and the messages that were present.
+// Records every state that the oracle of a tiered storage simulation has had: its last sequence and
+// the messages that were present.
 
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";
 
@@ -22,7 +23,10 @@ export class StreamHistory {
     this.#states.set(lastSequence, [...(this.#states.get(lastSequence) ?? []), present]);
   }
 
-  /** Records the states between the last one and the removal of all messages below a sequence, because expiry takes one at a time. */
+  /**
+   * Records the states between the last one and the removal of all messages below a sequence,
+   * because expiry takes one at a time.
+   */
   expiring(lastSequence: number, below: number): void {
     const states = this.#states.get(lastSequence) ?? [];
     const present = states.at(-1) ?? [];

@@ -1,5 +1,6 @@
-// Sends each operation to a tiered stream and then to its oracle, and compares the results. The oracle is a local stream on a
-// standalone server that suffers no faults. Requests are repeated until they have a definite answer; "not found" is definite.
+// Sends each operation to a tiered stream and then to its oracle, and compares the results. The
+// oracle is a local stream on a standalone server that suffers no faults. Requests are repeated
+// until they have a definite answer; "not found" is definite.
 
 import { isStatus, type Received } from "../host/simulated-client.ts";
 import { localReplicas } from "../streams/support/replica-comparison.ts";
@@ -110,7 +111,10 @@ export class StreamPair {
     );
   }
 
-  /** Returns the oracle's response. That of the tiered stream may be the response to a retry, so the states are compared instead. */
+  /**
+   * Returns the oracle's response. That of the tiered stream may be the response to a retry, so the
+   * states are compared instead.
+   */
   async change(subject: string, body: object): Promise<ApiResponse> {
     await this.api("tiered", subject, body);
     const response = await this.api(oracleServer, subject, body);
@@ -118,7 +122,10 @@ export class StreamPair {
     return response;
   }
 
-  /** Retries may reorder the messages. The oracle gets them in the order in which they were stored, which is also returned. */
+  /**
+   * Retries may reorder the messages. The oracle gets them in the order in which they were stored,
+   * which is also returned.
+   */
   async publish(messages: readonly Publication[]): Promise<readonly Publication[]> {
     const stored = await Promise.all(
       messages.map(async (one) => ({ one, seq: await this.#store("tiered", one) })),
@@ -134,8 +141,8 @@ export class StreamPair {
   }
 
   /**
-   * A message without an ID cannot be sent twice. The sequence of the message after it shows whether it was stored. Returns the
-   * stored messages.
+   * A message without an ID cannot be sent twice. The sequence of the message after it shows
+   * whether it was stored. Returns the stored messages.
    */
   async publishOnce(plain: Publication, next: Publication): Promise<readonly Publication[]> {
     const last = (await this.succeed(oracleServer, "STREAM.INFO.S")).state?.last_seq ?? 0;
@@ -201,8 +208,9 @@ export class StreamPair {
   }
 
   /**
-   * Reads all messages of a new consumer. Each delivery is checked against `expected` by its consumer sequence, so that a skipped
-   * message is told apart from a delivery that a crash has lost. After such a loss, another consumer starts over.
+   * Reads all messages of a new consumer. Each delivery is checked against `expected` by its
+   * consumer sequence, so that a skipped message is told apart from a delivery that a crash has
+   * lost. After such a loss, another consumer starts over.
    */
   async consume(
     side: Side,
@@ -255,7 +263,10 @@ export class StreamPair {
     return deliveries;
   }
 
-  /** Sends one message at a time, so that the history has the state after each. Returns the sequences. */
+  /**
+   * Sends one message at a time, so that the history has the state after each. Returns the
+   * sequences.
+   */
   async #storeInOracle(messages: readonly Publication[]): Promise<readonly number[]> {
     const sequences: number[] = [];
     for (const one of messages) {

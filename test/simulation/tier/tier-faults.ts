@@ -1,5 +1,5 @@
-// Injects the faults of a tiered storage simulation, and counts those that really occurred. Each fault ends with all servers
-// running, the network healed and the bucket reachable.
+// Injects the faults of a tiered storage simulation, and counts those that really occurred. Each
+// fault ends with all servers running, the network healed and the bucket reachable.
 
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
@@ -120,7 +120,9 @@ export class TierFaults {
     await this.#running;
   }
 
-  /** Ends the server that takes the step with this number, within that step, and starts it again. */
+  /**
+   * Ends the server that takes the step with this number, within that step, and starts it again.
+   */
   crashAt(step: number, ending: Ending, downMillis = 0): void {
     this.#onStep = (at, name): void => {
       if (this.steps >= step) {
@@ -183,7 +185,10 @@ export class TierFaults {
     await untilHealthy(this.#cluster, this.servers);
   }
 
-  /** Deletes an object from the bucket whose messages every replica still has. Returns false if there is none. */
+  /**
+   * Deletes an object from the bucket whose messages every replica still has. Returns false if
+   * there is none.
+   */
   vanish(): boolean {
     const tiers = this.replicas.flatMap(([, { store }]) => store.tier ?? []);
     const firstLocal = Math.max(...tiers.map(({ firstLocalSequence }) => firstLocalSequence));
@@ -200,7 +205,10 @@ export class TierFaults {
     return local.length > 0;
   }
 
-  /** Until the result is disposed of, one in this many entries is missing from the bucket's listings. */
+  /**
+   * Until the result is disposed of, one in this many entries is missing from the bucket's
+   * listings.
+   */
   shortenListings(oneIn: number): Disposable {
     const bucket = this.#cluster.simulation.objectStore;
     this.note("listings are short");
@@ -244,7 +252,10 @@ export class TierFaults {
     await this.#cluster.pause(downMillis + 1);
   }
 
-  /** Cuts the power just after an object was written or deleted. The disk must not be behind the bucket then. */
+  /**
+   * Cuts the power just after an object was written or deleted. The disk must not be behind the
+   * bucket then.
+   */
   async #crashAfterRequest(): Promise<void> {
     const at = await this.#nextSender(this.#random.pick(["put", "delete"]));
     await this.#cluster.pause(this.#cluster.simulation.objectStore.latencyMillis);
@@ -268,7 +279,9 @@ export class TierFaults {
     this.start(at);
   }
 
-  /** Returns the next server that sends such a request for an object, or after a while any server. */
+  /**
+   * Returns the next server that sends such a request for an object, or after a while any server.
+   */
   async #nextSender(method: string): Promise<number> {
     const sent = Promise.withResolvers<number>();
     this.#onStep = (at, step): void => (step === `bucket ${method}` ? sent.resolve(at) : undefined);
@@ -289,7 +302,10 @@ export class TierFaults {
     }
   }
 
-  /** Isolates the uploader from its peers but not from the bucket, if possible while it sends a request. */
+  /**
+   * Isolates the uploader from its peers but not from the bucket, if possible while it sends a
+   * request.
+   */
   async #partition(): Promise<void> {
     const cluster = this.#cluster;
     const at = await this.#nextSender("put");
@@ -326,7 +342,10 @@ export class TierFaults {
     this.disruptions++;
   }
 
-  /** Gives the uploader a bad disk or cuts it off from one peer, if possible while it sends a request. */
+  /**
+   * Gives the uploader a bad disk or cuts it off from one peer, if possible while it sends a
+   * request.
+   */
   async #partialFailure(): Promise<void> {
     const cluster = this.#cluster;
     const at = await this.#nextSender("put");

@@ -1,5 +1,5 @@
-// Does what an operator of simulated servers with tiered storage does: runs the `tier` and `doctor` commands, asks for a server's
-// health, and replaces disks.
+// Does what an operator of simulated servers with tiered storage does: runs the `tier` and `doctor`
+// commands, asks for a server's health, and replaces disks.
 
 import { examineServer } from "../../../src/doctor/server-examination.ts";
 import type { Finding } from "../../../src/monitor/diagnosis/diagnostic.ts";

@@ -1,6 +1,7 @@
-// Runs one seed of the tiered storage simulation: random operations and faults on a tiered stream that is compared with its oracle.
-// After each operation, a copy of the bucket must restore to a state that the oracle had. After the faults, it checks
-// the bucket, restores the stream on another server, and deletes both copies.
+// Runs one seed of the tiered storage simulation: random operations and faults on a tiered stream
+// that is compared with its oracle. After each operation, a copy of the bucket must restore to a
+// state that the oracle had. After the faults, it checks the bucket, restores the stream on another
+// server, and deletes both copies.
 
 import type { StoreTier } from "../../../src/jetstream/store/store-tier.ts";
 import { ObjectIndex } from "../../../src/jetstream/tier/format/object-index.ts";
@@ -103,7 +104,10 @@ export class TierRun {
     await this.#checkDeletion();
   }
 
-  /** Runs a fixed story of uploads, evictions, an erasure and deletions, with one crash. Returns false if it has fewer steps. */
+  /**
+   * Runs a fixed story of uploads, evictions, an erasure and deletions, with one crash. Returns
+   * false if it has fewer steps.
+   */
   async runWithCrash(step: number, ending: Ending): Promise<boolean> {
     const workload = this.#workload;
     const untilEvicted = (): Promise<void> =>
@@ -181,13 +185,17 @@ export class TierRun {
     await this.faults.rotateKey("secret", this.#key);
   }
 
-  /** Deletes an object from the bucket while it has local copies, and then lets the stream delete those. */
+  /**
+   * Deletes an object from the bucket while it has local copies, and then lets the stream delete
+   * those.
+   */
   async #loseObject(): Promise<void> {
     await this.faults.untilOver();
     await this.#workload.editTier({ "midge.tier.local_bytes": "1GB" });
     await this.#workload.publish();
     await this.#cluster.pause(1500);
-    // No server can notice an object that vanishes between its lookup and the deletion that the lookup has allowed.
+    // No server can notice an object that vanishes between its lookup and the deletion that the
+    // lookup has allowed.
     const { requests } = this.#world.bucket;
     for (let isLookedUp = true; isLookedUp; ) {
       const known = requests.length;
@@ -299,7 +307,10 @@ export class TierRun {
     });
   }
 
-  /** Restores the stream while its newest messages may not be uploaded yet. The original servers are down or still running. */
+  /**
+   * Restores the stream while its newest messages may not be uploaded yet. The original servers are
+   * down or still running.
+   */
   async #checkRestore(): Promise<void> {
     const [cluster, pair, { faults }] = [this.#cluster, this.#pair, this];
     const sequenceOf = (delivery = "0"): number => Number.parseInt(delivery, 10);

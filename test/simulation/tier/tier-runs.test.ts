@@ -1,4 +1,5 @@
-// A tiered stream gives the same results as a local one under random faults, and after a crash at any step of a fixed story.
+// A tiered stream gives the same results as a local one under random faults, and after a crash at
+// any step of a fixed story.
 
 import { expect, test } from "bun:test";
 import { allSeeds, scaled } from "../../support/seeds.ts";

@@ -1,4 +1,5 @@
-// Generates the operations of a tiered storage simulation: publishes, removals, edits and reads with random arguments.
+// Generates the operations of a tiered storage simulation: publishes, removals, edits and reads
+// with random arguments.
 
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import type { StreamCluster } from "../streams/support/stream-cluster.ts";
@@ -31,7 +32,10 @@ export class TierWorkload {
   replicas: number;
   /** The creation time of the current tiered stream. */
   createdNanos = 0n;
-  /** The erased messages of the current stream: their sequences, and a text that only their bodies contain. */
+  /**
+   * The erased messages of the current stream: their sequences, and a text that only their bodies
+   * contain.
+   */
   readonly erased: Map<number, string> = new Map();
   readonly #cluster: StreamCluster;
   readonly #pair: StreamPair;
@@ -45,7 +49,9 @@ export class TierWorkload {
   /** The number of messages whose IDs may have left the duplicate window. */
   #forgottenIds = 0;
   #published = 0;
-  /** After a clock step, the timestamps no longer say which messages the two streams have at a time. */
+  /**
+   * After a clock step, the timestamps no longer say which messages the two streams have at a time.
+   */
   #hasStepped = false;
 
   constructor(cluster: StreamCluster, pair: StreamPair, faults: TierFaults) {
@@ -87,7 +93,8 @@ export class TierWorkload {
   }
 
   async publish(count: number = 1 + this.#random.below(24), mayRollUp = true): Promise<void> {
-    // A crash of an unreplicated stream can keep an unacknowledged rollup without its removals, with or without a tier.
+    // A crash of an unreplicated stream can keep an unacknowledged rollup without its removals,
+    // with or without a tier.
     const isSafe = this.replicas > 1 || !this.#faults.isRunning;
     const messages = Array.from({ length: count }, () => this.#newMessage(mayRollUp && isSafe));
     this.#note("publish", { from: this.#stored.length + 1, count });
@@ -113,7 +120,10 @@ export class TierWorkload {
     await this.#cluster.pause(2);
   }
 
-  /** A crash of an unreplicated stream may lose the ID of a message that was just removed, so that case is left out. */
+  /**
+   * A crash of an unreplicated stream may lose the ID of a message that was just removed, so that
+   * case is left out.
+   */
   async publishDuplicate(): Promise<void> {
     const seq = this.#anySequence();
     const stored = this.#stored[seq - 1];
@@ -131,7 +141,8 @@ export class TierWorkload {
   async remove(erases: boolean, seq: number = this.#anySequence()): Promise<void> {
     this.#note(erases ? "erase" : "delete", { seq });
     const { error } = await this.#pair.change("STREAM.MSG.DELETE.S", { seq, no_erase: !erases });
-    // The padding is included, because the number alone is short enough to occur in ciphertext by chance.
+    // The padding is included, because the number alone is short enough to occur in ciphertext by
+    // chance.
     const marker = /<\d+>[\d ]{0,12}/.exec(this.#stored[seq - 1]?.message.body ?? "")?.[0];
     if (erases && error === undefined) {
       this.erased.set(seq, marker ?? "<no body>");
@@ -157,8 +168,8 @@ export class TierWorkload {
   }
 
   /**
-   * Publishes while the clock is wrong by two days. After the first step, a restart with a max_age of one day must keep the earlier
-   * messages.
+   * Publishes while the clock is wrong by two days. After the first step, a restart with a max_age
+   * of one day must keep the earlier messages.
    */
   async stepClock(): Promise<void> {
     const { time } = this.#cluster.simulation;
@@ -197,8 +208,9 @@ export class TierWorkload {
   }
 
   /**
-   * Sets max_age for a moment. The streams have stored their messages at different times, so the tiered one is checked against
-   * those times, and the oracle is then purged up to the same sequence.
+   * Sets max_age for a moment. The streams have stored their messages at different times, so the
+   * tiered one is checked against those times, and the oracle is then purged up to the same
+   * sequence.
    */
   async expire(): Promise<void> {
     const { time } = this.#cluster.simulation;

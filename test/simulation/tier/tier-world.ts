@@ -1,4 +1,5 @@
-// Sets up simulated servers that share a bucket, with a tiered stream and the requests that tests of tiered storage repeat.
+// Sets up simulated servers that share a bucket, with a tiered stream and the requests that tests
+// of tiered storage repeat.
 
 import { expect } from "bun:test";
 import type { Options } from "../../../src/config/options/options.ts";
@@ -104,7 +105,10 @@ export class TierWorld {
     this.published += count;
   }
 
-  /** Reads the stream through a new consumer, and checks that it has exactly the messages with these numbers. */
+  /**
+   * Reads the stream through a new consumer, and checks that it has exactly the messages with these
+   * numbers.
+   */
   async expectMessages(wanted: readonly number[], stream = "S"): Promise<void> {
     const config = { ack_policy: "none" };
     const created = await this.api(`CONSUMER.CREATE.${stream}`, { stream_name: stream, config });
@@ -174,7 +178,10 @@ export class TierWorld {
     }
   }
 
-  /** Waits until this many replicas agree on the last sequence, and have all their messages only in the bucket. */
+  /**
+   * Waits until this many replicas agree on the last sequence, and have all their messages only in
+   * the bucket.
+   */
   async untilRemote(replicas: number): Promise<void> {
     await this.until("all messages are remote", () => {
       const stores = [...this.replicas.values()].map(({ store }) => store);

@@ -1,4 +1,5 @@
-// A tiered stream uploads its messages once, drops its local copies, and reads them back, whatever overtakes an upload.
+// A tiered stream uploads its messages once, drops its local copies, and reads them back, whatever
+// overtakes an upload.
 
 import { describe, expect, test } from "bun:test";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";

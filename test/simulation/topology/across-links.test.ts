@@ -1,5 +1,5 @@
-// Tests what must be true across every kind of link, on simulated servers: back-pressure, the order of interest and messages, and
-// the subjects of a consumer's messages.
+// Tests what must be true across every kind of link, on simulated servers: back-pressure, the order
+// of interest and messages, and the subjects of a consumer's messages.
 
 import { describe, expect, test } from "bun:test";
 import { maxBacklogWaitMillis } from "../../../src/broker/connection/backlog-waits.ts";
@@ -65,7 +65,10 @@ describe("back-pressure", () => {
     start(): void;
   }
 
-  /** Once started, publishes as fast as its server reads, and counts what a subscriber on the other server receives. */
+  /**
+   * Once started, publishes as fast as its server reads, and counts what a subscriber on the other
+   * server receives.
+   */
   function upload(servers: ConfiguredServers, from: number, to: number, count: number): Upload {
     const publisher = servers.client(from, "SHOP");
     const one = { sent: 0, received: 0, start: next };

@@ -215,7 +215,10 @@ test("a leaf cluster learns of a hub's subscriber although its own servers want 
   expect(received).toEqual(await publish(servers, servers.client(2, "Y"), "a"));
 });
 
-/** Server 2 maps requests for the leaf cluster of 2 and 3. Interest from hub server 0 takes 100 ms longer to reach server 3. */
+/**
+ * Server 2 maps requests for the leaf cluster of 2 and 3. Interest from hub server 0 takes 100 ms
+ * longer to reach server 3.
+ */
 async function mappingWithSlowInterest(): Promise<ConfiguredServers> {
   const hub = cluster("h", 0) + listens;
   const remote = (at: number): string => `remotes: [{ url: "nats://${ip(at)}:7422" }]`;
@@ -266,7 +269,8 @@ test.each([
     await servers.run(settleMillis);
     expect(fresh).toEqual(["done"]);
 
-    // The hub's interest in this group is known everywhere, but the member in the leaf cluster takes the response.
+    // The hub's interest in this group is known everywhere, but the member in the leaf cluster
+    // takes the response.
     const members = [0, 3].map((at) => collect(servers.client(at), "inbox.* shared"));
     const atHub = collect(servers.client(1), "inbox.* hub");
     await servers.run(settleMillis);

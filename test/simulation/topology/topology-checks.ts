@@ -1,5 +1,5 @@
-// Compares what subscribers and requesters received in a topology with what their twins received on the oracle.
-// Each function throws an error that describes the first difference.
+// Compares what subscribers and requesters received in a topology with what their twins received on
+// the oracle. Each function throws an error that describes the first difference.
 
 import type { Topic } from "./topology-plan.ts";
 import { type Endpoint, type Reach, reachOf } from "./topology-rules.ts";
@@ -28,7 +28,10 @@ export interface Subscriber {
   readonly number: number;
   readonly party: Party;
   readonly pattern: string;
-  /** Empty for a plain subscription. The twin is always plain, so it shows which members could have been chosen. */
+  /**
+   * Empty for a plain subscription. The twin is always plain, so it shows which members could have
+   * been chosen.
+   */
   readonly queue: string;
   readonly received: Receipt[];
   readonly receivedByTwin: Receipt[];
@@ -117,7 +120,10 @@ function checkGroup(message: Message, all: readonly Subscriber[]): void {
   }
 }
 
-/** Every subscriber responds to every request. Only a response from behind a stream import has no way back. */
+/**
+ * Every subscriber responds to every request. Only a response from behind a stream import has no
+ * way back.
+ */
 function checkResponses(message: Message, subscribers: readonly Subscriber[]): void {
   const { isRequest, topic, publisher, responders } = message;
   const wanted = subscribers

@@ -1,4 +1,5 @@
-// Writes the configuration files for a plan: one per server, and one for the single server that serves as the oracle.
+// Writes the configuration files for a plan: one per server, and one for the single server that
+// serves as the oracle.
 
 import { mixedBytes, mixedWord } from "../../support/renaming/words.ts";
 import { ip } from "../cluster/configured-servers.ts";

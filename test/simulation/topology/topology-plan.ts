@@ -1,5 +1,6 @@
-// Generates a random topology from a seed: a cluster or supercluster with a tree of leaf nodes and leaf clusters below it,
-// the accounts that each link carries, and topics. A topic is a family of subjects with at most one import or mapping.
+// Generates a random topology from a seed: a cluster or supercluster with a tree of leaf nodes and
+// leaf clusters below it, the accounts that each link carries, and topics. A topic is a family of
+// subjects with at most one import or mapping.
 
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 
@@ -7,7 +8,10 @@ const maxServers = 8;
 const maxLeafSites = 3;
 const rootAccounts = ["A", "B", "C"];
 
-/** Servers with one account configuration: the root, which may be a supercluster, or one leaf node or leaf cluster. */
+/**
+ * Servers with one account configuration: the root, which may be a supercluster, or one leaf node
+ * or leaf cluster.
+ */
 export interface Site {
   readonly number: number;
   /** The indexes of the servers of each cluster. Only the root has more than one cluster. */
@@ -26,11 +30,17 @@ export interface Topic {
   readonly kind: "plain" | "stream" | "service" | "mapping";
   /** The accounts that a message passes through, starting with the publisher's. */
   readonly accounts: readonly string[];
-  /** The sites that define the import or mapping. They are connected, and the first is nearest to the root. */
+  /**
+   * The sites that define the import or mapping. They are connected, and the first is nearest to
+   * the root.
+   */
   readonly sites: readonly Site[];
   /** The site whose links to its parent deny this topic's secret subject, or null. */
   readonly deniedAt: Site | null;
-  /** How the import or mapping renames subjects; null while it is not configured. Reloads change this. */
+  /**
+   * How the import or mapping renames subjects; null while it is not configured. Reloads change
+   * this.
+   */
   naming: Naming | null;
 }
 
@@ -149,7 +159,8 @@ function makeTopic(random: SimulatedRandom, all: readonly Site[], number: number
       sites.push(site);
     }
   }
-  // An import on both ends of a link that restricts its subjects is applied by both: see docs/leaf-nodes.md.
+  // An import on both ends of a link that restricts its subjects is applied by both: see
+  // docs/leaf-nodes.md.
   const mayDeny = sites.length === 1 && all.length > 1 && random.isOne(3);
   const deniedAt = mayDeny ? random.pick(all.slice(1)) : null;
   return { number, kind, accounts, sites, deniedAt, naming: pickNaming(random, kind) };

@@ -1,5 +1,5 @@
-// States where a topology is allowed to differ from a single server. These are the rules under "Imports and mappings"
-// in docs/leaf-nodes.md; everywhere else the oracle decides.
+// States where a topology is allowed to differ from a single server. These are the rules under
+// "Imports and mappings" in docs/leaf-nodes.md; everywhere else the oracle decides.
 
 import { secretKey } from "./topology-config.ts";
 import { type Site, serversOf, type Topic } from "./topology-plan.ts";
@@ -9,7 +9,10 @@ export interface Endpoint {
   readonly account: string;
 }
 
-/** `unmapped`: no site on the way has the mapping, so the subscriber sees the original subject, unlike on the oracle. */
+/**
+ * `unmapped`: no site on the way has the mapping, so the subscriber sees the original subject,
+ * unlike on the oracle.
+ */
 export type Reach = "as-oracle" | "blocked" | "unmapped";
 
 export function reachOf(topic: Topic, key: string, from: Endpoint, to: Endpoint): Reach {
@@ -36,7 +39,10 @@ export function reachOf(topic: Topic, key: string, from: Endpoint, to: Endpoint)
     : "as-oracle";
 }
 
-/** The servers that a message between two servers may pass through: none within a cluster, and otherwise any of the sites on its way. */
+/**
+ * The servers that a message between two servers may pass through: none within a cluster, and
+ * otherwise any of the sites on its way.
+ */
 export function relaysBetween(sites: readonly Site[], from: number, to: number): readonly number[] {
   const ends = sites.filter((site) => serversOf(site).some((at) => at === from || at === to));
   const [one, other] = ends;

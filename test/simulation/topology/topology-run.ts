@@ -1,6 +1,6 @@
-// Runs one random topology beside a single server with the same accounts. Every client has a twin on that server, which
-// shows what the client should receive. Rounds of traffic alternate with reloads, restarts and partitions. The run
-// ends with a lasting partial failure.
+// Runs one random topology beside a single server with the same accounts. Every client has a twin
+// on that server, which shows what the client should receive. Rounds of traffic alternate with
+// reloads, restarts and partitions. The run ends with a lasting partial failure.
 
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import { partitionLastingly } from "../cluster/lasting-partition.ts";
@@ -41,11 +41,17 @@ import {
 import { relaysBetween } from "./topology-rules.ts";
 
 const rounds = 3;
-/** After a start, a restart or a healed partition, every link and all interest must be in place within this time. */
+/**
+ * After a start, a restart or a healed partition, every link and all interest must be in place
+ * within this time.
+ */
 const healMillis = 2000;
 /** Enough for a request and its response to cross the longest path. */
 const settleMillis = 120;
-/** Over a line, each of the two times grows by this many round trips. A path may cross the line at every hop. */
+/**
+ * Over a line, each of the two times grows by this many round trips. A path may cross the line at
+ * every hop.
+ */
 const lineRoundTrips = 8;
 const burstSize = 120;
 const keys = ["a", "a", restrictedKey, secretKey];
@@ -58,7 +64,10 @@ interface Client extends Party {
 export class TopologyRun {
   readonly history: string[] = [];
   readonly #servers: ConfiguredServers;
-  /** Independent of the simulation's numbers, so that a seed is the same scenario on every version of the server. */
+  /**
+   * Independent of the simulation's numbers, so that a seed is the same scenario on every version
+   * of the server.
+   */
   readonly #random: SimulatedRandom;
   readonly #plan: Plan;
   readonly #clients: Map<string, Client> = new Map();
@@ -152,7 +161,8 @@ export class TopologyRun {
       const pattern = isWide
         ? random.pick([">", "*.*", "*.*.*"])
         : this.#subjectIn(topic, account, random.pick(["*", "*", ...keys]));
-      // Across a stream import, queue groups of one name are one group; across a service import they are not.
+      // Across a stream import, queue groups of one name are one group; across a service import
+      // they are not.
       const isCommon = topic.kind === "stream" && !isWide && random.isOne(2);
       const queue = isCommon
         ? `common${topic.number}`
@@ -333,7 +343,10 @@ export class TopologyRun {
     this.#check(checkNoDuplicates);
   }
 
-  /** A root cluster of three restarts with JetStream, and must serve the clients of all sites. Other topologies have no majority. */
+  /**
+   * A root cluster of three restarts with JetStream, and must serve the clients of all sites. Other
+   * topologies have no majority.
+   */
   async #failLastingly(): Promise<void> {
     const [servers, { sites }] = [this.#servers, this.#plan];
     const served = sites.filter(({ accounts }) => accounts.includes("A")).flatMap(serversOf);
@@ -412,7 +425,9 @@ export class TopologyRun {
   }
 }
 
-/** Records a message of the run. Returns false for anything else that a wide subscription receives. */
+/**
+ * Records a message of the run. Returns false for anything else that a wide subscription receives.
+ */
 function note(receipts: Receipt[], { subject, body }: Received): boolean {
   const isOfRun = body.startsWith("message ");
   if (isOfRun) {

@@ -1,4 +1,5 @@
-// Backs up and restores streams as the NATS CLI does. Each chunk is acknowledged, and an empty message marks the end.
+// Backs up and restores streams as the NATS CLI does. Each chunk is acknowledged, and an empty
+// message marks the end.
 
 import { createInbox, type NatsConnection } from "@nats-io/transport-node";
 

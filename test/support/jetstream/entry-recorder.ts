@@ -1,4 +1,5 @@
-// Records everything that happens to an unreplicated stream and its consumers as the log entries that a replica would follow.
+// Records everything that happens to an unreplicated stream and its consumers as the log entries
+// that a replica would follow.
 
 import { ChangesWriter } from "../../../src/jetstream/replica/log/changes-writer.ts";
 import { ConsumerRecorder } from "../../../src/jetstream/replica/log/consumer-recorder.ts";

@@ -1,5 +1,5 @@
-// Implements an account client without a broker, fast enough for thousands of runs. Subscribers are called synchronously, and
-// listeners receive the messages that are sent.
+// Implements an account client without a broker, fast enough for thousands of runs. Subscribers are
+// called synchronously, and listeners receive the messages that are sent.
 
 import type { Answers } from "../../../src/base/answers.ts";
 import type { DeliveryBatch } from "../../../src/base/delivery-batch.ts";
@@ -53,7 +53,9 @@ export class FakeAccountClient implements AccountClient {
     };
   }
 
-  /** Simulates a publish by a client. Returns the number of internal subscribers that received it. */
+  /**
+   * Simulates a publish by a client. Returns the number of internal subscribers that received it.
+   */
   arrive(subject: string, body = "", reply = ""): number {
     const message = passingMessage(subject, encoder.encode(body), reply);
     let receivers = 0;

@@ -1,5 +1,5 @@
-// Implements a minimal stream from a memory store and its listeners. Stored messages become durable and visible at the end of the
-// turn, or when the test says so.
+// Implements a minimal stream from a memory store and its listeners. Stored messages become durable
+// and visible at the end of the turn, or when the test says so.
 
 import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory/memory-store.ts";

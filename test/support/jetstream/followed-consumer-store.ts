@@ -1,5 +1,5 @@
-// Provides a consumer store for tests that uses a journal as a standalone server does, and also writes the log entries that a
-// replica would follow.
+// Provides a consumer store for tests that uses a journal as a standalone server does, and also
+// writes the log entries that a replica would follow.
 
 import {
   type ConsumerLog,

@@ -5,7 +5,9 @@ import type {
   KeyOrderStatus,
 } from "../../../src/jetstream/consumer/order/order-status.ts";
 
-/** Reads the status from the metadata of consumer info. Returns null if ordering is not in force. */
+/**
+ * Reads the status from the metadata of consumer info. Returns null if ordering is not in force.
+ */
 export function keyOrderStatusOf(
   metadata: Readonly<Record<string, unknown>>,
 ): KeyOrderStatus | null {

@@ -1,4 +1,5 @@
-// Draws stream configurations and sequences of publishes from a seed, for the tests that cut publishes into different chunks.
+// Draws stream configurations and sequences of publishes from a seed, for the tests that cut
+// publishes into different chunks.
 
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import type { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
@@ -37,7 +38,10 @@ export function randomConfig(random: SimulatedRandom): Partial<StreamConfig> {
   };
 }
 
-/** Stretches of plain publishes, with or without message IDs and application headers, that others interrupt. */
+/**
+ * Stretches of plain publishes, with or without message IDs and application headers, that others
+ * interrupt.
+ */
 export function randomPublishes(random: SimulatedRandom, count: number): RandomPublish[] {
   const subjects = ["s.a", "s.b", "s.*", "s.c", "s.d", "s.e"].slice(0, 1 + random.below(6));
   const oddEvery = random.pick([3, 10, 60]);

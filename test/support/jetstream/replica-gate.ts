@@ -1,6 +1,7 @@
-// Shadows every stream that a test rig opens with a replica, which sees only the stream's log entries. At the end of the test,
-// both must match in everything that a client can observe, and must still match after some entries are applied again. The rigs
-// set this up, so tests need to do nothing.
+// Shadows every stream that a test rig opens with a replica, which sees only the stream's log
+// entries. At the end of the test, both must match in everything that a client can observe, and
+// must still match after some entries are applied again. The rigs set this up, so tests need to do
+// nothing.
 
 import { onTestFinished } from "bun:test";
 import { atOnce } from "../../../src/base/gradual.ts";
@@ -94,7 +95,10 @@ class Follower {
     );
   }
 
-  /** Simulates a restart: opens a new replica on the same store and applies entries that the store already contains. */
+  /**
+   * Simulates a restart: opens a new replica on the same store and applies entries that the store
+   * already contains.
+   */
   #restart(): void {
     const { stream } = this.#replica;
     const consumers = this.#replica.entries();
@@ -103,7 +107,10 @@ class Follower {
     this.#rewind(0);
   }
 
-  /** Logs a configuration change, because a stream may reopen its store with a different configuration. */
+  /**
+   * Logs a configuration change, because a stream may reopen its store with a different
+   * configuration.
+   */
   configure(config: StreamConfig): void {
     if (this.#replica.stream.config !== config) {
       this.log.add({ kind: "configure", config });
@@ -207,7 +214,10 @@ class ReplicaClock implements StateClock {
 
 const followers: WeakMap<MessageStore, Follower> = new WeakMap();
 
-/** Runs `check` when the current test ends. Streams created outside a test, to be shared by several, are not compared. */
+/**
+ * Runs `check` when the current test ends. Streams created outside a test, to be shared by several,
+ * are not compared.
+ */
 function atEndOfTest(check: () => void): void {
   try {
     onTestFinished(check);
@@ -217,7 +227,8 @@ function atEndOfTest(check: () => void): void {
 }
 
 /**
- * Creates a stream that is compared with its replica at the end of the test. A stream that reopens the same store replaces it.
+ * Creates a stream that is compared with its replica at the end of the test. A stream that reopens
+ * the same store replaces it.
  */
 export function followed(deps: FollowedDeps): Stream {
   const known = followers.get(deps.store);
@@ -233,7 +244,10 @@ export function followed(deps: FollowedDeps): Stream {
   return stream;
 }
 
-/** For a stream on a followed store whose entries are produced elsewhere. Pass those entries to the returned function. */
+/**
+ * For a stream on a followed store whose entries are produced elsewhere. Pass those entries to the
+ * returned function.
+ */
 export function followEntries(
   stream: Stream,
   consumers: ConsumerRecorder,
@@ -247,7 +261,10 @@ export function followEntries(
   return (entry) => follower.take(entry);
 }
 
-/** Returns the log entries of a followed stream and its consumers. The oldest are missing if the limits were exceeded. */
+/**
+ * Returns the log entries of a followed stream and its consumers. The oldest are missing if the
+ * limits were exceeded.
+ */
 export function entriesOf(stream: Stream): readonly Uint8Array[] {
   return followers.get(stream.store)?.entries ?? [];
 }

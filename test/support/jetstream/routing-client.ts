@@ -1,4 +1,5 @@
-// Provides an internal client whose deliveries reach their receivers immediately instead of at the end of the turn.
+// Provides an internal client whose deliveries reach their receivers immediately instead of at the
+// end of the turn.
 
 import type { Answers } from "../../../src/base/answers.ts";
 import type { DeliveryBatch } from "../../../src/base/delivery-batch.ts";

@@ -29,7 +29,9 @@ export function stringOf(value: unknown): string {
   );
 }
 
-/** The order of the properties depends on how a configuration was created, and is not observable. */
+/**
+ * The order of the properties depends on how a configuration was created, and is not observable.
+ */
 function configOf({ config }: Stream): string {
   return stringOf(sortedMap<unknown>({ ...config }));
 }

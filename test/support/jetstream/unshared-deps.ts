@@ -1,4 +1,5 @@
-// Provides the dependencies for batches and origins to a test stream that shares them with no other stream.
+// Provides the dependencies for batches and origins to a test stream that shares them with no other
+// stream.
 
 import { MemoryJournal } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import type { StreamDeps } from "../../../src/jetstream/stream/stream-deps.ts";

@@ -1,4 +1,5 @@
-// Starts one side of a migration as real processes, and runs the `migrate` command between two of them.
+// Starts one side of a migration as real processes, and runs the `migrate` command between two of
+// them.
 
 import { headers } from "@nats-io/transport-node";
 import { BunHost } from "../../../src/host/bun-host.ts";

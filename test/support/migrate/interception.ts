@@ -6,7 +6,10 @@ import { Side } from "../../../src/migrate/side.ts";
 
 export type BeforeRequest = (request: Request, client: ClientConnection) => unknown;
 
-/** Calls `before` for each request. If it returns true, that request and all later ones fail, as if the command were killed. */
+/**
+ * Calls `before` for each request. If it returns true, that request and all later ones fail, as if
+ * the command were killed.
+ */
 export function intercept(before: BeforeRequest): Disposable {
   const { request } = ClientConnection.prototype;
   let isKilled = false;

@@ -1,5 +1,6 @@
-// Moves an account there and back under publishers, workers, a watch and compare-and-set, and kills the command at each step.
-// The applications use whichever side responds, so they would notice if both accepted writes.
+// Moves an account there and back under publishers, workers, a watch and compare-and-set, and kills
+// the command at each step. The applications use whichever side responds, so they would notice if
+// both accepted writes.
 
 import assert from "node:assert/strict";
 import { Kvm } from "@nats-io/kv";
@@ -16,7 +17,10 @@ const retentions: Readonly<Record<string, string>> = {
 };
 const streams: readonly string[] = Object.keys(retentions);
 const key = "$KV.live.count";
-/** The command always runs from this source tree, also if MIDGE_SERVER names a build for the servers. */
+/**
+ * The command always runs from this source tree, also if MIDGE_SERVER names a build for the
+ * servers.
+ */
 const main = `${import.meta.dir}/../../../src/cli/main.ts`;
 const paceMillis = 10;
 

@@ -1,4 +1,5 @@
-// Moves an account with every kind of stream and consumer, and checks it through the API, independently of the command's own checks.
+// Moves an account with every kind of stream and consumer, and checks it through the API,
+// independently of the command's own checks.
 
 import assert from "node:assert/strict";
 import { Kvm } from "@nats-io/kv";
@@ -34,7 +35,10 @@ export function addConsumer(
   });
 }
 
-/** Receives one message for each character, and acknowledges those with "+". Returns their sequences. */
+/**
+ * Receives one message for each character, and acknowledges those with "+". Returns their
+ * sequences.
+ */
 export async function consume(
   { session }: Deployment,
   stream: string,
@@ -194,7 +198,10 @@ async function change(side: Deployment): Promise<void> {
   await (await new Objm(session.connection).open("files")).delete("dropped");
 }
 
-/** Declares the streams as an application does at startup, and publishes to the one whose subject the guard reserves. */
+/**
+ * Declares the streams as an application does at startup, and publishes to the one whose subject
+ * the guard reserves.
+ */
 async function requireGuarded({ session }: Deployment, contents: Json): Promise<void> {
   for (const name of ["LITERAL", "JOBS", "KV_keys", "OBJ_files"]) {
     const { error } = await session.api(`STREAM.UPDATE.${name}`, contents[name].config);

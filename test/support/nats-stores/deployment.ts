@@ -1,5 +1,5 @@
-// Runs one server or a cluster of three on fixed store directories, so that nats-server and Midge can take turns on the same
-// configuration.
+// Runs one server or a cluster of three on fixed store directories, so that nats-server and Midge
+// can take turns on the same configuration.
 
 import { join } from "node:path";
 import { freePorts } from "../held-ports.ts";

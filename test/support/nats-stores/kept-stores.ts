@@ -1,5 +1,6 @@
-// Lists and unpacks the stores in data/, which real nats-servers wrote through write-store.ts. Each archive is compressed JSON with
-// the content of every file, one character per byte, and what clients saw through nats-server.
+// Lists and unpacks the stores in data/, which real nats-servers wrote through write-store.ts. Each
+// archive is compressed JSON with the content of every file, one character per byte, and what
+// clients saw through nats-server.
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

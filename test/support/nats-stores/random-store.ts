@@ -1,5 +1,5 @@
-// Fills two accounts with seeded random streams and consumers. Nothing in them expires within decades, so a store that is kept as
-// test data reads the same on any day.
+// Fills two accounts with seeded random streams and consumers. Nothing in them expires within
+// decades, so a store that is kept as test data reads the same on any day.
 
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
@@ -143,7 +143,8 @@ class RandomStream {
         await this.#consume(random.pick(this.#consumers));
       } else if (roll < 96) {
         const seq = Math.max(this.#last - random.below(20), 1);
-        // nats-server counts a deleted message as unacknowledged until its ack wait ends. Midge does not.
+        // nats-server counts a deleted message as unacknowledged until its ack wait ends. Midge
+        // does not.
         if (!this.#unacknowledged.has(seq)) {
           await session.api(`STREAM.MSG.DELETE.${name}`, { seq, no_erase: random.isOne(2) });
         }
@@ -193,7 +194,8 @@ class RandomStream {
   async #consume(consumer: string): Promise<void> {
     const message = await this.#session.next(this.#name, consumer);
     const drawn = this.#random.pick(["+ACK", "+ACK", "+ACK", "-NAK", null]);
-    // A purge by subject may delete these, and nats-server would then still count them as unacknowledged.
+    // A purge by subject may delete these, and nats-server would then still count them as
+    // unacknowledged.
     const reply = message?.subject.endsWith(".2") ? "+ACK" : drawn;
     if (message?.reply && reply !== "+ACK") {
       this.#unacknowledged.add(Number(message.reply.split(".")[5]));

@@ -1,4 +1,5 @@
-// Reads everything that clients can see of a deployment's streams and consumers, and then how they continue.
+// Reads everything that clients can see of a deployment's streams and consumers, and then how they
+// continue.
 
 import { ApiSession, type Json } from "./api-session.ts";
 import { users } from "./deployment.ts";
@@ -78,7 +79,10 @@ async function streamView(session: ApiSession, name: string): Promise<Record<str
   return view;
 }
 
-/** Leaves out what depends on the server's version: its own metadata, and settings that are reported although they are unset. */
+/**
+ * Leaves out what depends on the server's version: its own metadata, and settings that are reported
+ * although they are unset.
+ */
 function settingsOf({ metadata = {}, ...config }: Json): Json {
   const own = Object.entries(metadata).filter(([key]) => !key.startsWith("_nats."));
   return {

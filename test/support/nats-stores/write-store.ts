@@ -1,4 +1,5 @@
-// Has nats-server write a small random store, and saves it in data/ together with what nats-server shows after a restart:
+// Has nats-server write a small random store, and saves it in data/ together with what nats-server
+// shows after a restart:
 //
 //   bun test/support/nats-stores/write-store.ts NAME /path/to/nats-server
 

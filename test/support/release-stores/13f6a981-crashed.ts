@@ -1,4 +1,5 @@
-// Contains files that commit 13f6a981 left on a simulated disk, as compressed tar archives in base64.
+// Contains files that commit 13f6a981 left on a simulated disk, as compressed tar archives in
+// base64.
 
 /** `RedoStage(1, 6)` after the rounds "first", "shared" and "later", and a power failure. */
 export const redoArchive: string = [
@@ -36,7 +37,10 @@ export const redoArchive: string = [
   "UAAA",
 ].join("");
 
-/** `JournalStage(1)`, whose "group 1" has five durable entries. A last batch with 15 more is written, but not synced. */
+/**
+ * `JournalStage(1)`, whose "group 1" has five durable entries. A last batch with 15 more is
+ * written, but not synced.
+ */
 export const journalArchive: string = [
   "H4sIAAAAAAAA/+3Xa4hMUQDA8XPHeOx4r9WuD3Q/eG2ye+7ca9azyIz1aJOhJXldi43F7oxZlMXyQfJhQymb9QxFYVOb",
   "Z5k8phRflJBX2lgkCUnI4+xZZSfasttm9f99OKf539PcOZ3zZRa5MTc76i6JZcufrCz1WbQcKWXAcUyhvz5ptizL8vtN",

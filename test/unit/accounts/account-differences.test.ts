@@ -146,7 +146,9 @@ describe("a reload recompiles what changed and gives the same result as a fresh 
     });
   }
 
-  /** Returns the accounts' observable state. An import refers to its export by the export's index. */
+  /**
+   * Returns the accounts' observable state. An import refers to its export by the export's index.
+   */
   function seen(registry: AccountRegistry): unknown {
     return accountNames.map((name) => {
       const found = registry.find(name);

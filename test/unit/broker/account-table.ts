@@ -1,5 +1,5 @@
-// Provides several accounts with imports between them on the plain fabric. Tests drive it synchronously with protocol text,
-// without sockets.
+// Provides several accounts with imports between them on the plain fabric. Tests drive it
+// synchronously with protocol text, without sockets.
 
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";

@@ -1,5 +1,6 @@
-// Provides a broker on either fabric with a fake environment: sockets that record their output, a clock and timers that the test
-// advances, and a counter as the random source. Nothing waits for real time.
+// Provides a broker on either fabric with a fake environment: sockets that record their output, a
+// clock and timers that the test advances, and a counter as the random source. Nothing waits for
+// real time.
 
 import { readFileSync } from "node:fs";
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
@@ -127,7 +128,10 @@ class PlayedCrypto implements Crypto {
 
 let nextPort = 40_000;
 
-/** The server's end of a fake connection. It records the server's output and limits how much can be written before a drain. */
+/**
+ * The server's end of a fake connection. It records the server's output and limits how much can be
+ * written before a drain.
+ */
 export class FakeSocket implements Socket {
   readonly kind: Socket["kind"];
   readonly remoteAddress = "127.0.0.1";
@@ -202,7 +206,10 @@ export class FakeSocket implements Socket {
     }
   }
 
-  /** Simulates the peer reading this many bytes, and notifies the server if it is waiting for a drain. */
+  /**
+   * Simulates the peer reading this many bytes, and notifies the server if it is waiting for a
+   * drain.
+   */
   makeRoom(bytes: number): void {
     this.room += bytes;
     if (this.#wantsDrain && this.room > 0) {

@@ -1,4 +1,5 @@
-// Tests that confined users of an auth callout stay separate although the service does not give them distinct names.
+// Tests that confined users of an auth callout stay separate although the service does not give
+// them distinct names.
 
 import { expect, test } from "bun:test";
 import { Permissions } from "../../../src/accounts/permissions.ts";

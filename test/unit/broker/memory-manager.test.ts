@@ -1,5 +1,5 @@
-// Tests the memory manager: outbox memory is prepared under load and released afterwards, and garbage is collected as the process
-// grows.
+// Tests the memory manager: outbox memory is prepared under load and released afterwards, and
+// garbage is collected as the process grows.
 
 import { describe, expect, test } from "bun:test";
 import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";

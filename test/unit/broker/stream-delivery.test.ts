@@ -18,7 +18,9 @@ describeFabrics("stream imports", ({ create }) => {
     ]);
   }
 
-  /** What a subscriber in B receives of the messages published in A, as observed with nats-server. */
+  /**
+   * What a subscriber in B receives of the messages published in A, as observed with nats-server.
+   */
   const cases: readonly (readonly [string, readonly string[], readonly string[]])[] = [
     ["p.foo.>", ["foo.a", "foo.a.b", "bar.1.2"], ["p.foo.a", "p.foo.a.b"]],
     ["p.foo.*", ["foo.a", "foo.a.b"], ["p.foo.a"]],
@@ -55,7 +57,9 @@ describeFabrics("stream imports", ({ create }) => {
       destinations: [{ destination, weight, cluster: null }],
     });
 
-    /** What `>` in B sees; imports are `foo.>`, `bar.*.*` and `lit` of A, the first as `p.foo.>`. */
+    /**
+     * What `>` in B sees; imports are `foo.>`, `bar.*.*` and `lit` of A, the first as `p.foo.>`.
+     */
     const mapped: readonly (readonly [string, readonly ReturnType<typeof whole>[], string[]])[] = [
       ["a rename applies to them, too", [whole("bar.*.*", "n.$2.$1")], ["p.foo.a", "n.2.1", "lit"]],
       ["it applies to the import's own name", [whole("p.>", "q.>")], ["q.foo.a", "bar.1.2", "lit"]],

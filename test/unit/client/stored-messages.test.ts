@@ -8,7 +8,10 @@ import { defaultQuery, StoredMessages } from "../../../src/client/stored-message
 
 const plain = { ...defaultQuery, stream: "S", count: 5 };
 
-/** A fake JetStream API for a stream with these sequences. Like an earlier release, it ignores the search header. */
+/**
+ * A fake JetStream API for a stream with these sequences. Like an earlier release, it ignores the
+ * search header.
+ */
 function apiOf(sequences: readonly number[], data = ""): { reads: number; request: typeof answer } {
   const api = { reads: 0, request: answer };
   function answer({

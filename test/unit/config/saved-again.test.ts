@@ -1,4 +1,5 @@
-// Tests that a configuration gives the same options and digest however different editors, systems and languages encode it.
+// Tests that a configuration gives the same options and digest however different editors, systems
+// and languages encode it.
 
 import { describe, expect, test } from "bun:test";
 import type { Options } from "../../../src/config/options/options.ts";

@@ -1,4 +1,5 @@
-// Tests how the dashboard merges the replies of several servers, including those of earlier releases.
+// Tests how the dashboard merges the replies of several servers, including those of earlier
+// releases.
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../src/base/gradual.ts";

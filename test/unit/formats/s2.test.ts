@@ -7,7 +7,10 @@ const hex = (digits: string): Uint8Array => new Uint8Array(Buffer.from(digits, "
 const text = (words: string): Uint8Array => new TextEncoder().encode(words);
 const word = "abcdefgh";
 const repeated = `${word.repeat(20)}X${word.repeat(60)}YZ${word.repeat(9000)}`;
-/** Created with the library that nats-server uses. The first has repeats of all lengths, and the last one uncompressed chunk. */
+/**
+ * Created with the library that nats-server uses. The first has repeats of all lengths, and the
+ * last one uncompressed chunk.
+ */
 const madeElsewhere = {
   block: "c3b7041c6162636465666768110815008800589e290011081900ac0004595a9e2a0011081d000c1900",
   stream:

@@ -1,4 +1,5 @@
-// Tests BunMemory: copying byte ranges with the same result as `subarray` and `set`, and garbage collection.
+// Tests BunMemory: copying byte ranges with the same result as `subarray` and `set`, and garbage
+// collection.
 
 import { ptr } from "bun:ffi";
 import { expect, test } from "bun:test";

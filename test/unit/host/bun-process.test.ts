@@ -47,7 +47,8 @@ import { BunProcess } from ${host};
 
   test("measures CPU time since the last call", () => {
     const own = new BunProcess();
-    // The kernel counts CPU time in ticks, so work until one has passed, however fast this machine is.
+    // The kernel counts CPU time in ticks, so work until one has passed, however fast this machine
+    // is.
     const bytes = new Uint8Array(1 << 20);
     let percent = 0;
     for (let round = 0; percent === 0 && round < 200_000; round++) {

@@ -1,5 +1,5 @@
-// Runs as a separate process for bun-memory.test.ts. The test process is allowed more WASM memories than a normal program, and
-// contains garbage from other tests.
+// Runs as a separate process for bun-memory.test.ts. The test process is allowed more WASM memories
+// than a normal program, and contains garbage from other tests.
 
 import { BunMemory } from "../../../src/host/bun-memory.ts";
 

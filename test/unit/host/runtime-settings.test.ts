@@ -1,4 +1,5 @@
-// Compiles a small executable that restarts itself as the server does, and checks that only the runtime's settings differ afterwards.
+// Compiles a small executable that restarts itself as the server does, and checks that only the
+// runtime's settings differ afterwards.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";

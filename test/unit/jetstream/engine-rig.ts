@@ -1,5 +1,5 @@
-// Provides a test rig for the JetStream engine: accounts on the plain fabric, memory stores that survive a restart and whose
-// completions can be delayed, and a clock that the test advances.
+// Provides a test rig for the JetStream engine: accounts on the plain fabric, memory stores that
+// survive a restart and whose completions can be delayed, and a clock that the test advances.
 
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
@@ -169,7 +169,10 @@ export class EngineRig {
     return messages;
   }
 
-  /** Requests a stream. The outcome is set after one turn, unless the stores are delaying completions. */
+  /**
+   * Requests a stream. The outcome is set after one turn, unless the stores are delaying
+   * completions.
+   */
   create(config: Partial<StreamConfig>, account = "A"): Outcome<AccountStream> {
     const outcome = pending<AccountStream>();
     const whole = { ...plainConfig, ...config };

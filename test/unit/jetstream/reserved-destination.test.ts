@@ -1,4 +1,5 @@
-// Tests that a destination configured by a user can never be a subject on which the server itself acts.
+// Tests that a destination configured by a user can never be a subject on which the server itself
+// acts.
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
@@ -39,7 +40,9 @@ class Rig extends EngineRig {
     return this.ask("CONSUMER.CREATE.S.C", { stream_name: "S", config: whole });
   }
 
-  /** Creates a consumer as if it were recovered from disk, without the validation of an API request. */
+  /**
+   * Creates a consumer as if it were recovered from disk, without the validation of an API request.
+   */
   async store(config: Partial<ConsumerConfig>): Promise<void> {
     expect(this.addConsumer("S", config).failure).toBeNull();
     this.log.lines.length = 0;

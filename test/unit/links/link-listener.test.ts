@@ -1,4 +1,5 @@
-// The keys that the cluster, gateway and leafnodes blocks share have the same effect on each kind of link.
+// The keys that the cluster, gateway and leafnodes blocks share have the same effect on each kind
+// of link.
 
 import { describe, expect, test } from "bun:test";
 import { maxBacklogWaitMillis } from "../../../src/broker/connection/backlog-waits.ts";

@@ -6,7 +6,10 @@ import { FakeSocket } from "../broker/broker-rig.ts";
 
 const established = Buffer.from("HTTP/1.1 200 OK\r\n\r\n");
 
-/** Dials through a proxy that responds with these chunks. Returns the bytes relayed to the caller, and the errors. */
+/**
+ * Dials through a proxy that responds with these chunks. Returns the bytes relayed to the caller,
+ * and the errors.
+ */
 function tunnel(chunks: readonly Uint8Array[]): { relayed: Buffer; errors: readonly string[] } {
   const socket = new FakeSocket();
   const network: Pick<Network, "dial"> = {

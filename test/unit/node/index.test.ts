@@ -1,4 +1,5 @@
-// Tests midge/node from its sources. test/acceptance/package.test.ts tests it as an installed package.
+// Tests midge/node from its sources. test/acceptance/package.test.ts tests it as an installed
+// package.
 
 import { expect, test } from "bun:test";
 import { foundNode, node } from "../../support/find-node.ts";

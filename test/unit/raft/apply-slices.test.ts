@@ -1,4 +1,5 @@
-// A member that restarts with a long log applies it in slices, and neither serves nor counts as caught up before the last one.
+// A member that restarts with a long log applies it in slices, and neither serves nor counts as
+// caught up before the last one.
 
 import { expect, test } from "bun:test";
 import { ApplySlices, maxSliceBytes, maxSliceEntries } from "../../../src/raft/apply-slices.ts";

@@ -1,4 +1,5 @@
-// Breaks each rule of a member's store and of a follower's progress on purpose, and checks that snapshots from peers cannot.
+// Breaks each rule of a member's store and of a follower's progress on purpose, and checks that
+// snapshots from peers cannot.
 
 import { expect, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";

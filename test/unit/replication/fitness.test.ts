@@ -60,7 +60,10 @@ class Member {
   }
 }
 
-/** Returns a function that lets time pass with settings for the first server and for the others, and lists the first one's states. */
+/**
+ * Returns a function that lets time pass with settings for the first server and for the others, and
+ * lists the first one's states.
+ */
 function trio(): (millis: number, own: Partial<Member>, others?: Partial<Member>) => string {
   const members = ids.map((id) => new Member(id));
   return (millis, own, others = {}) => {

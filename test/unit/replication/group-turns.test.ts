@@ -1,4 +1,5 @@
-// Tests that busy Raft groups share the time of a turn, and that all of them get into each journal batch.
+// Tests that busy Raft groups share the time of a turn, and that all of them get into each journal
+// batch.
 
 import { expect, test } from "bun:test";
 import { Scheduler, shares } from "../../../src/base/scheduler.ts";

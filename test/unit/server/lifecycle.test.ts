@@ -19,7 +19,10 @@ const everyService = `
 
 afterEach(() => mock.restore());
 
-/** Creates a server whose notices, and the ports that it stops listening on, are recorded in `steps`. */
+/**
+ * Creates a server whose notices, and the ports that it stops listening on, are recorded in
+ * `steps`.
+ */
 function recordedServer(): { server: Server; steps: string[]; servers: ConfiguredServers } {
   const servers = new ConfiguredServers();
   const host = servers.simulation.machine("10.0.0.1").begin();

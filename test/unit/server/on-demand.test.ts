@@ -1,4 +1,5 @@
-// Runs the program in a process of its own, and checks which source files it has loaded after startup and after each reload.
+// Runs the program in a process of its own, and checks which source files it has loaded after
+// startup and after each reload.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -42,12 +43,17 @@ const reporter = `process.on("SIGWINCH", () => {
   console.error(...${JSON.stringify(Object.values(fileOf))}.filter((file) => loaded.includes(file)), "end of list");
 });`;
 
-/** Runs the sources as the executable, which the program recognises by the path of its main file. */
+/**
+ * Runs the sources as the executable, which the program recognises by the path of its main file.
+ */
 function loadedFeatures(...configurations: readonly string[]): Promise<string[][]> {
   return featuresWith(`${reporter} Bun.main = "/$bunfs/root/midge";`, configurations);
 }
 
-/** Starts with the first configuration and reloads each of the others. Returns the features that are loaded after each step. */
+/**
+ * Starts with the first configuration and reloads each of the others. Returns the features that are
+ * loaded after each step.
+ */
 async function featuresWith(
   preload: string,
   configurations: readonly string[],

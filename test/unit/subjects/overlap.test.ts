@@ -6,7 +6,10 @@ import { isValidSubject } from "../../../src/subjects/subject.ts";
 
 const letters = ["a", "b"];
 
-/** All literal subjects of up to four tokens over two letters: more than enough for patterns of up to three. */
+/**
+ * All literal subjects of up to four tokens over two letters: more than enough for patterns of up
+ * to three.
+ */
 const universe: readonly string[] = [1, 2, 3, 4].flatMap((length) => literals(length));
 
 function literals(length: number): string[] {
@@ -46,8 +49,8 @@ describe("patterns", () => {
         const all = universe
           .filter((subject) => matches(inner, subject))
           .every((subject) => matches(outer, subject));
-        // With only two letters, "a.*" covers no more than "a.a" and "a.b". `isSubset` considers all tokens, so check one
-        // direction only.
+        // With only two letters, "a.*" covers no more than "a.a" and "a.b". `isSubset` considers
+        // all tokens, so check one direction only.
         if (isSubset(inner, outer)) {
           expect(all).toBe(true);
         }

@@ -40,7 +40,10 @@ function treeOf(...subjects: readonly string[]): SubjectTree {
   return tree;
 }
 
-/** Checks that a walk gives the same result in one pass as when it is restarted after every subject or node. */
+/**
+ * Checks that a walk gives the same result in one pass as when it is restarted after every subject
+ * or node.
+ */
 function alsoInParts(
   walk: (visit: SubjectVisit, position?: WalkPosition) => void,
 ): readonly string[] {

@@ -1,6 +1,7 @@
-// Lists subject transforms as nats-server 2.15.1 performed them: source, destination, subject and result. They were recorded by
-// running it with these mappings and subscribing to `>`. Partitioning a subject without wildcards is omitted, because nats-server
-// hashes either the empty string or the subject, depending on which other mappings it examines first.
+// Lists subject transforms as nats-server 2.15.1 performed them: source, destination, subject and
+// result. They were recorded by running it with these mappings and subscribing to `>`. Partitioning
+// a subject without wildcards is omitted, because nats-server hashes either the empty string or the
+// subject, depending on which other mappings it examines first.
 
 export const transformVectors: readonly (readonly [string, string, string, string])[] = [
   [

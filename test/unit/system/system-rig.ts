@@ -1,4 +1,5 @@
-// Provides the system account on a plain fabric, with a clock and timers that the test advances, and a client for requests.
+// Provides the system account on a plain fabric, with a clock and timers that the test advances,
+// and a client for requests.
 
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";

@@ -1,4 +1,5 @@
-// Tests the OCSP verifier with a clock that the test sets, and with damaged responses and cache files.
+// Tests the OCSP verifier with a clock that the test sets, and with damaged responses and cache
+// files.
 
 import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";

@@ -6,7 +6,10 @@ import { natsHashes } from "../../../src/server/jetstream-stores.ts";
 import { PlainHighwayHash } from "../../reference/plain-highway-hash.ts";
 import { natsHashOf } from "../../support/nats-hash.ts";
 
-/** Hashes of the first `length` bytes of 3, 10, 17..., keyed with the digest of "S-1". They come from another implementation. */
+/**
+ * Hashes of the first `length` bytes of 3, 10, 17..., keyed with the digest of "S-1". They come
+ * from another implementation.
+ */
 const known: readonly (readonly [length: number, hash: string])[] = [
   [0, "c52c83b3b367ea67"],
   [1, "473d32c1efb2c76f"],

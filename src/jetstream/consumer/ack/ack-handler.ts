@@ -1,6 +1,6 @@
-// Receives a consumer's acknowledgements, parses them in place and applies them. An acknowledgement with a reply subject is
-// confirmed once its effect is durable. It gets no reply if it cannot take effect, as when a restart or a leader change has lost the
-// record of its delivery.
+// Receives a consumer's acknowledgements, parses them in place and applies them. An acknowledgement
+// with a reply subject is confirmed once its effect is durable. It gets no reply if it cannot take
+// effect, as when a restart or a leader change has lost the record of its delivery.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { containedError } from "../../../base/input-guard.ts";
@@ -14,9 +14,15 @@ import { AckNumbers } from "./ack-subject.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const allPercent = 100;
-/** The messages that one acknowledgement removes from the stream at once. Further ones are removed in steps. */
+/**
+ * The messages that one acknowledgement removes from the stream at once. Further ones are removed
+ * in steps.
+ */
 const maxRemovedAtOnce = 2048;
-/** All consumers in the process share one parser, because its result is only used while one message is handled. */
+/**
+ * All consumers in the process share one parser, because its result is only used while one message
+ * is handled.
+ */
 const numbers: AckNumbers = new AckNumbers();
 
 type AckVerb = "ack" | "nak" | "progress" | "next" | "term" | "unknown";
@@ -66,7 +72,10 @@ export class AckHandler implements AckConfirmer {
     }
   }
 
-  /** Applies the plain acknowledgements in this row and the following ones as ranges. Returns false if this row is not one. */
+  /**
+   * Applies the plain acknowledgements in this row and the following ones as ranges. Returns false
+   * if this row is not one.
+   */
   #acknowledgeRanges(message: PassingMessage, prefixLength: number): boolean {
     const core = this.#core;
     if (core.config.ackPolicy !== "explicit" || this.#samplePercent > 0) {
@@ -92,7 +101,10 @@ export class AckHandler implements AckConfirmer {
     this.#failover.onApplied(message, numbers, isTerm, reply);
   }
 
-  /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */
+  /**
+   * Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means
+   * that it is ignored.
+   */
   #decode(message: PassingMessage, prefixLength: number): AckVerb | null {
     const { bytes, subjectStart, subjectLength, bodyStart, bodyLength } = message;
     try {
@@ -231,7 +243,8 @@ export class AckHandler implements AckConfirmer {
       }
       return;
     }
-    // A redelivery or a lost delivery can move the floor's consumer sequence past that of messages which are still pending.
+    // A redelivery or a lost delivery can move the floor's consumer sequence past that of messages
+    // which are still pending.
     const { pending } = ledger;
     for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
       core.acknowledge(pending.sequence(at));
@@ -239,7 +252,10 @@ export class AckHandler implements AckConfirmer {
     }
   }
 
-  /** Called at the end of a turn, after the state store has settled. Sends the waiting replies once the state is durable. */
+  /**
+   * Called at the end of a turn, after the state store has settled. Sends the waiting replies once
+   * the state is durable.
+   */
   settle(): void {
     if (this.#replies.length > 0) {
       this.#confirmWhenDurable();
@@ -281,7 +297,10 @@ export class AckHandler implements AckConfirmer {
     }
   }
 
-  /** Handles -NAK: redelivers the message immediately or after the requested delay. Returns whether it may be confirmed. */
+  /**
+   * Handles -NAK: redelivers the message immediately or after the requested delay. Returns whether
+   * it may be confirmed.
+   */
   #nak(): boolean {
     const core = this.#core;
     const { ledger, advisories } = core;
@@ -314,7 +333,9 @@ export class AckHandler implements AckConfirmer {
     return true;
   }
 
-  /** Handles +WPI (work in progress): restarts the ack wait. Returns whether it may be confirmed. */
+  /**
+   * Handles +WPI (work in progress): restarts the ack wait. Returns whether it may be confirmed.
+   */
   #progress(): boolean {
     const core = this.#core;
     const index = core.ledger.pending.find(numbers.streamSequence);
@@ -398,7 +419,10 @@ export class AckHandler implements AckConfirmer {
   }
 }
 
-/** Parses the body of an acknowledgement. The verb is read from bytes; only its argument is converted to a string. */
+/**
+ * Parses the body of an acknowledgement. The verb is read from bytes; only its argument is
+ * converted to a string.
+ */
 export function ackVerbOf(bytes: Uint8Array, start: number, length: number): AckVerb {
   if (length === 0 || (length === 4 && startsWith(bytes, start, length, "+ACK"))) {
     return "ack";
@@ -417,7 +441,10 @@ export function ackArgument(body: Uint8Array, verb: AckVerb): string {
   return utf8Text(body.subarray(word.length)).trim();
 }
 
-/** Parses `{"delay": nanoseconds}` or a duration such as "10s" into milliseconds. Returns null if it is neither. */
+/**
+ * Parses `{"delay": nanoseconds}` or a duration such as "10s" into milliseconds. Returns null if it
+ * is neither.
+ */
 export function delayOf(argument: string): number | null {
   if (!argument.startsWith("{")) {
     const nanos = parseGoDuration(argument);

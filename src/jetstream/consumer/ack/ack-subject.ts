@@ -1,5 +1,6 @@
-// Writes and parses the reply subject on which a delivered message is acknowledged. The subject carries the message's metadata as
-// numeric tokens. It is processed as bytes, without creating strings.
+// Writes and parses the reply subject on which a delivered message is acknowledged. The subject
+// carries the message's metadata as numeric tokens. It is processed as bytes, without creating
+// strings.
 //
 //   $JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<nanoseconds>.<pending>
 //   $JS.ACK.<domain>.<account hash>.<stream>.<consumer>.<the same five>
@@ -40,7 +41,10 @@ export class AckSubject {
   readonly #sequence: NumberText = new NumberText();
   readonly #consumerSequence: NumberText = new NumberText();
   readonly #pending: NumberText = new NumberText();
-  /** The start, in microseconds, of the second whose digits are in `bytes` from #timeStart to #timeEnd. */
+  /**
+   * The start, in microseconds, of the second whose digits are in `bytes` from #timeStart to
+   * #timeEnd.
+   */
   #secondMicros = 0;
   #timeStart = -1;
   #timeEnd = 0;
@@ -73,9 +77,10 @@ export class AckSubject {
   }
 
   /**
-   * Places the destination subject directly before the acknowledgement subject, so that both can be copied in one piece. It is
-   * cached by identity, because most messages go to the same destination as the previous one, so its bytes must not change.
-   * Returns its offset, or -1 if it does not fit.
+   * Places the destination subject directly before the acknowledgement subject, so that both can be
+   * copied in one piece. It is cached by identity, because most messages go to the same destination
+   * as the previous one, so its bytes must not change. Returns its offset, or -1 if it does not
+   * fit.
    */
   offsetOf(receiver: Uint8Array): number {
     if (receiver !== this.#receiver) {
@@ -88,14 +93,18 @@ export class AckSubject {
     return Math.max(-1, this.#receiverStart);
   }
 
-  /** Writes the timestamp in nanoseconds. The fraction of a second uses 32-bit integer arithmetic, which is the fastest. */
+  /**
+   * Writes the timestamp in nanoseconds. The fraction of a second uses 32-bit integer arithmetic,
+   * which is the fastest.
+   */
   #writeTime(start: number, timeMicros: number, restNanos: number): number {
     const { bytes } = this;
     let rest = timeMicros - this.#secondMicros;
     if (!(rest >= 0 && rest < microsPerSecond && start === this.#timeStart)) {
       rest = timeMicros % microsPerSecond;
       if (rest === timeMicros) {
-        // A time in the first second of 1970, from a clock that was never set, has no digits for the seconds.
+        // A time in the first second of 1970, from a clock that was never set, has no digits for
+        // the seconds.
         return this.#writeEarly(start, timeMicros * nanosPerMicro + restNanos);
       }
       const seconds = (timeMicros - rest) / microsPerSecond;
@@ -122,7 +131,10 @@ export class AckSubject {
   }
 }
 
-/** Writes one numeric token. Usually only its last digit differs from the previous message, so only that digit is rewritten. */
+/**
+ * Writes one numeric token. Usually only its last digit differs from the previous message, so only
+ * that digit is rewritten.
+ */
 class NumberText {
   #start = -1;
   #end = 0;
@@ -168,7 +180,9 @@ function ackTokens(names: AckSubjectNames): string {
   return names.namesDomain ? `${domain}.${names.accountHash}.${asset}` : asset;
 }
 
-/** Parses the numbers in an acknowledgement subject that identify the message. The object is reused. */
+/**
+ * Parses the numbers in an acknowledgement subject that identify the message. The object is reused.
+ */
 export class AckNumbers {
   deliveries = 0;
   streamSequence = 0;
@@ -188,7 +202,9 @@ export class AckNumbers {
     return this.deliveries >= 0 && this.streamSequence > 0 && this.consumerSequence >= 0;
   }
 
-  /** Parses one token and advances past the following dot. Returns -1 if it is not a valid number. */
+  /**
+   * Parses one token and advances past the following dot. Returns -1 if it is not a valid number.
+   */
   #number(): number {
     const bytes = this.#bytes;
     const end = this.#end;

@@ -1,5 +1,5 @@
-// Tracks the messages that are delivered but not yet acknowledged, in sequence order. They are kept in typed arrays, one per
-// column, at 33 bytes per message. The caller supplies all times.
+// Tracks the messages that are delivered but not yet acknowledged, in sequence order. They are kept
+// in typed arrays, one per column, at 33 bytes per message. The caller supplies all times.
 
 import { wholeNumber } from "../../../base/whole-number.ts";
 
@@ -22,8 +22,8 @@ const noBytes: Uint8Array = new Uint8Array(0);
 export const stepPending = 4096;
 
 /**
- * Entries are identified by their index, which is valid until the next add(). Sequences ascend. Removed entries remain as holes
- * until the space is needed.
+ * Entries are identified by their index, which is valid until the next add(). Sequences ascend.
+ * Removed entries remain as holes until the space is needed.
  *
  *   0 ........ head ............................ end ...... capacity
  *   (free)     first live, live or hole, ...     (free)
@@ -55,7 +55,10 @@ export class Pending {
     return this.#sequences.length * bytesPerEntry;
   }
 
-  /** Adds a sequence that is not in the table yet and returns its index. `time` is the delivery time in milliseconds. */
+  /**
+   * Adds a sequence that is not in the table yet and returns its index. `time` is the delivery time
+   * in milliseconds.
+   */
   add(sequence: number, consumerSequence: number, time: number, deliveries = 1): number {
     if (this.#end === this.#sequences.length) {
       this.#makeSpace();
@@ -79,7 +82,10 @@ export class Pending {
     return index;
   }
 
-  /** An empty table takes the arrays of another, which must not be used afterwards. The first writes to new large arrays are slow. */
+  /**
+   * An empty table takes the arrays of another, which must not be used afterwards. The first writes
+   * to new large arrays are slow.
+   */
   reuse(other: Pending): void {
     other.#unshare();
     this.#share(other);
@@ -104,8 +110,9 @@ export class Pending {
   }
 
   /**
-   * Returns a read-only table with the current entries. It shares their arrays until this table overwrites an entry, which adding at
-   * the end and removing do not. Pass it to `release` afterwards.
+   * Returns a read-only table with the current entries. It shares their arrays until this table
+   * overwrites an entry, which adding at the end and removing do not. Pass it to `release`
+   * afterwards.
    */
   freeze(): Pending {
     const frozen = new Pending();
@@ -122,7 +129,10 @@ export class Pending {
     }
   }
 
-  /** Gives the frozen tables their own times and delivery counts, and also their own sequences if entries are about to move. */
+  /**
+   * Gives the frozen tables their own times and delivery counts, and also their own sequences if
+   * entries are about to move.
+   */
   #unshare(includesSequences = true): void {
     if (this.#frozen === null) {
       return;
@@ -146,7 +156,9 @@ export class Pending {
     }
   }
 
-  /** Adds the first deliveries of consecutive sequences, which are above those of all live entries. */
+  /**
+   * Adds the first deliveries of consecutive sequences, which are above those of all live entries.
+   */
   addRange(sequence: number, consumerSequence: number, count: number, time: number): void {
     const hasLaterHoles = this.#end > 0 && (this.#sequences[this.#end - 1] ?? 0) >= sequence;
     if (hasLaterHoles || this.#end + count > this.#sequences.length) {
@@ -172,7 +184,10 @@ export class Pending {
     this.#size += count;
   }
 
-  /** Whether the first `count` entries are these consecutive sequences, and no entry is removed or redelivered. */
+  /**
+   * Whether the first `count` entries are these consecutive sequences, and no entry is removed or
+   * redelivered.
+   */
   beginsWith(sequence: number, count: number): boolean {
     const head = this.#head;
     return (
@@ -184,7 +199,10 @@ export class Pending {
     );
   }
 
-  /** The number of entries directly after this one that continue both of its sequences, with the same time and deliveries, up to `max`. */
+  /**
+   * The number of entries directly after this one that continue both of its sequences, with the
+   * same time and deliveries, up to `max`.
+   */
   rangeAfter(index: number, max: number): number {
     const sequences = this.#sequences;
     const consumerSequences = this.#consumerSequences;
@@ -217,7 +235,10 @@ export class Pending {
     this.remove(this.#head);
   }
 
-  /** Removes the entries up to this sequence. Returns how many of the `allQueued` entries that await redelivery were among them. */
+  /**
+   * Removes the entries up to this sequence. Returns how many of the `allQueued` entries that await
+   * redelivery were among them.
+   */
   removeUpTo(sequence: number, allQueued: number): number {
     const end = this.#lowerBound(sequence + 1);
     if (end === this.#end) {
@@ -254,7 +275,10 @@ export class Pending {
     return isHere && ((this.#flags[index] ?? 0) & isRemoved) === 0 ? index : -1;
   }
 
-  /** Returns the index of the first entry at or after this sequence, or -1 if there is none. The search begins at `fromIndex`. */
+  /**
+   * Returns the index of the first entry at or after this sequence, or -1 if there is none. The
+   * search begins at `fromIndex`.
+   */
   firstFrom(sequence: number, fromIndex = 0): number {
     return this.#liveFrom(this.#lowerBound(sequence, Math.max(fromIndex, this.#head)));
   }
@@ -333,7 +357,10 @@ export class Pending {
     this.#turns[index] = turn;
   }
 
-  /** Whether the entry's deadline is tracked in the heap instead of following the order of first delivery. */
+  /**
+   * Whether the entry's deadline is tracked in the heap instead of following the order of first
+   * delivery.
+   */
   hasOwnDue(index: number): boolean {
     return ((this.#flags[index] ?? 0) & hasOwnDue) !== 0;
   }
@@ -343,7 +370,10 @@ export class Pending {
     this.#flags[index] = is ? flags | hasOwnDue : flags & ~hasOwnDue;
   }
 
-  /** Whether the last delivery was recorded, but reached no client. This is not stored or replicated. */
+  /**
+   * Whether the last delivery was recorded, but reached no client. This is not stored or
+   * replicated.
+   */
   isUnsent(index: number): boolean {
     return ((this.#flags[index] ?? 0) & isUnsent) !== 0;
   }
@@ -392,15 +422,16 @@ export class Pending {
   }
 
   /**
-   * Opens a gap in the middle for a sequence that is added out of order, by shifting the entries towards the nearest hole. There
-   * must be space at the end.
+   * Opens a gap in the middle for a sequence that is added out of order, by shifting the entries
+   * towards the nearest hole. There must be space at the end.
    */
   #openHole(sequence: number): number {
     this.#unshare();
     const flags = this.#flags;
     const index = this.#lowerBound(sequence);
     for (let below = index - 1, above = index; ; below--, above++) {
-      // The entry at `index` may be the hole of an earlier delivery of this sequence, which must be reused.
+      // The entry at `index` may be the hole of an earlier delivery of this sequence, which must be
+      // reused.
       if (above === this.#end || ((flags[above] ?? 0) & isRemoved) !== 0) {
         this.#end += above === this.#end ? 1 : 0;
         this.#move(index + 1, index, above);

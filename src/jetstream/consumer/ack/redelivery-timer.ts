@@ -1,4 +1,5 @@
-// Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the due messages for redelivery.
+// Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the
+// due messages for redelivery.
 
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";

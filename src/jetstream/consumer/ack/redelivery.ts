@@ -1,15 +1,21 @@
-// Tracks which unacknowledged messages must be redelivered and when: after their ack wait, or immediately after a NAK. It has no
-// timer; the caller sets one from `nextDue`.
+// Tracks which unacknowledged messages must be redelivered and when: after their ack wait, or
+// immediately after a NAK. It has no timer; the caller sets one from `nextDue`.
 //
-// Messages that were delivered once all have the same ack wait, so they become due in sequence order and a cursor is enough to
-// track them. Only redelivered or postponed messages are kept in the heap.
+// Messages that were delivered once all have the same ack wait, so they become due in sequence
+// order and a cursor is enough to track them. Only redelivered or postponed messages are kept in
+// the heap.
 
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import { type Pending, stepPending } from "./pending.ts";
 
-/** Added to every ack wait, so that a message acknowledged at the last moment is not redelivered. */
+/**
+ * Added to every ack wait, so that a message acknowledged at the last moment is not redelivered.
+ */
 const graceMillis = 1;
-/** The heap is rebuilt when it has more than twice as many entries as there are pending messages, plus this many. */
+/**
+ * The heap is rebuilt when it has more than twice as many entries as there are pending messages,
+ * plus this many.
+ */
 const maxStaleEntries = 1024;
 
 const firstCapacity = 64;
@@ -21,7 +27,10 @@ const maxTurn = 2 ** 32 - 1;
 export class Redelivery {
   readonly #pending: Pending;
   readonly #queue: RedeliveryQueue;
-  /** Created on first use. An entry may be earlier than its message's deadline, so it is checked when it comes due. */
+  /**
+   * Created on first use. An entry may be earlier than its message's deadline, so it is checked
+   * when it comes due.
+   */
   #heap: DeadlineQueue | null = null;
   #waitMillis = 0;
   #backoffMillis: readonly number[] = [];
@@ -44,7 +53,10 @@ export class Redelivery {
     return (this.#heap?.memoryBytes ?? 0) + this.#queue.memoryBytes;
   }
 
-  /** Sets the ack wait, where 0 means no timeout, and the backoff. They also apply to messages that are already pending. */
+  /**
+   * Sets the ack wait, where 0 means no timeout, and the backoff. They also apply to messages that
+   * are already pending.
+   */
   setWaits(waitMillis: number, backoffMillis: readonly number[]): void {
     this.#waitMillis = waitMillis;
     this.#backoffMillis = backoffMillis;
@@ -81,7 +93,8 @@ export class Redelivery {
   }
 
   /**
-   * Returns up to `max` sequences whose ack wait has expired, in ascending order. They stop being timed but are not queued yet.
+   * Returns up to `max` sequences whose ack wait has expired, in ascending order. They stop being
+   * timed but are not queued yet.
    */
   takeDue(now: number, max: number): Float64Array {
     this.#continueRebuild();
@@ -104,7 +117,10 @@ export class Redelivery {
     return this.#queue.first();
   }
 
-  /** Restarts a message's ack wait at `time`, after a redelivery, a progress acknowledgement or a NAK. */
+  /**
+   * Restarts a message's ack wait at `time`, after a redelivery, a progress acknowledgement or a
+   * NAK.
+   */
   waitFrom(index: number, time: number, deliveries: number): void {
     this.forget(index);
     const pending = this.#pending;
@@ -113,7 +129,8 @@ export class Redelivery {
     const was = this.dueTime(index);
     pending.setTime(index, time);
     pending.setOwnDue(index, true);
-    // An existing heap entry with an earlier deadline is enough: it is reinserted when it comes due.
+    // An existing heap entry with an earlier deadline is enough: it is reinserted when it comes
+    // due.
     if (!isInHeap || due < was) {
       this.#push(pending.sequence(index), due);
     }
@@ -136,7 +153,10 @@ export class Redelivery {
     this.#rebuildsFrom = null;
   }
 
-  /** Rebuilds the heap and resets the cursor. With many pending messages, `takeDue` continues that and is due until it has ended. */
+  /**
+   * Rebuilds the heap and resets the cursor. With many pending messages, `takeDue` continues that
+   * and is due until it has ended.
+   */
   rebuild(): void {
     this.#heap = null;
     this.#cursor = 0;
@@ -185,7 +205,10 @@ export class Redelivery {
     return heap === null || heap.size === 0 ? Number.POSITIVE_INFINITY : heap.next();
   }
 
-  /** Returns the pending index of the first message that is still in its first ack wait, or -1 if there is none. */
+  /**
+   * Returns the pending index of the first message that is still in its first ack wait, or -1 if
+   * there is none.
+   */
   #firstWaiting(): number {
     const pending = this.#pending;
     let index = pending.firstFrom(this.#cursor);
@@ -235,9 +258,9 @@ export class Redelivery {
 }
 
 /**
- * The FIFO queue of messages to redeliver. Each queued message gets a number, called its turn, which is also stored in
- * its pending entry. Removal is lazy: a queue entry whose number no longer matches is stale and is dropped when it reaches the
- * front.
+ * The FIFO queue of messages to redeliver. Each queued message gets a number, called its turn,
+ * which is also stored in its pending entry. Removal is lazy: a queue entry whose number no longer
+ * matches is stale and is dropped when it reaches the front.
  */
 class RedeliveryQueue {
   readonly #pending: Pending;

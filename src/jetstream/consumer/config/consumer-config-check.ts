@@ -1,5 +1,6 @@
-// Validates a consumer configuration: on its own, against its stream, against the other consumers of a work queue, and as an
-// update. Defaults must be filled in first. Clients match the error texts.
+// Validates a consumer configuration: on its own, against its stream, against the other consumers
+// of a work queue, and as an update. Defaults must be filled in first. Clients match the error
+// texts.
 
 import { containedError } from "../../../base/input-guard.ts";
 import { utf8Bytes, utf8Length } from "../../../base/text.ts";
@@ -314,7 +315,10 @@ function checkPlacement(stream: StreamConfig): ApiError | null {
     : apiErrors.streamInvalidConfig("preferred server not permitted in placement");
 }
 
-/** Returns null if an existing consumer may be updated. `isBound` means that the current deliver subject has subscribers. */
+/**
+ * Returns null if an existing consumer may be updated. `isBound` means that the current deliver
+ * subject has subscribers.
+ */
 export function checkConsumerUpdate(
   old: ConsumerConfig,
   next: ConsumerConfig,
@@ -348,7 +352,8 @@ export function sameConsumerConfig(old: ConsumerConfig, next: ConsumerConfig): b
 }
 
 /**
- * Validates a new consumer of a work-queue stream against the existing `others`, so that each message has only one consumer.
+ * Validates a new consumer of a work-queue stream against the existing `others`, so that each
+ * message has only one consumer.
  */
 export function checkNewOnWorkQueue(
   config: ConsumerConfig,

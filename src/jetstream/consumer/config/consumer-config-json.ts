@@ -1,5 +1,6 @@
-// Converts a consumer configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
-// fields match nats-server. Only types are validated, and missing fields decode to zero values.
+// Converts a consumer configuration to and from the JSON used in requests, responses and on disk.
+// Field names, order and omitted fields match nats-server. Only types are validated, and missing
+// fields decode to zero values.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
@@ -77,7 +78,8 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   priorityGroups: optional("priority_groups", listOf(plainText)),
   priorityPolicy: optional("priority_policy", priorityPolicy),
   priorityTimeoutNanos: optional("priority_timeout", durationNanos),
-  // A Midge extension. Responses report it in the metadata, so that clients that reject unknown fields accept them.
+  // A Midge extension. Responses report it in the metadata, so that clients that reject unknown
+  // fields accept them.
   deadLetterSubject: optional("dead_letter_subject", plainText),
 });
 
@@ -136,7 +138,9 @@ export function encodeConsumerDescription(description: ConsumerDescription): Uin
   return utf8Bytes(goJson({ ...json, config: consumerConfigJson(config) }));
 }
 
-/** An unknown field makes the whole configuration invalid, because this server could not honour it. */
+/**
+ * An unknown field makes the whole configuration invalid, because this server could not honour it.
+ */
 export function decodeConsumerDescription(bytes: Uint8Array): Result<ConsumerDescription, string> {
   const decoded = decodeRequest(utf8Text(bytes), descriptionKind, { isStrict: true });
   if (!decoded.ok) {

@@ -1,4 +1,5 @@
-// Defines the configuration of a consumer. Durations are 63-bit nanosecond values as received, and counts are numbers.
+// Defines the configuration of a consumer. Durations are 63-bit nanosecond values as received, and
+// counts are numbers.
 
 export type DeliverPolicy =
   | "all"
@@ -52,7 +53,10 @@ export interface ConsumerConfig {
   readonly priorityTimeoutNanos: bigint;
 }
 
-/** Returns the filters from `filter_subject` and `filter_subjects`. An empty list means all subjects. */
+/**
+ * Returns the filters from `filter_subject` and `filter_subjects`. An empty list means all
+ * subjects.
+ */
 export function filtersOf(config: ConsumerConfig): readonly string[] {
   return config.filterSubject === ""
     ? config.filterSubjects

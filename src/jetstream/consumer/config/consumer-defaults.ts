@@ -1,5 +1,5 @@
-// Fills in the defaults of a consumer configuration and corrects invalid values whose intent is clear. In pedantic mode, a
-// configuration that needs such a correction is rejected instead.
+// Fills in the defaults of a consumer configuration and corrects invalid values whose intent is
+// clear. In pedantic mode, a configuration that needs such a correction is rejected instead.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
@@ -32,7 +32,8 @@ export function withConsumerDefaults(
   isPedantic: boolean,
 ): Result<ConsumerConfig, ApiError> {
   const draft: Draft = { ...config };
-  // Each step returns the first correction that it made, as the error text for pedantic mode, or null.
+  // Each step returns the first correction that it made, as the error text for pedantic mode, or
+  // null.
   const [correction] = [
     correctNegatives(draft),
     correctAckWait(draft),
@@ -53,9 +54,10 @@ export function withConsumerDefaults(
 }
 
 /**
- * Fills in the default inactive threshold. This runs after all other defaults, because nats-server compares a create request with
- * the existing consumer before applying this one, and so rejects the second of two identical requests. For an update, `former`
- * decides whether the consumer is ephemeral, so one that is made durable keeps a threshold until another is set.
+ * Fills in the default inactive threshold. This runs after all other defaults, because nats-server
+ * compares a create request with the existing consumer before applying this one, and so rejects the
+ * second of two identical requests. For an update, `former` decides whether the consumer is
+ * ephemeral, so one that is made durable keeps a threshold until another is set.
  */
 export function withLifetime(
   config: ConsumerConfig,

@@ -1,5 +1,6 @@
-// Reads and validates a consumer's dead letter subject. The subject is kept in the consumer's metadata, so that clients that do
-// not know the option can set it and see no unknown field in responses.
+// Reads and validates a consumer's dead letter subject. The subject is kept in the consumer's
+// metadata, so that clients that do not know the option can set it and see no unknown field in
+// responses.
 
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
@@ -17,7 +18,10 @@ export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata
   return metadata?.[subjectKey] ?? "";
 }
 
-/** Moves the `dead_letter_subject` field of a request into the metadata. An empty subject means that the field was not set. */
+/**
+ * Moves the `dead_letter_subject` field of a request into the metadata. An empty subject means that
+ * the field was not set.
+ */
 export function withDeadLetterSubject(
   metadata: ConsumerConfig["metadata"],
   subject: string,
@@ -25,7 +29,10 @@ export function withDeadLetterSubject(
   return subject === "" ? metadata : { ...metadata, [subjectKey]: subject };
 }
 
-/** Returns null if the dead letter subject is valid or not set. `streams` lists all streams of the account. */
+/**
+ * Returns null if the dead letter subject is valid or not set. `streams` lists all streams of the
+ * account.
+ */
 export function checkDeadLetters(
   config: ConsumerConfig,
   own: StreamConfig,

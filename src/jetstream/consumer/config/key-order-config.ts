@@ -1,4 +1,5 @@
-// Reads and validates the `midge.order.*` keys of a consumer's metadata, which switch on ordering per key.
+// Reads and validates the `midge.order.*` keys of a consumer's metadata, which switch on ordering
+// per key.
 
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -27,8 +28,8 @@ export interface KeyOrderConfig {
 }
 
 /**
- * Returns null if the consumer is not ordered. That includes invalid settings, which a server that ignored these keys may have
- * stored.
+ * Returns null if the consumer is not ordered. That includes invalid settings, which a server that
+ * ignored these keys may have stored.
  */
 export function keyOrderOf(config: ConsumerConfig): KeyOrderConfig | null {
   const read = readKeyOrder(config);
@@ -41,7 +42,10 @@ export function checkKeyOrder(config: ConsumerConfig): ApiError | null {
   return typeof read === "string" ? apiErrors.consumerInvalidPolicy(read) : null;
 }
 
-/** Returns null unless the update adds, removes or changes the key, any of which would reorder the messages in flight. */
+/**
+ * Returns null unless the update adds, removes or changes the key, any of which would reorder the
+ * messages in flight.
+ */
 export function checkKeyOrderUpdate(old: ConsumerConfig, next: ConsumerConfig): ApiError | null {
   const sourceOf = (config: ConsumerConfig): string => JSON.stringify(keyOrderOf(config)?.source);
   return sourceOf(old) === sourceOf(next)

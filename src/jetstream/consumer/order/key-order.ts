@@ -1,5 +1,6 @@
-// Orders a consumer's first deliveries per key. A message whose key is busy is backlogged, and a key is freed only when the change
-// that ended its message is durable. The ledger persists which messages are backlogged; their keys are read from the stream.
+// Orders a consumer's first deliveries per key. A message whose key is busy is backlogged, and a
+// key is freed only when the change that ended its message is durable. The ledger persists which
+// messages are backlogged; their keys are read from the stream.
 
 import { assert } from "../../../base/assert.ts";
 import { millisPerSecond } from "../../../base/time-units.ts";
@@ -21,7 +22,10 @@ import { type Key, KeyQueues } from "./key-queues.ts";
 import { MessageKey } from "./message-key.ts";
 import { type BusyKey, type KeyOrderStatus, maxKeysShown, shownKey } from "./order-status.ts";
 
-/** The most keys that an ordered consumer tracks at once. A message with a further key waits until one of them is finished. */
+/**
+ * The most keys that an ordered consumer tracks at once. A message with a further key waits until
+ * one of them is finished.
+ */
 const maxKeys = 500_000;
 /** The memory use of the backlogged messages is checked after this many additions. */
 const memoryCheckInterval = 4096;
@@ -46,9 +50,14 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   readonly #occupants: Map<number, Key> = new Map();
   /** The messages that stopped being pending, blocked or given up in this turn. */
   readonly #left: number[] = [];
-  /** After a start, the recovered occupants whose keys have not been read yet, in descending order. */
+  /**
+   * After a start, the recovered occupants whose keys have not been read yet, in descending order.
+   */
   #unreadOccupants: number[] = [];
-  /** The keys of the backlogged messages from this sequence on have not been read yet. 0 if all have. */
+  /**
+   * The keys of the backlogged messages from this sequence on have not been read yet. 0 if all
+   * have.
+   */
   #unreadFrom = 0;
   /** First deliveries wait until the recovered state, or a purge, is durable. */
   #phase: "readingOccupants" | "syncing" | "running" = "readingOccupants";
@@ -151,7 +160,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return "later";
   }
 
-  /** If the index shows that the messages on this subject are consecutive, adds the rest of them to the backlog without reading them. */
+  /**
+   * If the index shows that the messages on this subject are consecutive, adds the rest of them to
+   * the backlog without reading them.
+   */
   #addBurstToBacklog(key: Key, view: MessageView): void {
     const { cursor, ledger, deps } = this.#core;
     const { store, visibleSequence } = deps.stream;
@@ -228,7 +240,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     this.#core.owner.touch();
   }
 
-  /** Called at the end of a turn in which the consumer changed, before acknowledgements are confirmed. */
+  /**
+   * Called at the end of a turn in which the consumer changed, before acknowledgements are
+   * confirmed.
+   */
   endTurn(): void {
     if (this.#left.length > 0) {
       this.#releaseLeft();
@@ -270,7 +285,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return ledger.pending.find(sequence) !== -1;
   }
 
-  /** Messages were purged. A crash could bring them back, so no later message is delivered until the purge is durable. */
+  /**
+   * Messages were purged. A crash could bring them back, so no later message is delivered until the
+   * purge is durable.
+   */
   onPurged(): void {
     if (!this.#awaitsPurge) {
       this.#awaitsPurge = true;
@@ -394,7 +412,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result;
   }
 
-  /** The recovered state may include acknowledgements that were written but never synced, so it is written again. */
+  /**
+   * The recovered state may include acknowledgements that were written but never synced, so it is
+   * written again.
+   */
   #sync(): void {
     const queues = this.#queues;
     this.#phase = "syncing";
@@ -425,7 +446,10 @@ export class KeyOrder implements CursorOrder, CoreOrder {
     return result;
   }
 
-  /** Reads a backlogged message into `passing`, and drops it if it no longer exists or no longer matches the filter. */
+  /**
+   * Reads a backlogged message into `passing`, and drops it if it no longer exists or no longer
+   * matches the filter.
+   */
   #readBacklogged(sequence: number): ReadResult {
     const { ledger, owner } = this.#core;
     const result = this.#readKey(sequence);
@@ -491,7 +515,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
       deliveries: ledger.exceeded.get(sequence) ?? ledger.pending.deliveries(index),
       backlogged: key === undefined ? 0 : this.#queues.backlogOf(key),
       seconds: Math.floor((now - (key?.since ?? now)) / millisPerSecond),
-      // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an operator's.
+      // No worker has a subject with 0 deliveries, so a late -NAK is never mistaken for an
+      // operator's.
       ackSubject: isBlocked ? `${prefix}0.${sequence}.0.0.0` : "",
     };
   }

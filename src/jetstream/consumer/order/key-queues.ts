@@ -1,15 +1,19 @@
-// Tracks the keys of an ordered consumer that are busy or have backlogged messages, and chooses the next backlogged message to
-// deliver. Nothing here is persisted or read from the stream.
+// Tracks the keys of an ordered consumer that are busy or have backlogged messages, and chooses the
+// next backlogged message to deliver. Nothing here is persisted or read from the stream.
 //
-// A key lists only its first few backlogged messages. For the rest, its overflow, it remembers where they begin, so a backlog of any length
-// costs the same. When a free key's list is empty, a refill pass goes through the backlogged messages from that position, and
-// fills the lists of all keys that it meets on the way.
+// A key lists only its first few backlogged messages. For the rest, its overflow, it remembers
+// where they begin, so a backlog of any length costs the same. When a free key's list is empty, a
+// refill pass goes through the backlogged messages from that position, and fills the lists of all
+// keys that it meets on the way.
 
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { wholeNumber } from "../../../base/whole-number.ts";
 
-/** The most backlogged messages that one key of an ordered consumer lists. Later ones are found again in the stream. */
+/**
+ * The most backlogged messages that one key of an ordered consumer lists. Later ones are found
+ * again in the stream.
+ */
 const maxListedPerKey = 1024;
 /** The most backlogged messages that all keys of an ordered consumer list, beyond one per key. */
 const maxListed = 1024 * 1024;
@@ -20,7 +24,10 @@ const firstCapacity = 64;
 /** When all lists are empty, larger arrays are released. */
 const keptCapacity = 4096;
 
-/** The part of a list that its owner stores. `head` and `tail` are node indexes, and meaningless while the list is empty. */
+/**
+ * The part of a list that its owner stores. `head` and `tail` are node indexes, and meaningless
+ * while the list is empty.
+ */
 interface SequenceList {
   head: number;
   tail: number;
@@ -29,16 +36,25 @@ interface SequenceList {
 
 export class Key implements SequenceList {
   hash = 0;
-  /** The number of messages that keep the key busy. It exceeds 1 only after the failure settings were changed. */
+  /**
+   * The number of messages that keep the key busy. It exceeds 1 only after the failure settings
+   * were changed.
+   */
   occupants = 0;
   /** When the key became busy, on the consumer's monotonic clock. */
   since = 0;
-  /** A key that is not busy is "ready" if it lists a message, and otherwise "starved" until a refill pass finds one. */
+  /**
+   * A key that is not busy is "ready" if it lists a message, and otherwise "starved" until a refill
+   * pass finds one.
+   */
   state: "busy" | "ready" | "starved" = "busy";
   head = 0;
   tail = 0;
   listed = 0;
-  /** The backlogged messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0 if there are none. */
+  /**
+   * The backlogged messages from `overflowFrom` to `overflowTo` are not listed. `overflowFrom` is 0
+   * if there are none.
+   */
   overflowFrom = 0;
   overflowTo = 0;
   /** The number of the key's unlisted messages, including any that the stream has removed since. */
@@ -52,14 +68,20 @@ export class KeyQueues {
   readonly #keys: Map<number, Key> = new Map();
   readonly #unused: Key[] = [];
   readonly #lists: SequenceLists = new SequenceLists();
-  /** The hashes of the ready keys by their first listed sequence, and of the starved keys by `overflowFrom`. */
+  /**
+   * The hashes of the ready keys by their first listed sequence, and of the starved keys by
+   * `overflowFrom`.
+   */
   readonly #ready: DeadlineQueue = new DeadlineQueue(() => true);
   readonly #starved: DeadlineQueue = new DeadlineQueue(
     (hash) => this.#keys.get(hash)?.state === "starved",
   );
   /** The ready key that `nextReady` returned, until its message is taken. */
   #offered: Key | null = null;
-  /** The refill pass: its number, the key that it was started for, where it began and where it continues. */
+  /**
+   * The refill pass: its number, the key that it was started for, where it began and where it
+   * continues.
+   */
   #pass = 0;
   #target: Key | null = null;
   #passFrom = 0;
@@ -83,7 +105,10 @@ export class KeyQueues {
     return this.#keys.get(hash);
   }
 
-  /** Adds a key that is not tracked yet. The caller must then occupy it or add a message to its backlog. */
+  /**
+   * Adds a key that is not tracked yet. The caller must then occupy it or add a message to its
+   * backlog.
+   */
   add(hash: number): Key {
     const key = this.#unused.pop() ?? new Key();
     key.hash = hash;
@@ -111,7 +136,10 @@ export class KeyQueues {
     }
   }
 
-  /** Like `append` for `count` consecutive messages up to `last`, for a key that already has overflow ones. */
+  /**
+   * Like `append` for `count` consecutive messages up to `last`, for a key that already has
+   * overflow ones.
+   */
   appendOverflow(key: Key, last: number, count: number): void {
     key.overflowTo = last;
     key.overflow += count;
@@ -122,7 +150,10 @@ export class KeyQueues {
     this.#lists.unshift(key, sequence);
   }
 
-  /** Returns the free key with the lowest listed sequence, or null. It returns the same key until `take` is called. */
+  /**
+   * Returns the free key with the lowest listed sequence, or null. It returns the same key until
+   * `take` is called.
+   */
   nextReady(): Key | null {
     for (;;) {
       if (this.#offered === null && this.#ready.size === 0) {
@@ -144,14 +175,20 @@ export class KeyQueues {
     return wholeNumber(this.#lists.first(key));
   }
 
-  /** Removes the first message of the key that `nextReady` returned. The caller must then occupy the key. */
+  /**
+   * Removes the first message of the key that `nextReady` returned. The caller must then occupy the
+   * key.
+   */
   take(key: Key): void {
     this.#offered = null;
     this.#lists.shift(key);
     key.state = "busy";
   }
 
-  /** The number of the key's backlogged messages. It may be too high if the stream has removed some that were not listed. */
+  /**
+   * The number of the key's backlogged messages. It may be too high if the stream has removed some
+   * that were not listed.
+   */
   backlogOf(key: Key): number {
     const backlogged = this.#backlogged;
     const { overflowFrom, overflowTo, overflow } = key;
@@ -175,7 +212,10 @@ export class KeyQueues {
 
   // --- refill
 
-  /** Returns the next backlogged message whose key the refill pass needs to know, or 0 if no key needs a refill. */
+  /**
+   * Returns the next backlogged message whose key the refill pass needs to know, or 0 if no key
+   * needs a refill.
+   */
   nextToRefill(): number {
     for (let target = this.#target ?? this.#beginPass(); target !== null; ) {
       const sequence = this.#backlogged.nextPresent(this.#passAt);
@@ -235,7 +275,10 @@ export class KeyQueues {
     return listed === 0 || (isWithinShare && this.#lists.size < maxListed);
   }
 
-  /** Unless the key is busy, makes it ready or starved, or removes it. It must not be in the queue of ready keys. */
+  /**
+   * Unless the key is busy, makes it ready or starved, or removes it. It must not be in the queue
+   * of ready keys.
+   */
   #advance(key: Key): void {
     if (key.occupants > 0) {
       return;
@@ -271,11 +314,16 @@ function endOverflow(key: Key): void {
   key.missedPass = 0;
 }
 
-/** Stores many short FIFO lists of sequences in one pair of typed arrays, at 12 bytes per sequence. */
+/**
+ * Stores many short FIFO lists of sequences in one pair of typed arrays, at 12 bytes per sequence.
+ */
 class SequenceLists {
   #sequences: Float64Array = new Float64Array(0);
   #next: Int32Array = new Int32Array(0);
-  /** The first node of the chain of reusable nodes, or -1. Nodes from `#end` on have not been used yet. */
+  /**
+   * The first node of the chain of reusable nodes, or -1. Nodes from `#end` on have not been used
+   * yet.
+   */
   #free = -1;
   #end = 0;
   #size = 0;

@@ -1,5 +1,6 @@
-// Finds the key of a stored message. Keys are identified by a seeded 52-bit hash, so no string is created per message and a long
-// key costs no more memory than a short one. Two keys with the same hash are ordered as one, which keeps the order of both.
+// Finds the key of a stored message. Keys are identified by a seeded 52-bit hash, so no string is
+// created per message and a long key costs no more memory than a short one. Two keys with the same
+// hash are ordered as one, which keeps the order of both.
 
 import { unreachable } from "../../../base/assert.ts";
 import { utf8Text } from "../../../base/bytes.ts";
@@ -21,7 +22,10 @@ export class MessageKey {
   readonly #name: Uint8Array;
   #low = 0;
   #high = 0;
-  /** The range of the header value that `#findValue` found. It is empty if the message has no such header. */
+  /**
+   * The range of the header value that `#findValue` found. It is empty if the message has no such
+   * header.
+   */
   #valueStart = 0;
   #valueEnd = 0;
 

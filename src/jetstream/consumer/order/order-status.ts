@@ -1,5 +1,5 @@
-// Defines the status of an ordered consumer, and its two forms in consumer info: the field `key_order`, and entries in the metadata
-// for client libraries that drop unknown fields.
+// Defines the status of an ordered consumer, and its two forms in consumer info: the field
+// `key_order`, and entries in the metadata for client libraries that drop unknown fields.
 
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
@@ -23,7 +23,9 @@ export interface BusyKey {
   readonly backlogged: number;
   /** The time since the message was first delivered, or since the consumer was last started. */
   readonly seconds: number;
-  /** The subject on which an operator retries or skips a blocked message. "" in the other states. */
+  /**
+   * The subject on which an operator retries or skips a blocked message. "" in the other states.
+   */
   readonly ackSubject: string;
 }
 
@@ -79,7 +81,10 @@ export function orderStatusMetadata(status: KeyOrderStatus): Metadata {
   };
 }
 
-/** Removes the text of the ordering keys from consumer info, for readers outside the consumer's account and the system account. */
+/**
+ * Removes the text of the ordering keys from consumer info, for readers outside the consumer's
+ * account and the system account.
+ */
 export function withoutOrderingKeys(full: JsonObject): JsonObject {
   const order = full["key_order"];
   const info = isJsonObject(order)

@@ -1,5 +1,5 @@
-// Defines how a push consumer limits its bytes in flight, and implements the flow control of nats-server: one request at a time,
-// and a window that doubles with each response.
+// Defines how a push consumer limits its bytes in flight, and implements the flow control of
+// nats-server: one request at a time, and a window that doubles with each response.
 
 import type { FlowState } from "../../stream/receiver-state.ts";
 
@@ -24,7 +24,10 @@ export interface FlowControl {
   readonly unanswered: string;
   sent(bytes: number): void;
   request(): void;
-  /** Returns false if no such request is unanswered. `arrivedMillis` is when the request arrived, on the receiver's clock. */
+  /**
+   * Returns false if no such request is unanswered. `arrivedMillis` is when the request arrived, on
+   * the receiver's clock.
+   */
   answered(subject: string, arrivedMillis: number | null): boolean;
 }
 

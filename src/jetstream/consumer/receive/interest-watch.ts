@@ -1,5 +1,6 @@
-// Watches for subscribers on the literal deliver subject and queue group of push consumers, which are only active while they have
-// one. A watch is rechecked when the account reports an interest change on its subject.
+// Watches for subscribers on the literal deliver subject and queue group of push consumers, which
+// are only active while they have one. A watch is rechecked when the account reports an interest
+// change on its subject.
 
 import type { AccountClient } from "../../client/account-client.ts";
 

@@ -13,7 +13,9 @@ import { PullRequestReader } from "./pull-spec.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
-/** All consumers share one reader and its cache, because clients tend to send identical requests. */
+/**
+ * All consumers share one reader and its cache, because clients tend to send identical requests.
+ */
 const reader: PullRequestReader = new PullRequestReader();
 
 /** `$JS.API.CONSUMER.MSG.NEXT.<stream>.<consumer>` */
@@ -49,7 +51,9 @@ export class NextHandler implements Subscriber {
     }
   }
 
-  /** Handles a request whose body is the given byte range of the message. See `PullOrigin.entry`. */
+  /**
+   * Handles a request whose body is the given byte range of the message. See `PullOrigin.entry`.
+   */
   take(
     message: PassingMessage,
     bodyStart: number,

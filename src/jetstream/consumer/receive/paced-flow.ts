@@ -1,5 +1,6 @@
-// Implements flow control for the consumer of a mirror or source on another Midge server. It sends its messages in parts, each
-// followed by an ordinary flow control request, and has as many parts in flight as the shared window allows.
+// Implements flow control for the consumer of a mirror or source on another Midge server. It sends
+// its messages in parts, each followed by an ordinary flow control request, and has as many parts
+// in flight as the shared window allows.
 
 import type { ConsumerCore } from "../consumer-core.ts";
 import { OneShotTimer } from "../one-shot-timer.ts";
@@ -8,11 +9,15 @@ import type { Part, SharedWindow, WindowUser } from "./shared-window.ts";
 
 /** The limit on the unanswered requests of one consumer. */
 const maxUnansweredParts = 256;
-/** A consumer that waits for its turn sends only one in this many heartbeats, because many of them would fill a thin line. */
+/**
+ * A consumer that waits for its turn sends only one in this many heartbeats, because many of them
+ * would fill a thin line.
+ */
 const waitingHeartbeats = 3;
 /**
- * The pause between two parts of a window. Compression and TLS deliver parts together if they were written together. They would
- * then be confirmed and replaced together, and the line would be idle for a round trip each time.
+ * The pause between two parts of a window. Compression and TLS deliver parts together if they were
+ * written together. They would then be confirmed and replaced together, and the line would be idle
+ * for a round trip each time.
  */
 const partGapMillis = 1;
 
@@ -33,7 +38,10 @@ export class PacedFlow implements FlowControl, WindowUser, Disposable {
   #hasTurn = false;
   /** The consumer has caught up, so its next message need not wait for a turn. */
   #isDry = false;
-  /** Parts were in flight when the reader disappeared. If they are lost, it would discard everything that follows. */
+  /**
+   * Parts were in flight when the reader disappeared. If they are lost, it would discard everything
+   * that follows.
+   */
   #isInterrupted = false;
   #skippedHeartbeats = 0;
 
@@ -100,7 +108,10 @@ export class PacedFlow implements FlowControl, WindowUser, Disposable {
     this.#endTurn();
   }
 
-  /** Keeps the other consumers waiting, but only briefly, because this one may be paused or waiting for its storage. */
+  /**
+   * Keeps the other consumers waiting, but only briefly, because this one may be paused or waiting
+   * for its storage.
+   */
   #occupy(): void {
     this.#window.sender = this;
     this.#gapTimer.after(partGapMillis, () => this.#release());
@@ -145,8 +156,9 @@ export class PacedFlow implements FlowControl, WindowUser, Disposable {
   }
 
   /**
-   * Called when a heartbeat is due. A consumer that only waits for others sends a request instead, whose response frees the window
-   * even if their readers are stuck. Returns whether the heartbeat is replaced.
+   * Called when a heartbeat is due. A consumer that only waits for others sends a request instead,
+   * whose response frees the window even if their readers are stuck. Returns whether the heartbeat
+   * is replaced.
    */
   replacesHeartbeat(): boolean {
     if (this.#parts.length > 0 || !this.#window.waiting.has(this)) {

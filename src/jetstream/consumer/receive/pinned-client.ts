@@ -29,7 +29,8 @@ export class PinnedClient implements Reportable {
     const core = this.#core;
     const id = newNuid(core.deps.random);
     this.take({ id, group, pinnedNanos: core.deps.clock.wallNanos(), lastSeenAt: core.now });
-    // The advisory is deferred because a delivery is in progress, and nothing else may be published until it is sent.
+    // The advisory is deferred because a delivery is in progress, and nothing else may be published
+    // until it is sent.
     core.deps.turns.add("advisory", () => core.advisories.pinned(group, id));
     return id;
   }
@@ -65,7 +66,10 @@ export class PinnedClient implements Reportable {
     };
   }
 
-  /** Whether a request with this pin ID may be queued. A request from the pinned client resets the idle timeout. */
+  /**
+   * Whether a request with this pin ID may be queued. A request from the pinned client resets the
+   * idle timeout.
+   */
   admits(wanted: PullPriority): boolean {
     if (this.id === "" || wanted.id === "") {
       return true;

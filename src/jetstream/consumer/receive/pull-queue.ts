@@ -1,10 +1,14 @@
-// Keeps the waiting pull requests in the order in which they are served: round robin or by priority.
+// Keeps the waiting pull requests in the order in which they are served: round robin or by
+// priority.
 
 import type { PullRequest } from "./pull-request.ts";
 
 export class PullQueue {
   readonly #max: number;
-  /** If true, lower priority numbers are served first. A change only affects requests as they are added or requeued. */
+  /**
+   * If true, lower priority numbers are served first. A change only affects requests as they are
+   * added or requeued.
+   */
   isRanked = false;
   #head: PullRequest | null = null;
   #tail: PullRequest | null = null;

@@ -1,8 +1,10 @@
-// Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each message, and sends their heartbeats
-// and final statuses. It does not handle the messages themselves.
+// Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each
+// message, and sends their heartbeats and final statuses. It does not handle the messages
+// themselves.
 //
-// A priority group replaces round-robin delivery with a policy: overflow (a client only gets messages when there is a backlog),
-// pinned client (one client gets all messages until it goes idle) or prioritized.
+// A priority group replaces round-robin delivery with a policy: overflow (a client only gets
+// messages when there is a backlog), pinned client (one client gets all messages until it goes
+// idle) or prioritized.
 
 import {
   type DeliveryBatch,
@@ -37,14 +39,20 @@ import type { PullSpec } from "./pull-spec.ts";
 import type { Receiver } from "./receiver.ts";
 import { block, endOfRequest, status } from "./status-headers.ts";
 
-/** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
+/**
+ * A full queue is scanned for dead requests at most this often. In between, new requests are
+ * rejected without a scan.
+ */
 const rescanMillis = 1000;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
 const passes = "passes";
 
-/** At a shutdown, waiting requests receive a status. After a lost leadership, they continue at the next leader. */
+/**
+ * At a shutdown, waiting requests receive a status. After a lost leadership, they continue at the
+ * next leader.
+ */
 export type StopReason = "shutdown" | "leadership" | "none";
 
 const lowestPriority = 9;
@@ -63,7 +71,9 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   /** The size of the chosen message without its pin header. */
   #chosenBytes = 0;
   #scannedAt = Number.NEGATIVE_INFINITY;
-  /** The last time a request or acknowledgement arrived, a message was delivered or a request ended. */
+  /**
+   * The last time a request or acknowledgement arrived, a message was delivered or a request ended.
+   */
   lastUsed: number;
 
   constructor(core: ConsumerCore, failover: ConsumerFailover) {
@@ -87,7 +97,9 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     }
   }
 
-  /** A client may still be processing a message until its ack wait expires, so that counts as use. */
+  /**
+   * A client may still be processing a message until its ack wait expires, so that counts as use.
+   */
   get idleSince(): number {
     const { ledger, now } = this.#core;
     const { pending, redelivery } = ledger;
@@ -122,7 +134,9 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
 
   // --- accepting requests
 
-  /** Queues a request and starts its deliveries, or rejects it. For `entry`, see `PullOrigin.entry`. */
+  /**
+   * Queues a request and starts its deliveries, or rejects it. For `entry`, see `PullOrigin.entry`.
+   */
   take(message: PassingMessage, to: Uint8Array, wanted: PullSpec, entry: string): void {
     const { deps, owner, now } = this.#core;
     const request = new PullRequest(deps.name, to, message.reply, wanted, now);
@@ -270,7 +284,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     return null;
   }
 
-  /** Returns `takes` if the request gets the message, `passes` if it is skipped, or the status with which it ends. */
+  /**
+   * Returns `takes` if the request gets the message, `passes` if it is skipped, or the status with
+   * which it ends.
+   */
   #decide(request: PullRequest, size: number, now: number): string {
     if (now >= request.expiresAt) {
       return "408 Request Timeout";
@@ -318,7 +335,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     }
   }
 
-  /** The requests take turns, so the one at position `at` of `count` receives its last message after `left - 1` full rounds. */
+  /**
+   * The requests take turns, so the one at position `at` of `count` receives its last message after
+   * `left - 1` full rounds.
+   */
   chooseBatch(batch: DeliveryBatch, now: number): void {
     const queue = this.#queue;
     let max = this.#core.config.priorityPolicy === "none" ? batch.maxMessages : 0;
@@ -347,7 +367,8 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   deliveredBatch(batch: DeliveryBatch, count: number, now: number): void {
     const queue = this.#queue;
     const { targetCount } = batch;
-    // Full rounds leave the queue in the same order and complete no request. The last round may do both.
+    // Full rounds leave the queue in the same order and complete no request. The last round may do
+    // both.
     const rounds = Math.floor((count - 1) / targetCount);
     let request = queue.head;
     for (let at = 0; at < targetCount && request !== null; at++, request = request.next) {
@@ -413,7 +434,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     }
   }
 
-  /** nats-server ends a partly served request with 408 instead of 404 if it replicates the consumer's deliveries. */
+  /**
+   * nats-server ends a partly served request with 408 instead of 404 if it replicates the
+   * consumer's deliveries.
+   */
   #endNoWaits(now: number): void {
     const { deps, config, sender } = this.#core;
     const isEphemeral = config.durable === "" && !this.#core.keepsUntilAcknowledged;
@@ -433,7 +457,8 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
   }
 
   /**
-   * Ends expired requests and drops those whose reply subject has no interest. Returns how many messages the others still want.
+   * Ends expired requests and drops those whose reply subject has no interest. Returns how many
+   * messages the others still want.
    */
   dropDead(now: number): number {
     this.#scannedAt = now;
@@ -452,7 +477,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     return wanted;
   }
 
-  /** For an unreplicated stream that stops. After this status, clients pull again at once unless their request had no expiry. */
+  /**
+   * For an unreplicated stream that stops. After this status, clients pull again at once unless
+   * their request had no expiry.
+   */
   expireAll(): void {
     for (const request of this.#parking.removeAll()) {
       this.#queue.add(request);
@@ -469,7 +497,10 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
     });
   }
 
-  /** Ends all requests because the consumer stops. `unserved` are those whose deferred deliveries were discarded. */
+  /**
+   * Ends all requests because the consumer stops. `unserved` are those whose deferred deliveries
+   * were discarded.
+   */
   endAll(reason: StopReason | "deleted", unserved: readonly PullRequest[] = []): void {
     const { sender } = this.#core;
     const requests = new Set([...this.#queue.all, ...this.#parking.removeAll(), ...unserved]);
@@ -536,7 +567,8 @@ export class PullReceiver implements Receiver, WaitingPulls, DeferredPulls {
       }
       if (now >= request.heartbeatAt) {
         if (request.noWait && request.delivered > 0) {
-          // A partly served `no_wait` request is only blocked by missing acknowledgements, so it ends here.
+          // A partly served `no_wait` request is only blocked by missing acknowledgements, so it
+          // ends here.
           sender.sendStatus(request.to, status.noMessages);
           this.close(request);
           return;

@@ -1,5 +1,6 @@
-// Defines a pull request on the server that serves it: how much it still wants, and its states. Each state changes only through the
-// methods here, which assert the allowed transitions. docs/internals/failover.md explains entry servers, tallies and copies.
+// Defines a pull request on the server that serves it: how much it still wants, and its states.
+// Each state changes only through the methods here, which assert the allowed transitions.
+// docs/internals/failover.md explains entry servers, tallies and copies.
 
 import { assert } from "../../../base/assert.ts";
 import {
@@ -65,17 +66,22 @@ export type PullHistory =
   | "interruptedCopy";
 
 /**
- * Which server brings the request to the next leader if this one fails: its "entryServer" from a tally, or the "replicas" from their
- * copies. It is chosen on arrival, and falls back to "replicas" when the request has been parked or corrected.
+ * Which server brings the request to the next leader if this one fails: its "entryServer" from a
+ * tally, or the "replicas" from their copies. It is chosen on arrival, and falls back to "replicas"
+ * when the request has been parked or corrected.
  */
 export type PullBackup = "entryServer" | "replicas";
 
-/** The requests of its reply subject have a "single" entry server, or "mixed" ones so that no tally is exact. "mixed" is final. */
+/**
+ * The requests of its reply subject have a "single" entry server, or "mixed" ones so that no tally
+ * is exact. "mixed" is final.
+ */
 export type InboxOrigins = "single" | "mixed";
 
 /**
- * How it counts towards `max_waiting`, which is decided before it is queued. A "surplus" request overlaps one that nats-server would have
- * dropped. A client that pulls again after reconnecting keeps two requests open from then on, which must not take another client's share.
+ * How it counts towards `max_waiting`, which is decided before it is queued. A "surplus" request
+ * overlaps one that nats-server would have dropped. A client that pulls again after reconnecting
+ * keeps two requests open from then on, which must not take another client's share.
  */
 export type PullQuota = "regular" | "surplus";
 
@@ -138,7 +144,10 @@ export class PullRequest implements Reportable {
     return this.priority?.priority ?? noPriority;
   }
 
-  /** The time of the next heartbeat or of the expiry, whichever is earlier. Infinity if there is neither. */
+  /**
+   * The time of the next heartbeat or of the expiry, whichever is earlier. Infinity if there is
+   * neither.
+   */
   get due(): number {
     return Math.min(this.expiresAt, this.heartbeatAt);
   }
@@ -196,7 +205,10 @@ export class PullRequest implements Reportable {
     return this.#history === "copy" || this.#history === "interruptedCopy";
   }
 
-  /** Whether it comes from an earlier leader, and no delivery or heartbeat has missed its subscriber since. */
+  /**
+   * Whether it comes from an earlier leader, and no delivery or heartbeat has missed its subscriber
+   * since.
+   */
   get isInherited(): boolean {
     return this.#history === "resumed" || this.#history === "copy";
   }
@@ -257,7 +269,10 @@ export class PullRequest implements Reportable {
     return this.#quota;
   }
 
-  /** Links it to the previous request of its reply subject for which the client still expects messages. */
+  /**
+   * Links it to the previous request of its reply subject for which the client still expects
+   * messages.
+   */
   follow(older: PullRequest): void {
     assert(this.#phase === "unplaced", "the quota of a pull request changes while it waits");
     this.older = older;
@@ -269,8 +284,9 @@ export class PullRequest implements Reportable {
   // --- what the followers get
 
   /**
-   * Whether the followers need a change at once. They can wait only while an entry server in this cluster has an exact tally. An entry
-   * server does not tell the next leader that a request has ended, and reaches that leader too late if its gateway ends at this server.
+   * Whether the followers need a change at once. They can wait only while an entry server in this
+   * cluster has an exact tally. An entry server does not tell the next leader that a request has
+   * ended, and reaches that leader too late if its gateway ends at this server.
    */
   get isUrgent(): boolean {
     const { entry } = this.origin;

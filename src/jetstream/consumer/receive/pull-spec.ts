@@ -35,7 +35,10 @@ const plain: PullSpec = {
   priority: null,
 };
 
-/** The type name is empty because the errors that clients receive for this request do not name a type. */
+/**
+ * The type name is empty because the errors that clients receive for this request do not name a
+ * type.
+ */
 const requestKind = shape("", {
   expires: durationNanos,
   batch: integer,

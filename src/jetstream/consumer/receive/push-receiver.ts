@@ -1,5 +1,6 @@
-// Implements the receiver of a push consumer. It is active while the deliver subject has subscribers, and sends them idle
-// heartbeats. With flow control, it limits the bytes in flight until the client responds to a flow control request.
+// Implements the receiver of a push consumer. It is active while the deliver subject has
+// subscribers, and sends them idle heartbeats. With flow control, it limits the bytes in flight
+// until the client responds to a flow control request.
 
 import { type DeliveryBatch, maxAllowanceBytes } from "../../../base/delivery-batch.ts";
 import { newToken } from "../../../base/ids.ts";
@@ -55,7 +56,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#inactiveSince = core.now;
   }
 
-  /** True if the stored deliver subject is reserved by the server and was never validated. The consumer then stays inactive. */
+  /**
+   * True if the stored deliver subject is reserved by the server and was never validated. The
+   * consumer then stays inactive.
+   */
   get isBarred(): boolean {
     return isReservedDestination(this.#core.config.deliverSubject);
   }
@@ -80,7 +84,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#watchInterest();
   }
 
-  /** Restarts flow control for a mirror or source. `reader` is the ID of its server, or null if it does not ask for pacing. */
+  /**
+   * Restarts flow control for a mirror or source. `reader` is the ID of its server, or null if it
+   * does not ask for pacing.
+   */
   paceFor(reader: string | null): void {
     const former = this.#paced;
     this.#paced = this.#mayPace(reader) ? new PacedFlow(this.#core, this, reader) : null;
@@ -127,7 +134,8 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
   }
 
   inherit({ states: [state] }: Inheritance): void {
-    // Without a handover the last heartbeat may be a whole interval old, and clients wait for only two.
+    // Without a handover the last heartbeat may be a whole interval old, and clients wait for only
+    // two.
     const intervalMillis = Number(this.#core.config.idleHeartbeatNanos) / nanosPerMilli;
     this.#awaitHeartbeat(
       state?.kind === "push" ? state.sentAt : this.#core.now - intervalMillis / 2,
@@ -186,7 +194,8 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
   lost(): void {
     this.#setActive(false);
     this.#watchInterest();
-    // A subscriber can stay subscribed yet not receive a message, and then no interest change is reported.
+    // A subscriber can stay subscribed yet not receive a message, and then no interest change is
+    // reported.
     if (!this.#retryTimer.isRunning) {
       this.#retryTimer.after(retryMillis, () => {
         if (!this.isActive && this.#hasListener) {
@@ -203,7 +212,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
 
   // --- subscription interest
 
-  /** Wildcard subscribers and other queue groups receive the deliveries but do not make the consumer active. */
+  /**
+   * Wildcard subscribers and other queue groups receive the deliveries but do not make the consumer
+   * active.
+   */
   get #hasListener(): boolean {
     const { config, accountClient } = this.#core;
     return !this.isBarred && accountClient.hasListener(config.deliverSubject, config.deliverGroup);
@@ -296,7 +308,10 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     this.#core.owner.wantPump();
   }
 
-  /** Handles a flow control response. With ack policy "flow_control", it acknowledges the messages that the client has received. */
+  /**
+   * Handles a flow control response. With ack policy "flow_control", it acknowledges the messages
+   * that the client has received.
+   */
   deliver(message: PassingMessage): void {
     const { headers, subject } = message;
     const arrival = headerValue(headers, arrivalHeader);

@@ -1,18 +1,28 @@
-// Sizes the window that all mirrors and sources of one other server share, and lets their consumers take turns. The window fits
-// what the line carries in one round trip plus a short queue, so the line is full and a request on it waits only briefly.
+// Sizes the window that all mirrors and sources of one other server share, and lets their consumers
+// take turns. The window fits what the line carries in one round trip plus a short queue, so the
+// line is full and a request on it waits only briefly.
 
 import type { AccountClient } from "../../client/account-client.ts";
 import { maxWindowBytes } from "./flow-control.ts";
 
 /** The time that data should spend in queues on its way. */
 const targetQueueMillis = 125;
-/** A new window aims at this queue, to grow quickly, for as long as the actual queue is below `noQueueMillis`. */
+/**
+ * A new window aims at this queue, to grow quickly, for as long as the actual queue is below
+ * `noQueueMillis`.
+ */
 const startingQueueMillis = 500;
 const noQueueMillis = 30;
-/** A flow control request follows each part. In smaller parts, those requests would take too much of the line. */
+/**
+ * A flow control request follows each part. In smaller parts, those requests would take too much of
+ * the line.
+ */
 const minPartBytes = 1792;
 const smallPartBytes = 4096;
-/** A small part may take as long as on 160 kbit/s, or on a measured line down to 60 kbit/s, plus `slackMillis`. */
+/**
+ * A small part may take as long as on 160 kbit/s, or on a measured line down to 60 kbit/s, plus
+ * `slackMillis`.
+ */
 const minMillisPerByte = 0.05;
 const maxMillisPerByte = 0.13;
 const slackMillis = 10;
@@ -22,11 +32,15 @@ const partsPerWindow = 8;
 /** The window grows by at most this factor per round trip. */
 const maxGrowth = 8;
 /**
- * The delay without own queues is measured again at each multiple of this on the wall clock, because paths change and clocks drift. All
- * windows on a line then drain together. One that measured alone would add its queue to theirs, each time.
+ * The delay without own queues is measured again at each multiple of this on the wall clock,
+ * because paths change and clocks drift. All windows on a line then drain together. One that
+ * measured alone would add its queue to theirs, each time.
  */
 const basePeriodMillis = 60_000;
-/** The same for a window that has fallen from `wideBytes` to the minimum. Other traffic then fills the line, and must not starve it. */
+/**
+ * The same for a window that has fallen from `wideBytes` to the minimum. Other traffic then fills
+ * the line, and must not starve it.
+ */
 const crowdedBasePeriodMillis = 10_000;
 const wideBytes = 16 * 1024;
 
@@ -37,7 +51,10 @@ export interface Part {
   readonly excessBytes: number;
   readonly startedMillis: number;
   readonly sentMillis: number;
-  /** All bytes that the window's consumers had sent, and those that were in flight, including this part. */
+  /**
+   * All bytes that the window's consumers had sent, and those that were in flight, including this
+   * part.
+   */
   readonly endOffset: number;
   readonly flightBytes: number;
 }
@@ -54,7 +71,10 @@ export class SharedWindow {
   readonly waiting: Set<WindowUser> = new Set();
   /** The user that is sending a part, or has just sent one. No turn is given out meanwhile. */
   sender: WindowUser | null = null;
-  /** Parts arrive in order, so a response proves that all earlier parts have left the line, even if their reader is stuck. */
+  /**
+   * Parts arrive in order, so a response proves that all earlier parts have left the line, even if
+   * their reader is stuck.
+   */
   #arrivedOffset = 0;
   #sentOffset = 0;
   /** The lowest one-way delay. It includes the difference between the two servers' clocks. */
@@ -69,8 +89,9 @@ export class SharedWindow {
   #millisPerByte: number = maxMillisPerByte;
   #isStarting = true;
   /**
-   * To measure `#baseMillis`, the window drains and then waits for the response to an empty part. Messages that followed that part
-   * at once would delay it, because compression and TLS deliver them together.
+   * To measure `#baseMillis`, the window drains and then waits for the response to an empty part.
+   * Messages that followed that part at once would delay it, because compression and TLS deliver
+   * them together.
    */
   #state: "open" | "draining" | "measuring" = "measuring";
 
@@ -103,7 +124,10 @@ export class SharedWindow {
     };
   }
 
-  /** Handles the response to a part. Returns true if the caller must send an empty part now, to measure the empty line. */
+  /**
+   * Handles the response to a part. Returns true if the caller must send an empty part now, to
+   * measure the empty line.
+   */
   confirm(part: Part, arrivedMillis: number | null, now: number, wallMillis: number): boolean {
     this.#arrivedOffset = Math.max(this.#arrivedOffset, part.endOffset);
     if (this.#state === "open" && part.bytes > 0 && this.#isMeasurementDue(wallMillis)) {
@@ -144,7 +168,10 @@ export class SharedWindow {
     return Math.floor(wallMillis / period) !== Math.floor(this.#wallMillis / period);
   }
 
-  /** On a very thin line, a part's own transmission exceeds the usual target. The window must grow all the same. */
+  /**
+   * On a very thin line, a part's own transmission exceeds the usual target. The window must grow
+   * all the same.
+   */
   #targetFor({ bytes }: Part, queueMillis: number): number {
     this.#millisPerByte = Math.max(
       minMillisPerByte,
@@ -154,7 +181,10 @@ export class SharedWindow {
     return Math.max(targetQueueMillis, ownMillis + slackMillis);
   }
 
-  /** Only the queue towards the reader counts. Its disk and the way back lengthen the round trip, and so enlarge the window. */
+  /**
+   * Only the queue towards the reader counts. Its disk and the way back lengthen the round trip,
+   * and so enlarge the window.
+   */
   #resize(part: Part, queueMillis: number, now: number): void {
     const { flightBytes, excessBytes } = part;
     const targetMillis = this.#targetFor(part, queueMillis);
@@ -174,7 +204,10 @@ export class SharedWindow {
   }
 }
 
-/** Keeps a window for each account and reading server. Accounts share none, because a reader's reports are not verified. */
+/**
+ * Keeps a window for each account and reading server. Accounts share none, because a reader's
+ * reports are not verified.
+ */
 export class SharedWindows {
   readonly #accounts: WeakMap<AccountClient, Map<string, SharedWindow>> = new WeakMap();
 

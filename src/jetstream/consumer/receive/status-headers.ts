@@ -1,5 +1,5 @@
-// Builds the header blocks that consumers send: status messages, and headers added to a delivered message. Clients match the
-// status texts exactly.
+// Builds the header blocks that consumers send: status messages, and headers added to a delivered
+// message. Clients match the status texts exactly.
 
 import { utf8Bytes, writeText } from "../../../base/text.ts";
 import { oneLine } from "../../../protocol/headers.ts";
@@ -31,14 +31,19 @@ export function block(statusLine: string): Uint8Array {
   return utf8Bytes(`NATS/1.0 ${oneLine(statusLine)}\r\n\r\n`);
 }
 
-/** Builds a status that reports how many messages and bytes of a pull request were not delivered. */
+/**
+ * Builds a status that reports how many messages and bytes of a pull request were not delivered.
+ */
 export function endOfRequest(statusLine: string, messages: number, bytes: number): Uint8Array {
   return utf8Bytes(
     `NATS/1.0 ${oneLine(statusLine)}\r\nNats-Pending-Messages: ${messages}\r\nNats-Pending-Bytes: ${bytes}\r\n\r\n`,
   );
 }
 
-/** Builds the status of a request that came through a service import of a server that stops or has failed. */
+/**
+ * Builds the status of a request that came through a service import of a server that stops or has
+ * failed.
+ */
 export function endOfImport({
   batch,
   maxBytes,
@@ -48,7 +53,10 @@ export function endOfImport({
   return endOfRequest(line, batch, maxBytes);
 }
 
-/** `stalled` is the subject of an unanswered flow control request, or "" if there is none. Only paced consumers report `pending`. */
+/**
+ * `stalled` is the subject of an unanswered flow control request, or "" if there is none. Only
+ * paced consumers report `pending`.
+ */
 export function idleHeartbeat(
   consumerSequence: number,
   streamSequence: number,
@@ -74,8 +82,8 @@ export class AddedHeader {
   length = 0;
 
   /**
-   * Copies the header block at `start`, which may be empty, and adds the header. It replaces an existing header with the same
-   * key. `value` must be ASCII.
+   * Copies the header block at `start`, which may be empty, and adds the header. It replaces an
+   * existing header with the same key. `value` must be ASCII.
    */
   write(header: Uint8Array, start: number, length: number, key: AddedKey, value: string): void {
     const own = Math.max(0, length - lineEndLength);

@@ -1,5 +1,5 @@
-// Converts a consumer's ledger to the state stored in a backup, and that state to a journal snapshot. The archive format is
-// handled elsewhere.
+// Converts a consumer's ledger to the state stored in a backup, and that state to a journal
+// snapshot. The archive format is handled elsewhere.
 
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -23,7 +23,10 @@ export interface ConsumerBackup {
   readonly pending: readonly BackedUpPending[];
   /** The number of redeliveries by stream sequence. */
   readonly redelivered: ReadonlyMap<number, number>;
-  /** For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the consumer finds them again. */
+  /**
+   * For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the
+   * consumer finds them again.
+   */
   readonly backlogged?: SequenceSet;
   /** Up to this sequence, only the last message of each subject is delivered. */
   readonly resume?: number;
@@ -42,7 +45,10 @@ export interface RestoredOrder {
   readonly store: MessageStore;
 }
 
-/** Messages above `lastSequence` were delivered after the backup began and are omitted. The result is valid in this turn. */
+/**
+ * Messages above `lastSequence` were delivered after the backup began and are omitted. The result
+ * is valid in this turn.
+ */
 export function backupOf(
   ledger: ConsumerLedger,
   clock: StateClock,
@@ -96,7 +102,8 @@ export function snapshotOfBackup(
   ledger.deliveredStream = backup.deliveredStream;
   ledger.floorConsumer = backup.floorConsumer;
   ledger.floorStream = backup.floorStream;
-  // A backup comes from a client. A message pending beyond the last delivery would be delivered, and become pending, twice.
+  // A backup comes from a client. A message pending beyond the last delivery would be delivered,
+  // and become pending, twice.
   const waiting = backup.pending
     .filter(({ sequence }) => sequence <= backup.deliveredStream)
     .sort((one, other) => one.sequence - other.sequence);
@@ -111,7 +118,8 @@ export function snapshotOfBackup(
   for (const [sequence, again] of backup.redelivered) {
     if (!known.has(sequence) && sequence <= backup.deliveredStream) {
       ledger.exceeded.set(sequence, again + 1);
-      // A backup does not record why a message was given up. Only those above the ack floor can have been blocked.
+      // A backup does not record why a message was given up. Only those above the ack floor can
+      // have been blocked.
       if (keyOrder?.blocksOnFailure && sequence > backup.floorStream) {
         ledger.orderByKey().blocked.add(sequence);
       }
@@ -127,7 +135,10 @@ export function snapshotOfBackup(
   return snapshotOf(ledger, { now: wallMillis, wallMillis }, backup.resume ?? 0);
 }
 
-/** Adds the members that are stored to the backlog. A backup may list any number of others, which are skipped without being visited. */
+/**
+ * Adds the members that are stored to the backlog. A backup may list any number of others, which
+ * are skipped without being visited.
+ */
 function addStoredToBacklog(
   ledger: ConsumerLedger,
   backlogged: SequenceSet,

@@ -1,5 +1,6 @@
-// Encodes and replays the changes to a consumer's ledger since its snapshot, with numbers and times as in consumer-state.ts. They are
-// a series of operations, in which 0x80 + n means "delivered the sequence n after the previous one".
+// Encodes and replays the changes to a consumer's ledger since its snapshot, with numbers and times
+// as in consumer-state.ts. They are a series of operations, in which 0x80 + n means "delivered the
+// sequence n after the previous one".
 
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
@@ -62,7 +63,10 @@ export class ChangeWriter implements LedgerRecorder {
   #runFirst = 0;
   #runLength = 0;
 
-  /** A replica may apply a purge before a delivery that the leader made before it, so replicated deliveries are never relative. */
+  /**
+   * A replica may apply a purge before a delivery that the leader made before it, so replicated
+   * deliveries are never relative.
+   */
   constructor(ledger: ConsumerLedger, clock: SnapshotDeps, isReplicated = false) {
     this.#isReplicated = isReplicated;
     this.#ledger = ledger;
@@ -150,15 +154,18 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   /**
-   * Delays a removal until it is durable in the stream. Otherwise the record could become durable first, and after a crash
-   * the consumer would skip a message that still exists. Until then, recovery relies on checking the stream.
+   * Delays a removal until it is durable in the stream. Otherwise the record could become durable
+   * first, and after a crash the consumer would skip a message that still exists. Until then,
+   * recovery relies on checking the stream.
    */
   removed(sequence: number, ticket: number): void {
     this.#notify();
     this.#removed.push({ sequence, ticket });
   }
 
-  /** Writes the removals that have become durable as acknowledgements, ahead of any later change. */
+  /**
+   * Writes the removals that have become durable as acknowledgements, ahead of any later change.
+   */
   settle(): void {
     this.#writeRun();
     if (this.#removed.length > 0) {
@@ -270,8 +277,9 @@ export function replay(ledger: ConsumerLedger, changes: Uint8Array, clock: State
 /**
  * Applies recorded changes to one ledger.
  *
- * `isReplicated` means that the changes come from a stream's Raft log. The leader keeps delivering while a removal waits for its
- * commit, so a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
+ * `isReplicated` means that the changes come from a stream's Raft log. The leader keeps delivering
+ * while a removal waits for its commit, so a change may concern a message that an earlier entry has
+ * removed. Such a delivery only uses up a consumer sequence.
  */
 export class Replay {
   readonly #ledger: ConsumerLedger;
@@ -280,7 +288,10 @@ export class Replay {
   readonly #activity: ConsumerActivity;
   #time = 0;
   #lastAcknowledged = 0;
-  /** The deliveries of this many sequences after the ledger's last one have been read. They are applied as one range. */
+  /**
+   * The deliveries of this many sequences after the ledger's last one have been read. They are
+   * applied as one range.
+   */
   #unappliedDeliveries = 0;
 
   constructor(
@@ -349,7 +360,9 @@ export class Replay {
     }
   }
 
-  /** A replica times nothing. This keeps later changes of the entries out of its redelivery heap. */
+  /**
+   * A replica times nothing. This keeps later changes of the entries out of its redelivery heap.
+   */
   #stopTiming(first: number, count: number): void {
     if (this.#isReplicated) {
       const { pending } = this.#ledger;

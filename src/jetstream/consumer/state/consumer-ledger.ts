@@ -1,12 +1,15 @@
-// Keeps a consumer's delivery state: the last delivered sequences, the ack floor and the pending messages. All changes to that
-// state are made here and reported to a recorder, so that they can be replayed. The ledger does not depend on clients or the
-// stream.
+// Keeps a consumer's delivery state: the last delivered sequences, the ack floor and the pending
+// messages. All changes to that state are made here and reported to a recorder, so that they can be
+// replayed. The ledger does not depend on clients or the stream.
 
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
 import { OrderState } from "./order-state.ts";
 
-/** The changes to a single message that only a consumer with ordering per key makes. They are named after the ledger's methods. */
+/**
+ * The changes to a single message that only a consumer with ordering per key makes. They are named
+ * after the ledger's methods.
+ */
 export type OrderChange = "block" | "unblock" | "returnToBacklog" | "skipBacklogged";
 
 /** Receives the ledger's changes in order. `time` is on the consumer's monotonic clock. */
@@ -23,7 +26,10 @@ export interface LedgerRecorder {
   exceeded(sequence: number): void;
   forgotten(sequence: number): void;
   waitsFrom(sequence: number, time: number): void;
-  /** A consumer with ack policy "none" has advanced. All sequences may have changed, and nothing is pending. */
+  /**
+   * A consumer with ack policy "none" has advanced. All sequences may have changed, and nothing is
+   * pending.
+   */
   advanced(): void;
   /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
@@ -34,7 +40,10 @@ export interface LedgerRecorder {
 export class ConsumerLedger {
   readonly pending: Pending = new Pending();
   readonly redelivery: Redelivery = new Redelivery(this.pending);
-  /** The delivery counts of messages that were given up, for example at `max_deliver`. They are not pending any more. */
+  /**
+   * The delivery counts of messages that were given up, for example at `max_deliver`. They are not
+   * pending any more.
+   */
   readonly exceeded: Map<number, number> = new Map();
   recorder: LedgerRecorder | null = null;
   /** Null unless the consumer orders by key. */
@@ -44,7 +53,10 @@ export class ConsumerLedger {
   deliveredStream = 0;
   /** The ack floor: all messages up to these sequences are acknowledged. */
   floorConsumer = 0;
-  /** The pending messages below this sequence reflect the reported progress of all purges. It is not stored. */
+  /**
+   * The pending messages below this sequence reflect the reported progress of all purges. It is not
+   * stored.
+   */
   purgeCheckedBelow = 0;
   floorStream = 0;
 
@@ -58,8 +70,8 @@ export class ConsumerLedger {
   }
 
   /**
-   * The ack floor's consumer sequence. With ordering per key, pending messages are not sorted by consumer sequence, so
-   * `floorConsumer` is only a lower bound.
+   * The ack floor's consumer sequence. With ordering per key, pending messages are not sorted by
+   * consumer sequence, so `floorConsumer` is only a lower bound.
    */
   get exactFloorConsumer(): number {
     const { pending } = this;
@@ -109,7 +121,9 @@ export class ConsumerLedger {
     this.recorder?.deliveredRange(first, count, previous, time);
   }
 
-  /** Records `count` deliveries that require no acknowledgement, of which `sequence` is the last. */
+  /**
+   * Records `count` deliveries that require no acknowledgement, of which `sequence` is the last.
+   */
   deliverUnacknowledged(sequence: number, count = 1): void {
     this.deliveredConsumer += count;
     this.deliveredStream = sequence;
@@ -126,7 +140,10 @@ export class ConsumerLedger {
     this.recorder?.redelivered(this.pending.sequence(index), time);
   }
 
-  /** Acknowledges a message that was removed from the stream. This is recorded once the stream's change `ticket` is durable. */
+  /**
+   * Acknowledges a message that was removed from the stream. This is recorded once the stream's
+   * change `ticket` is durable.
+   */
   dropRemoved(index: number, ticket: number): void {
     this.recorder?.removed(this.pending.sequence(index), ticket);
     this.#remove(index);
@@ -153,8 +170,8 @@ export class ConsumerLedger {
   }
 
   /**
-   * Acknowledges `count` consecutive sequences at once, if they directly follow the ack floor and no message is being redelivered.
-   * Otherwise it changes nothing and returns false.
+   * Acknowledges `count` consecutive sequences at once, if they directly follow the ack floor and
+   * no message is being redelivered. Otherwise it changes nothing and returns false.
    */
   acknowledgeAtFloor(first: number, count: number): boolean {
     const { pending } = this;
@@ -175,7 +192,10 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself, until it returns false. */
+  /**
+   * Acknowledges all messages up to `sequence`. `removed` is called for each pending message except
+   * `sequence` itself, until it returns false.
+   */
   acknowledgeAll(
     sequence: number,
     consumerSequence: number,
@@ -203,7 +223,10 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** Gives up on a message. It is no longer pending but is not acknowledged either, so the ack floor does not move. */
+  /**
+   * Gives up on a message. It is no longer pending but is not acknowledged either, so the ack floor
+   * does not move.
+   */
   exceed(index: number): void {
     const sequence = this.#exceed(index);
     this.#left(sequence);
@@ -233,8 +256,9 @@ export class ConsumerLedger {
   }
 
   /**
-   * Advances past a purge of the messages below `first`. This is not recorded: the record could become durable before the purge
-   * does, and after a crash the consumer would skip messages that still exist. Recovery checks the stream instead.
+   * Advances past a purge of the messages below `first`. This is not recorded: the record could
+   * become durable before the purge does, and after a crash the consumer would skip messages that
+   * still exist. Recovery checks the stream instead.
    */
   purgeBelow(first: number): void {
     this.dropBelow(first);
@@ -267,8 +291,8 @@ export class ConsumerLedger {
   }
 
   /**
-   * Rolls the state back when the stream's last sequence is below the delivered one. The stream has lost messages and will reuse
-   * their sequences.
+   * Rolls the state back when the stream's last sequence is below the delivered one. The stream has
+   * lost messages and will reuse their sequences.
    */
   cutTo(last: number): void {
     this.order?.cutTo(last);
@@ -346,7 +370,10 @@ export class ConsumerLedger {
     this.recorder?.backlogged(first, count);
   }
 
-  /** Drops a message that the stream has removed, and returns whether it was backlogged. Like a purge, this is not recorded. */
+  /**
+   * Drops a message that the stream has removed, and returns whether it was backlogged. Like a
+   * purge, this is not recorded.
+   */
   dropBacklogged(sequence: number): boolean {
     const { order } = this;
     if (order === null || !order.backlogged.remove(sequence)) {
@@ -397,7 +424,10 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** Updates the state of an ordered consumer after a message has stopped being pending, blocked or exceeded. */
+  /**
+   * Updates the state of an ordered consumer after a message has stopped being pending, blocked or
+   * exceeded.
+   */
   #left(sequence: number): void {
     const { order } = this;
     if (order !== null) {
@@ -409,7 +439,9 @@ export class ConsumerLedger {
     }
   }
 
-  /** Raises the ack floor to just below the first message that is pending, backlogged or blocked. */
+  /**
+   * Raises the ack floor to just below the first message that is pending, backlogged or blocked.
+   */
   #raiseOrderedFloor(order: OrderState): void {
     const { pending, floorStream } = this;
     const first = pending.first();
@@ -422,7 +454,10 @@ export class ConsumerLedger {
     }
   }
 
-  /** Drops the pending messages below `first` in bulk, if the ack floor would follow them one by one. */
+  /**
+   * Drops the pending messages below `first` in bulk, if the ack floor would follow them one by
+   * one.
+   */
   #dropFromFloor(first: number): void {
     const { pending } = this;
     const head = pending.first();

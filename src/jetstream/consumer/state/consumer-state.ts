@@ -1,5 +1,6 @@
-// Encodes a consumer's ledger as a snapshot. Times are written as wall time and read back as elapsed time.
-// If the clock was set back in between, ack waits get longer, because elapsed time is never negative.
+// Encodes a consumer's ledger as a snapshot. Times are written as wall time and read back as
+// elapsed time. If the clock was set back in between, ack waits get longer, because elapsed time is
+// never negative.
 //
 //   snapshot   version, wall time, resume, delivered (2), floor (2),
 //              pending count, then for each: sequence delta, consumer sequence delta, age,
@@ -19,10 +20,16 @@ import type { ConsumerLedger } from "./consumer-ledger.ts";
 import { OrderState } from "./order-state.ts";
 
 const snapshotVersion = 1;
-/** Only consumers with ordering per key use this version, so that a server without that feature cannot serve them. */
+/**
+ * Only consumers with ordering per key use this version, so that a server without that feature
+ * cannot serve them.
+ */
 const orderedVersion = 2;
 
-/** A little more than the size of a pending message in a snapshot, if it is up to 17 minutes old and near the previous one. */
+/**
+ * A little more than the size of a pending message in a snapshot, if it is up to 17 minutes old and
+ * near the previous one.
+ */
 const usualEntryBytes = 7;
 
 export interface StateClock {
@@ -31,7 +38,10 @@ export interface StateClock {
   readonly wallMillis: number;
 }
 
-/** The times of a consumer's last delivery and acknowledgement on a `StateClock`, or 0 if there was none. */
+/**
+ * The times of a consumer's last delivery and acknowledgement on a `StateClock`, or 0 if there was
+ * none.
+ */
 export interface ConsumerActivity {
   lastDelivered: number;
   lastAcknowledged: number;
@@ -43,8 +53,8 @@ export interface SnapshotDeps extends StateClock {
 }
 
 /**
- * Encodes a snapshot. Up to sequence `resume`, only the last message of each subject is delivered; it is 0 if that does not
- * apply.
+ * Encodes a snapshot. Up to sequence `resume`, only the last message of each subject is delivered;
+ * it is 0 if that does not apply.
  */
 export function snapshotOf(
   ledger: ConsumerLedger,
@@ -141,7 +151,9 @@ function writeTail(writer: VarintWriter, { exceeded, order }: ConsumerLedger): v
   }
 }
 
-/** The messages of one batch have equal entries, which are copied instead of being encoded again. */
+/**
+ * The messages of one batch have equal entries, which are copied instead of being encoded again.
+ */
 function* writePending(writer: VarintWriter, pending: Pending, now: number): Gradual<void> {
   writer.number(pending.size);
   writer.reserve(pending.size * usualEntryBytes);
@@ -178,7 +190,10 @@ function isDueInOrder(
   return deliveries === 1 && time >= previousTime && time <= now;
 }
 
-/** Has the effect of writing and reading a snapshot, in steps. Entries may be removed between them, but not added. */
+/**
+ * Has the effect of writing and reading a snapshot, in steps. Entries may be removed between them,
+ * but not added.
+ */
 export function* copyPending(from: Pending, into: Pending, now: number): Gradual<void> {
   let inOrderTime = Number.NEGATIVE_INFINITY;
   into.reserve(from.size);
@@ -197,7 +212,10 @@ export function* copyPending(from: Pending, into: Pending, now: number): Gradual
   }
 }
 
-/** `savedAt` is the time of the snapshot on the ledger's clock. Returns false if an entry is invalid. */
+/**
+ * `savedAt` is the time of the snapshot on the ledger's clock. Returns false if an entry is
+ * invalid.
+ */
 function* readPending(reader: VarintReader, pending: Pending, savedAt: number): Gradual<boolean> {
   let sequence = 0;
   let consumerSequence = 0;
@@ -236,8 +254,8 @@ function* readPending(reader: VarintReader, pending: Pending, savedAt: number): 
 }
 
 /**
- * Loads a snapshot into a new ledger that has no recorder, and returns `resume`. Returns null if the snapshot is invalid, which
- * leaves the ledger in an undefined state.
+ * Loads a snapshot into a new ledger that has no recorder, and returns `resume`. Returns null if
+ * the snapshot is invalid, which leaves the ledger in an undefined state.
  */
 export function readSnapshot(
   ledger: ConsumerLedger,

@@ -1,5 +1,5 @@
-// Defines the store in which a consumer persists its delivery state: its own journal (journal-consumer-store.ts), the Raft log of
-// its stream, or none.
+// Defines the store in which a consumer persists its delivery state: its own journal
+// (journal-consumer-store.ts), the Raft log of its stream, or none.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import type { Lease } from "../../../replication/lease.ts";
@@ -33,9 +33,14 @@ export interface ConsumerStore {
   readonly isReplicated: boolean;
   /** The lease of the stream leader, if the state is replicated. */
   readonly lease?: Lease | undefined;
-  /** Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer or, after `report`, for unreadable state. */
+  /**
+   * Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer
+   * or, after `report`, for unreadable state.
+   */
   recover?(report: (problem: string) => void): Gradual<number | null>;
-  /** Called when the consumer starts running. Every change to its ledger is recorded from now on. */
+  /**
+   * Called when the consumer starts running. Every change to its ledger is recorded from now on.
+   */
   started(): void;
   /** Stores the whole ledger, in place of its changes so far. */
   writeSnapshot(): void;
@@ -43,7 +48,10 @@ export interface ConsumerStore {
   deleted(): void;
   /** Called at the end of a turn in which the consumer may have changed. */
   settle(): void;
-  /** Calls back when all changes so far are synced or committed, or with the reason why they never will be. See `ConsumerLog` for `onLate`. */
+  /**
+   * Calls back when all changes so far are synced or committed, or with the reason why they never
+   * will be. See `ConsumerLog` for `onLate`.
+   */
   whenDurable(onDone: (failure: string | null) => void, onLate?: () => void): void;
   close(): Promise<void>;
 }
@@ -54,10 +62,16 @@ const ignore = (): void => {};
 
 /** How long the position of a short-lived consumer may be missing from the log. */
 const maxLagMillis = 1000;
-/** A lazily logged state lists all pending messages. With more than these, logging each change is cheaper. */
+/**
+ * A lazily logged state lists all pending messages. With more than these, logging each change is
+ * cheaper.
+ */
 const maxLazyPending = 10_000;
 
-/** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
+/**
+ * A store that persists nothing. It is used for direct consumers, which their clients recreate
+ * after a restart.
+ */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
   isReplicated: false,
@@ -73,23 +87,27 @@ export const noConsumerStore: ConsumerStore = {
 export interface LoggedConsumer extends ConsumerDescription {
   readonly ledger: ConsumerLedger;
   readonly clock: StateClock;
-  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
+  /**
+   * Up to this sequence, only the last message of each subject is delivered. 0 if that does not
+   * apply.
+   */
   readonly resume: number;
 }
 
 export type LoggedPart = "nothing" | "configuration" | "everything";
 
 /**
- * Records a consumer's changes, for example to replicate them. Changes that follow from the stream's own entries, such as removed
- * messages, are not logged, because a replica derives them when it applies those entries.
+ * Records a consumer's changes, for example to replicate them. Changes that follow from the
+ * stream's own entries, such as removed messages, are not logged, because a replica derives them
+ * when it applies those entries.
  */
 export interface ConsumerLog {
   /** Absent if no other server can take over the consumers. */
   readonly lease?: Lease;
   readonly reporter?: Reporter;
   /**
-   * The consumer has started with its current state. `logged` is what the log already has of it. The returned recorder
-   * receives every change to the ledger.
+   * The consumer has started with its current state. `logged` is what the log already has of it.
+   * The returned recorder receives every change to the ledger.
    */
   began(consumer: LoggedConsumer, logged?: LoggedPart): LedgerRecorder;
   /** Logs the consumer's whole state, in place of its changes so far. */
@@ -99,9 +117,15 @@ export interface ConsumerLog {
   ended(name: string): void;
   /** Called at the end of a turn in which a consumer may have changed. */
   turnEnded(): void;
-  /** Calls back when the changes so far, of the named consumer or of all, are committed. If the leadership has ended by then, it calls only `onLate`. */
+  /**
+   * Calls back when the changes so far, of the named consumer or of all, are committed. If the
+   * leadership has ended by then, it calls only `onLate`.
+   */
   whenCommitted(onDone: () => void, name?: string, onLate?: () => void): void;
-  /** Keeps a function that logs postponed changes. It is called before a leadership transfer, and dropped if the leadership is lost. */
+  /**
+   * Keeps a function that logs postponed changes. It is called before a leadership transfer, and
+   * dropped if the leadership is lost.
+   */
   postpone(write: () => void): void;
   /** Calls the function now if it is still kept, and drops it. */
   catchUp(write: () => void): void;
@@ -179,12 +203,18 @@ export class LogConsumerStore implements ConsumerStore {
   }
 }
 
-/** Whether this is the kind of consumer that clients create for watches, key listings, object reads and ordered consumers. */
+/**
+ * Whether this is the kind of consumer that clients create for watches, key listings, object reads
+ * and ordered consumers.
+ */
 export function isShortLived({ durable, ackPolicy, replicas, direct }: ConsumerConfig): boolean {
   return durable === "" && ackPolicy === "none" && replicas === 1 && !direct;
 }
 
-/** Whether the consumer has asked for so little durability that its state may be logged with a delay. */
+/**
+ * Whether the consumer has asked for so little durability that its state may be logged with a
+ * delay.
+ */
 export function acceptsLag(config: ConsumerConfig): boolean {
   const { durable, replicas, memoryStorage, direct, sourcing } = config;
   const isTransient = durable === "" && replicas === 1 && memoryStorage && !direct && !sourcing;
@@ -195,16 +225,20 @@ export function acceptsLag(config: ConsumerConfig): boolean {
 }
 
 export interface LazyStoreOptions {
-  /** Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is only announced. */
+  /**
+   * Whether a new consumer is logged only once it has outlived `writeLater`. Until then, it is only
+   * announced.
+   */
   readonly postponesCreation: boolean;
   /** False if the stream depends on the consumer's position. Its retention policy can change. */
   readonly mayLag: () => boolean;
 }
 
 /**
- * Logs the state of a consumer that `acceptsLag` periodically instead of after every delivery, and before a planned leader change.
- * After an unplanned one a push consumer repeats its last messages with their consumer sequences, which ordered consumers detect.
- * Once the state may no longer lag, every change is logged, as in the base class.
+ * Logs the state of a consumer that `acceptsLag` periodically instead of after every delivery, and
+ * before a planned leader change. After an unplanned one a push consumer repeats its last messages
+ * with their consumer sequences, which ordered consumers detect. Once the state may no longer lag,
+ * every change is logged, as in the base class.
  */
 export class LazyLogConsumerStore extends LogConsumerStore {
   readonly #options: LazyStoreOptions;
@@ -267,7 +301,8 @@ export class LazyLogConsumerStore extends LogConsumerStore {
     ) {
       this.#postpone(maxLagMillis);
     } else if (ledger.pending.size > 0) {
-      // Redelivery times may have changed. They are logged only with another change or before a planned leader change.
+      // Redelivery times may have changed. They are logged only with another change or before a
+      // planned leader change.
       this.log.postpone(this.#write);
     }
   }

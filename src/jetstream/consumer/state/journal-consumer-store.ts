@@ -1,5 +1,5 @@
-// Persists a consumer's ledger in a dedicated journal. It collects the changes of a turn, appends them at its end, and replaces
-// them with a snapshot when they have grown long.
+// Persists a consumer's ledger in a dedicated journal. It collects the changes of a turn, appends
+// them at its end, and replaces them with a snapshot when they have grown long.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
@@ -16,7 +16,10 @@ const turnChangeBytes = 64 * 1024;
 /** For this long after a write, further changes are delayed so that they can be batched. */
 const restMillis = 100;
 
-/** A large snapshot that is being encoded. Later changes stay buffered, because the snapshot must include all that are durable. */
+/**
+ * A large snapshot that is being encoded. Later changes stay buffered, because the snapshot must
+ * include all that are durable.
+ */
 interface Checkpoint {
   readonly encoder: SnapshotEncoder;
   readonly waiting: ((failure: string | null) => void)[];
@@ -39,7 +42,10 @@ export class JournalConsumerStore implements ConsumerStore {
   #onWriteDue: (() => void) | null = null;
   readonly #waiting: TicketQueue<(failure: string | null) => void> = new TicketQueue();
 
-  /** `initial` is a snapshot that the caller has written to the journal. It replaces the state that the journal had on opening. */
+  /**
+   * `initial` is a snapshot that the caller has written to the journal. It replaces the state that
+   * the journal had on opening.
+   */
   constructor(journal: StateJournal, deps: JournalledConsumer, initial: Uint8Array | null = null) {
     this.#initial = initial;
     this.#journal = journal;
@@ -89,8 +95,8 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   /**
-   * Called at the end of a turn. After an idle period the changes are written immediately; otherwise they are batched for a short
-   * time. Callers that need durability use `whenDurable`.
+   * Called at the end of a turn. After an idle period the changes are written immediately;
+   * otherwise they are batched for a short time. Callers that need durability use `whenDurable`.
    */
   settle(): void {
     if (this.#changes.isEmpty) {
@@ -123,7 +129,8 @@ export class JournalConsumerStore implements ConsumerStore {
     }
     this.#writtenAt = this.#deps.now;
     const isLong = journal.changeBytes > Math.max(minChangeBytes, this.#snapshotBytes * 2);
-    // A snapshot omits removed messages, so it must wait until their removal is durable in the stream.
+    // A snapshot omits removed messages, so it must wait until their removal is durable in the
+    // stream.
     if (!isLong || removedTicket > streamDurable) {
       journal.append(this.#changes.take());
     } else if (this.#deps.ledger.pending.size > stepPending) {
@@ -178,7 +185,9 @@ export class JournalConsumerStore implements ConsumerStore {
     }
   }
 
-  /** Calls `onDone` when all changes so far are durable, or with the reason why they never will be. */
+  /**
+   * Calls `onDone` when all changes so far are durable, or with the reason why they never will be.
+   */
   whenDurable(onDone: (failure: string | null) => void): void {
     this.#flush();
     if (this.#checkpoint !== null) {

@@ -1,15 +1,25 @@
-// Keeps the part of a ledger that only a consumer with ordering per key has. It consists of sequences and knows no keys, so
-// replicas, retention and backups can use it without reading messages.
+// Keeps the part of a ledger that only a consumer with ordering per key has. It consists of
+// sequences and knows no keys, so replicas, retention and backups can use it without reading
+// messages.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
-/** The most memory for an ordered consumer's set of backlogged messages, which takes about one bit per sequence that it spans. */
+/**
+ * The most memory for an ordered consumer's set of backlogged messages, which takes about one bit
+ * per sequence that it spans.
+ */
 export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
 export class OrderState {
-  /** The messages that were passed over because their key was busy. They are neither delivered nor acknowledged. */
+  /**
+   * The messages that were passed over because their key was busy. They are neither delivered nor
+   * acknowledged.
+   */
   readonly backlogged: SequenceSet;
-  /** The messages that ran out of deliveries and block their key. The ledger also lists them as exceeded. */
+  /**
+   * The messages that ran out of deliveries and block their key. The ledger also lists them as
+   * exceeded.
+   */
   readonly blocked: SequenceSet;
   /** The highest sequence that was ever backlogged. It may be above the highest delivered one. */
   lastBacklogged: number;
@@ -26,7 +36,10 @@ export class OrderState {
     this.lastBacklogged = lastBacklogged;
   }
 
-  /** Returns the lowest backlogged or blocked sequence at or after `from`, or Infinity if there is none. */
+  /**
+   * Returns the lowest backlogged or blocked sequence at or after `from`, or Infinity if there is
+   * none.
+   */
   firstFrom(from: number): number {
     return Math.min(firstIn(this.backlogged, from), firstIn(this.blocked, from));
   }
@@ -39,7 +52,8 @@ export class OrderState {
 
   /** Forgets the messages above `last`. */
   cutTo(last: number): void {
-    // The kept part is copied, because a restored set may have any number of members above the stream's end.
+    // The kept part is copied, because a restored set may have any number of members above the
+    // stream's end.
     const kept: (readonly [number, number])[] = [];
     this.backlogged.eachRun(
       (first, end) => first <= last && kept.push([first, Math.min(end, last)]) > 0,

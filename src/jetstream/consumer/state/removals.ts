@@ -1,5 +1,6 @@
-// Updates a consumer's ledger for messages that were removed from its stream. Removals are not in a consumer's log, so a running
-// consumer and its replicas agree only because both use these functions.
+// Updates a consumer's ledger for messages that were removed from its stream. Removals are not in a
+// consumer's log, so a running consumer and its replicas agree only because both use these
+// functions.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { firstExisting } from "../../store/message-reads.ts";
@@ -7,7 +8,10 @@ import type { MessageStore } from "../../store/message-store.ts";
 import { type Pending, stepPending } from "../ack/pending.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 
-/** Skipping to the next gap costs several times as much as checking the next message. After a skip this short, `plainSteps` are checked one by one. */
+/**
+ * Skipping to the next gap costs several times as much as checking the next message. After a skip
+ * this short, `plainSteps` are checked one by one.
+ */
 const nearSequences = 8;
 const plainSteps = 64;
 
@@ -21,7 +25,9 @@ export interface RemovalObserver {
   ): void;
 }
 
-/** See `StreamListener.onRemoved`. Returns true if the change was reported to the ledger's recorder. */
+/**
+ * See `StreamListener.onRemoved`. Returns true if the change was reported to the ledger's recorder.
+ */
 export function applyRemoval(
   ledger: ConsumerLedger,
   store: MessageStore,
@@ -83,7 +89,10 @@ export interface CopiedPending {
   readonly areStored: boolean;
 }
 
-/** Checks in steps that the stream has every pending message. Also returns false if the stream has changed meanwhile. */
+/**
+ * Checks in steps that the stream has every pending message. Also returns false if the stream has
+ * changed meanwhile.
+ */
 export function* areAllStored(pending: Pending, store: MessageStore): Gradual<boolean> {
   const { messages, lastSequence } = store.state;
   for (let index = pending.first(), checked = 1; index !== -1; checked++) {
@@ -98,7 +107,10 @@ export function* areAllStored(pending: Pending, store: MessageStore): Gradual<bo
   return store.state.messages === messages && store.state.lastSequence === lastSequence;
 }
 
-/** Updates a recovered ledger. The stream may have lost messages, or removed them before the consumer recorded that. */
+/**
+ * Updates a recovered ledger. The stream may have lost messages, or removed them before the
+ * consumer recorded that.
+ */
 export function applyMissedRemovals(
   ledger: ConsumerLedger,
   store: MessageStore,
@@ -145,7 +157,9 @@ function dropMissingPending(
   }
 }
 
-/** For a consumer with ordering per key, drops the missing backlogged messages at or after `from`. */
+/**
+ * For a consumer with ordering per key, drops the missing backlogged messages at or after `from`.
+ */
 export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStore, from = 0): void {
   const backlogged = ledger.order?.backlogged;
   const { deleted, firstSequence } = store.state;
@@ -158,7 +172,10 @@ export function dropMissingBacklogged(ledger: ConsumerLedger, store: MessageStor
   }
 }
 
-/** For a consumer with ordering per key, drops the missing messages that are backlogged or were given up. */
+/**
+ * For a consumer with ordering per key, drops the missing messages that are backlogged or were
+ * given up.
+ */
 function dropMissingOrdered(ledger: ConsumerLedger, store: MessageStore): void {
   if (ledger.order !== null) {
     dropMissingBacklogged(ledger, store);

@@ -1,5 +1,6 @@
-// Confirms with a read index of the meta group that a local stream is still the cluster's stream of that name. A server that is cut
-// off does not learn that its stream was deleted and created again elsewhere, and must not serve linearizable reads from the old one.
+// Confirms with a read index of the meta group that a local stream is still the cluster's stream of
+// that name. A server that is cut off does not learn that its stream was deleted and created again
+// elsewhere, and must not serve linearizable reads from the old one.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -44,7 +45,8 @@ export class AssignmentReads implements Assignments {
     const conclude = (isConfirmed: boolean): void =>
       onDone(isConfirmed && this.#isAssigned(stream, group));
     if (meta === null) {
-      // The server has not joined a cluster yet, and serves the streams that it had when it was standalone.
+      // The server has not joined a cluster yet, and serves the streams that it had when it was
+      // standalone.
       onDone(true);
     } else if (group !== null && overlaps(group, meta)) {
       conclude(true);
@@ -74,7 +76,10 @@ export class AssignmentReads implements Assignments {
   }
 }
 
-/** Whether every quorum of the stream's group has a server in every quorum of the meta group, so that they cannot be cut off from each other. */
+/**
+ * Whether every quorum of the stream's group has a server in every quorum of the meta group, so
+ * that they cannot be cut off from each other.
+ */
 function overlaps(group: ReplicaGroup, meta: ReplicaGroup): boolean {
   const voters = meta.members.voters.map(peerOf);
   const others = group.members.voters.filter((id) => !voters.includes(peerOf(id))).length;

@@ -1,5 +1,6 @@
-// Continues an unreplicated tiered stream from the bucket when its files were lost with a server. Until that succeeds, or the bucket
-// proves to have nothing, the stream is unavailable: an empty stream would use the sequences of its history again.
+// Continues an unreplicated tiered stream from the bucket when its files were lost with a server.
+// Until that succeeds, or the bucket proves to have nothing, the stream is unavailable: an empty
+// stream would use the sequences of its history again.
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import type { ChangeResult, StreamRestore } from "../../api/api-context.ts";
@@ -14,7 +15,10 @@ import type { Replica, ReplicaRegistry } from "./replica-registry.ts";
 const takeoverRetryMillis = 10_000;
 const deletionCheckMillis = 250;
 
-/** Settles a replica that is being opened, or calls `createEmpty` if the bucket has no copy of its stream. */
+/**
+ * Settles a replica that is being opened, or calls `createEmpty` if the bucket has no copy of its
+ * stream.
+ */
 export async function takeOverFromBucket(
   registry: ReplicaRegistry,
   replica: Replica,
@@ -76,7 +80,10 @@ async function settleLater(
   }
 }
 
-/** Returns null if the stream has no copy, and the reason if it is not certain which one it is. Rejects with BucketError. */
+/**
+ * Returns null if the stream has no copy, and the reason if it is not certain which one it is.
+ * Rejects with BucketError.
+ */
 async function lostCopy(
   archives: ArchiveCatalog,
   { location }: Replica,

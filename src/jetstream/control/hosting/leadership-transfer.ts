@@ -1,5 +1,5 @@
-// Gives up the leadership of local streams in a way that clients do not notice: all servers first hold the stream's messages
-// (failover/hold/), so that the leader has nothing left to do.
+// Gives up the leadership of local streams in a way that clients do not notice: all servers first
+// hold the stream's messages (failover/hold/), so that the leader has nothing left to do.
 
 import { assert } from "../../../base/assert.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -24,12 +24,21 @@ import {
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
 
-/** The last attempt at a handover is not abandoned, so that a slow server cannot prevent a step-down or a move. */
+/**
+ * The last attempt at a handover is not abandoned, so that a slow server cannot prevent a step-down
+ * or a move.
+ */
 const maxAttempts = 3;
-/** A stopping server hands one stream over this often in a row. Servers that stop together would pass it back and forth. */
+/**
+ * A stopping server hands one stream over this often in a row. Servers that stop together would
+ * pass it back and forth.
+ */
 const maxStopTransfers = 2;
 
-/** One attempt. It has `failed` if this server still leads `maxTransferMillis` after the stream became quiet. */
+/**
+ * One attempt. It has `failed` if this server still leads `maxTransferMillis` after the stream
+ * became quiet.
+ */
 interface Handover {
   readonly term: number;
   readonly attempt: number;
@@ -70,7 +79,10 @@ export class LeadershipTransfer {
     return true;
   }
 
-  /** Like `begin`, for a transfer that no operator expects. It is left out if a client could notice it. */
+  /**
+   * Like `begin`, for a transfer that no operator expects. It is left out if a client could notice
+   * it.
+   */
   beginBalancing(replica: LocalReplica, to: ReplicaId): boolean {
     const isHidden = this.#deps.holding.hidesHandovers(replica.local.access.account);
     return (
@@ -81,7 +93,10 @@ export class LeadershipTransfer {
     );
   }
 
-  /** Like `begin`, but at most once per `returnedLeadershipMillis`, for a caller that asks repeatedly while this server is a poor leader. */
+  /**
+   * Like `begin`, but at most once per `returnedLeadershipMillis`, for a caller that asks
+   * repeatedly while this server is a poor leader.
+   */
   beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
     const now = this.#deps.clock.monotonicMillis();
@@ -95,8 +110,9 @@ export class LeadershipTransfer {
   }
 
   /**
-   * Calls `onQuiet` when the stream has finished its API requests and gets no more messages, or at once if that is so already. It replaces an earlier callback
-   * that still waits. The stream resumes if this server still leads it `maxTransferMillis` later.
+   * Calls `onQuiet` when the stream has finished its API requests and gets no more messages, or at
+   * once if that is so already. It replaces an earlier callback that still waits. The stream
+   * resumes if this server still leads it `maxTransferMillis` later.
    */
   whenQuiet(replica: LocalReplica, onQuiet: () => void, isOptional = false): void {
     const term = replica.replicated.group?.term ?? 0;
@@ -167,7 +183,8 @@ export class LeadershipTransfer {
   #proceed(replica: LocalReplica, handover: Handover): void {
     const { stream, group } = replica.replicated;
     const isCurrent = (): boolean => this.#isCurrent(replica, handover);
-    // Raft counts its timeout in ticks, which a busy server skips. Until then, the stream would refuse the held messages.
+    // Raft counts its timeout in ticks, which a busy server skips. Until then, the stream would
+    // refuse the held messages.
     const isRefusing = (): boolean =>
       isCurrent() && group?.refusal === "transferring" && stream.ingest.isListening;
     const fail = (): void => {
@@ -187,10 +204,13 @@ export class LeadershipTransfer {
     }
   }
 
-  /** Lets this server serve the held messages before their clients time out, and tries again later. */
+  /**
+   * Lets this server serve the held messages before their clients time out, and tries again later.
+   */
   #abandon(replica: LocalReplica, handover: Handover): void {
     const { group } = replica.replicated;
-    // In a partial partition, a server whose gateway ends beyond the cut cannot confirm in a later attempt either.
+    // In a partial partition, a server whose gateway ends beyond the cut cannot confirm in a later
+    // attempt either.
     const isPartitioned = !handover.isOptional && group?.paths.missesServers(group.id) === true;
     const mustFinish = this.#isLeaving || isPartitioned || handover.attempt === maxAttempts;
     if (mustFinish || handover.stage !== "preparing" || !this.#isCurrent(replica, handover)) {
@@ -215,8 +235,9 @@ export class LeadershipTransfer {
   }
 
   /**
-   * For a server that stops. Resolves when other servers lead all groups that can have another leader and `isBusy` is false, or after a
-   * timeout. A step-down or the creation of a stream may elect this server meanwhile.
+   * For a server that stops. Resolves when other servers lead all groups that can have another
+   * leader and `isBusy` is false, or after a timeout. A step-down or the creation of a stream may
+   * elect this server meanwhile.
    */
   all(
     replicas: () => Iterable<LocalReplica>,
@@ -246,7 +267,10 @@ export class LeadershipTransfer {
     return new Promise((resolve) => this.#while(isWaiting, maxStopHandoverMillis, resolve));
   }
 
-  /** For the streams that stop with this server. Resolves when the other servers hold their messages, or after a timeout. */
+  /**
+   * For the streams that stop with this server. Resolves when the other servers hold their
+   * messages, or after a timeout.
+   */
   holdAll(streams: Iterable<AccountStream>): Promise<void> {
     const isListening = ({ stream }: AccountStream): unknown => stream?.ingest.isListening;
     const running: Set<AccountStream> = new Set();

@@ -1,5 +1,6 @@
-// Manages the stream replicas on a clustered server. It turns the meta group's assignments into the transitions of
-// jetstream/control/hosting/replica-registry.ts. A stream with one replica runs without a Raft group, as on a standalone server.
+// Manages the stream replicas on a clustered server. It turns the meta group's assignments into the
+// transitions of jetstream/control/hosting/replica-registry.ts. A stream with one replica runs
+// without a Raft group, as on a standalone server.
 
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
@@ -49,9 +50,15 @@ import {
 } from "./retired-replicas.ts";
 import { UnassignedStreams } from "./unassigned-streams.ts";
 
-/** The time that the other initial members get to open their replicas before the first one campaigns. */
+/**
+ * The time that the other initial members get to open their replicas before the first one
+ * campaigns.
+ */
 const campaignDelayMillis = 40;
-/** A campaign fails while the others have not opened their replicas. It is repeated sooner than an election timeout would. */
+/**
+ * A campaign fails while the others have not opened their replicas. It is repeated sooner than an
+ * election timeout would.
+ */
 const campaignRetryMillis = 100;
 const campaignAttempts = 10;
 
@@ -209,7 +216,8 @@ export class LocalReplicas implements ReplicaHost {
     const replica = this.#registry.get(id);
     if (replica !== null) {
       const { state } = replica;
-      // A stream that could not be opened has no consumer state to start its group with. It is promoted after a restart.
+      // A stream that could not be opened has no consumer state to start its group with. It is
+      // promoted after a restart.
       const { isCurrent } = this.#deps.service().meta;
       if (isCurrent && isIdle(state) && state.local.stream !== null && this.#mayReopen(replica)) {
         this.#joinGroup(replica, state.local, stream);
@@ -230,7 +238,10 @@ export class LocalReplicas implements ReplicaHost {
     return opened?.replicated ?? null;
   }
 
-  /** An unreplicated stream starts its group. If that group exists already, the local files are a restored copy from another time. */
+  /**
+   * An unreplicated stream starts its group. If that group exists already, the local files are a
+   * restored copy from another time.
+   */
   #joinGroup(replica: Replica, local: AccountStream, stream: MetaStream): void {
     const { state, currency } = this.#deps.service().meta;
     const placed = state?.streams.get(stream.group);
@@ -260,7 +271,10 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** The first of the fittest initial members campaigns, unless an election with a live candidate is under way. */
+  /**
+   * The first of the fittest initial members campaigns, unless an election with a live candidate is
+   * under way.
+   */
   #electFirstLeader(group: ReplicaGroup, members: readonly ReplicaId[], attempts: number): void {
     const { replicator } = this.#deps.service();
     if (attempts === 0 || group.leader.length > 0 || replicator.group(group.name) !== group) {
@@ -288,11 +302,13 @@ export class LocalReplicas implements ReplicaHost {
     for (const id of ids) {
       this.#registry.changed.add(id);
     }
-    // A deleted stream stops taking messages at once, because another stream may soon have its subjects.
+    // A deleted stream stops taking messages at once, because another stream may soon have its
+    // subjects.
     for (const id of meta.state?.erasingAt(replicator.peer) ?? []) {
       const state = this.#registry.all.get(id)?.state;
       if (state !== undefined && "local" in state) {
-        // A stopped stream no longer knows its consumers on its origins. A stream that only moves still needs them.
+        // A stopped stream no longer knows its consumers on its origins. A stream that only moves
+        // still needs them.
         const isDeleted = meta.state?.streams.has(meta.state.erasing.get(id) ?? "") === false;
         if (isDeleted) {
           state.local.stream?.abandon();
@@ -303,7 +319,10 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** Has each leader apply its assignment. Returns the replicas that became leader or whose assignment changed. */
+  /**
+   * Has each leader apply its assignment. Returns the replicas that became leader or whose
+   * assignment changed.
+   */
   followAssignments(): readonly LocalReplica[] {
     if (this.#registry.changed.size === 0) {
       return [];
@@ -367,7 +386,10 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** While API requests are running, further ones are paused, and the assignment is checked again when they have finished. */
+  /**
+   * While API requests are running, further ones are paused, and the assignment is checked again
+   * when they have finished.
+   */
   #mayReopen({ location }: Replica): boolean {
     const { pauses, storage, onChanged } = this.#deps;
     if (!(pauses.isDrained(location) || pauses.has(location))) {
@@ -450,7 +472,9 @@ export class LocalReplicas implements ReplicaHost {
     );
   }
 
-  /** The account is about to be removed from this server. The other replicas continue without it. */
+  /**
+   * The account is about to be removed from this server. The other replicas continue without it.
+   */
   haltAll(account: AccountAssets): void {
     this.#registry.finishOpenings();
     for (const replica of this.#registry.all.values()) {
@@ -495,9 +519,9 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   /**
-   * Erases a local replica in any state: its stream, its files, its progress file and its marker. Waits for a transition in
-   * progress. Calls `onDone` when no data is left, and not at all if some cannot be removed. For `isDeleted`, see
-   * `Stores.removeStream`.
+   * Erases a local replica in any state: its stream, its files, its progress file and its marker.
+   * Waits for a transition in progress. Calls `onDone` when no data is left, and not at all if some
+   * cannot be removed. For `isDeleted`, see `Stores.removeStream`.
    */
   erase(id: ReplicaId, onDone: () => void, isDeleted: boolean): void {
     const registry = this.#registry;

@@ -1,6 +1,6 @@
-// Tracks the marker files that record which replica each stream directory contains. They ensure that a late instruction to erase a
-// replica never hits a newer stream of the same name, and that files which are valid only with a Raft log are not opened without
-// it.
+// Tracks the marker files that record which replica each stream directory contains. They ensure
+// that a late instruction to erase a replica never hits a newer stream of the same name, and that
+// files which are valid only with a Raft log are not opened without it.
 
 import { equalBytes } from "../../../base/bytes.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
@@ -26,7 +26,10 @@ export class ReplicaMarkers {
     this.#stores = stores;
   }
 
-  /** Records the markers of the streams found on disk. Returns the streams that can be opened without a Raft log. */
+  /**
+   * Records the markers of the streams found on disk. Returns the streams that can be opened
+   * without a Raft log.
+   */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return found.filter(({ location, replica, description }) => {
       const isElsewhere = location.account === replicaFiles;
@@ -55,7 +58,10 @@ export class ReplicaMarkers {
     });
   }
 
-  /** Writes the marker of a new replica, whose configuration is written next. It takes effect at once. */
+  /**
+   * Writes the marker of a new replica, whose configuration is written next. It takes effect at
+   * once.
+   */
   begin(location: StreamLocation, marker: ReplicaMarker): void {
     this.#set(location, marker);
     this.#stores.markReplica(location, marker, () => undefined);
@@ -76,7 +82,10 @@ export class ReplicaMarkers {
     this.#locations.set(marker.id, location);
   }
 
-  /** Whether this configuration was found in the directory at startup. Only the first call for a directory can return true. */
+  /**
+   * Whether this configuration was found in the directory at startup. Only the first call for a
+   * directory can return true.
+   */
   isDescribed(location: StreamLocation, description: Uint8Array): boolean {
     const key = keyOf(location);
     const known = this.#described.get(key);
@@ -90,8 +99,8 @@ export class ReplicaMarkers {
   }
 
   /**
-   * Returns a replicated stream's directory, claiming the one named after the stream if necessary. Null if another replica has
-   * that one.
+   * Returns a replicated stream's directory, claiming the one named after the stream if necessary.
+   * Null if another replica has that one.
    */
   claim(id: ReplicaId, { account, name }: MetaStream): StreamLocation | null {
     const location = { account, stream: name };
@@ -103,7 +112,10 @@ export class ReplicaMarkers {
     return location;
   }
 
-  /** Whether the replica could run without its log, which requires its files to be where a standalone server looks for them. */
+  /**
+   * Whether the replica could run without its log, which requires its files to be where a
+   * standalone server looks for them.
+   */
   canBeUnreplicated(id: ReplicaId): boolean {
     const location = this.locationOf(id);
     return location !== null && location.account !== replicaFiles;

@@ -1,4 +1,5 @@
-// Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
+// Opens the stream of a local replica: a new or stored one without a Raft group, or one that a
+// group will drive.
 
 import { equalBytes } from "../../../base/bytes.ts";
 import { atOnce, type Gradual, runWithin } from "../../../base/gradual.ts";
@@ -42,7 +43,8 @@ export function createStandalone(
   }
   const replica = registry.add(id, account, stream.name, { kind: "opening" });
   const create = (): void => createEmpty(registry, replica, stream, wanted);
-  // Any replica but the first would have got the stream's files from its predecessor, unless they are lost.
+  // Any replica but the first would have got the stream's files from its predecessor, unless they
+  // are lost.
   if (tierConfigOf(wanted.config) === null || stream.initialMembers.includes(id)) {
     create();
   } else {
@@ -97,7 +99,10 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   }
 }
 
-/** Returns null if the replica cannot be opened yet. A large one is then listed as `opening`, and recovered over several turns. */
+/**
+ * Returns null if the replica cannot be opened yet. A large one is then listed as `opening`, and
+ * recovered over several turns.
+ */
 export function openReplicated(
   registry: ReplicaRegistry,
   id: ReplicaId,
@@ -150,7 +155,10 @@ function openInSlices<Opened>(
   jobs.add("stream recovery", () => advance(jobs));
 }
 
-/** The replica gets the configuration that it saved with its log position, because the meta state may be older after a restart. */
+/**
+ * The replica gets the configuration that it saved with its log position, because the meta state
+ * may be older after a restart.
+ */
 function* recoverReplicated(
   registry: ReplicaRegistry,
   id: ReplicaId,
@@ -171,7 +179,8 @@ function* recoverReplicated(
       stream,
       assigned.config,
     );
-    // Earlier releases saved no configuration. Only a current meta state has the last update that their log has dropped.
+    // Earlier releases saved no configuration. Only a current meta state has the last update that
+    // their log has dropped.
     if (saved?.configuration === null && !registry.deps.service().meta.currency.isProven) {
       return;
     }
@@ -236,7 +245,10 @@ interface ReplicaStart {
   readonly isVolatile: boolean;
 }
 
-/** Becoming volatile discards the stored messages, so the latest configuration decides that, even if only the log has it. */
+/**
+ * Becoming volatile discards the stored messages, so the latest configuration decides that, even if
+ * only the log has it.
+ */
 function startOf(
   registry: ReplicaRegistry,
   id: ReplicaId,
@@ -261,7 +273,10 @@ function startOf(
   return { config: configOf(saved?.configuration), saved, definitions: null, isVolatile: false };
 }
 
-/** Closes a replica that has halted with an incomplete copy. It is opened again with nothing but its definitions. */
+/**
+ * Closes a replica that has halted with an incomplete copy. It is opened again with nothing but its
+ * definitions.
+ */
 export async function discardCopy(
   registry: ReplicaRegistry,
   replica: Replica,
@@ -283,7 +298,10 @@ export function savedProgress(registry: ReplicaRegistry, id: ReplicaId): SavedPr
   return bytes && readProgress(bytes);
 }
 
-/** The caller retries after a disk failure. Any other exception would repeat, so it halts the replica. */
+/**
+ * The caller retries after a disk failure. Any other exception would repeat, so it halts the
+ * replica.
+ */
 function reportOpenFailure(
   registry: ReplicaRegistry,
   id: ReplicaId,

@@ -1,5 +1,6 @@
-// Sets aside the files of a replica whose data does not belong to its group's log. The replica then starts again empty, and copies the
-// stream from its leader. After a crash between two steps, the contradiction is found again, or the replica fetches a snapshot.
+// Sets aside the files of a replica whose data does not belong to its group's log. The replica then
+// starts again empty, and copies the stream from its leader. After a crash between two steps, the
+// contradiction is found again, or the replica fetches a snapshot.
 
 import { failureOf } from "../../../base/server-error.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";

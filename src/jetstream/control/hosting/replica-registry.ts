@@ -1,4 +1,5 @@
-// Lists the stream replicas on a clustered server by id and by name, with the state of each. LocalReplicas makes the transitions.
+// Lists the stream replicas on a clustered server by id and by name, with the state of each.
+// LocalReplicas makes the transitions.
 //
 //    assigned as R1                        assigned as R2 or more
 //          |                                         |
@@ -9,7 +10,8 @@
 //          |      recovered <-- found on disk        v
 //          +------------------------------------ demoting
 //
-// Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion that fails leads to `halted`.
+// Every state leads to `erasing` when the meta group releases the replica. A promotion or demotion
+// that fails leads to `halted`.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
@@ -56,7 +58,10 @@ export type Standalone = {
  * was down, so it takes no messages yet.
  */
 export type Recovered = Omit<Standalone, "kind"> & { kind: "recovered" };
-/** `followed` is the assignment that it last applied as leader. What it proposed in an earlier term may be lost. */
+/**
+ * `followed` is the assignment that it last applied as leader. What it proposed in an earlier term
+ * may be lost.
+ */
 export type Replicated = {
   kind: "replicated";
   followed: { description: Uint8Array; term: number } | null;
@@ -76,7 +81,9 @@ type ReplicaState =
 export interface Replica {
   id: ReplicaId;
   readonly account: AccountAssets;
-  /** The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarkers. */
+  /**
+   * The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarkers.
+   */
   readonly location: StreamLocation;
   state: ReplicaState;
   nameClashes: number;
@@ -99,12 +106,17 @@ export class ReplicaRegistry {
   readonly changed: Set<ReplicaId> = new Set();
   /** Replicas whose consumers did something in this turn, once for each consumer. */
   readonly active: ReplicaId[] = [];
-  /** For each replica that is being recovered over several turns, a function that finishes at once. */
+  /**
+   * For each replica that is being recovered over several turns, a function that finishes at once.
+   */
   readonly openings: Map<ReplicaId, () => void> = new Map();
   readonly #byId: Map<ReplicaId, Replica> = new Map();
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
-  /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
+  /**
+   * A hold outlasts its replica's entry, which is removed and added again in the middle of a
+   * promotion or demotion.
+   */
   readonly #held: Map<ReplicaId, Reopening> = new Map();
   #isStopped = false;
 
@@ -165,7 +177,10 @@ export class ReplicaRegistry {
     }
   }
 
-  /** A replica that is half open cannot be closed, so it is opened completely before its account is closed. */
+  /**
+   * A replica that is half open cannot be closed, so it is opened completely before its account is
+   * closed.
+   */
   finishOpenings(): void {
     for (const finish of [...this.openings.values()]) {
       finish();
@@ -228,7 +243,10 @@ export class ReplicaRegistry {
     this.#held.delete(id);
   }
 
-  /** Runs a long part of a transition. If JetStream stops meanwhile, the transition ends there, and the next start repeats it. */
+  /**
+   * Runs a long part of a transition. If JetStream stops meanwhile, the transition ends there, and
+   * the next start repeats it.
+   */
   readonly overTurns = <T>(work: Gradual<T>): Promise<T> =>
     this.deps.accountDeps.longWork.resultOf("replica maintenance", work, () => !this.#isStopped);
 

@@ -1,5 +1,5 @@
-// Converts a local replica between its two forms: promotion gives an unreplicated stream a Raft group, and demotion takes the
-// group from a stream that has one replica left.
+// Converts a local replica between its two forms: promotion gives an unreplicated stream a Raft
+// group, and demotion takes the group from a stream that has one replica left.
 
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
@@ -36,7 +36,8 @@ export async function promote(
   const consumers = await registry.overTurns(entriesOf(local.consumerSet.logged));
   if (stream.isInMemory) {
     account.host.unlist(local);
-    // The new replica is empty. It must be open now however slow the host is, or the messages would be lost.
+    // The new replica is empty. It must be open now however slow the host is, or the messages would
+    // be lost.
     const opened = openReplicated(registry, id, account, stream, true);
     const isCopied = opened !== null && (await copy(registry, local, consumers, opened));
     await account.host.close(local, "leadership");
@@ -115,7 +116,10 @@ export async function demote(
   }
 }
 
-/** The second half of a demotion, which also runs after a crash: each consumer gets its own state files. */
+/**
+ * The second half of a demotion, which also runs after a crash: each consumer gets its own state
+ * files.
+ */
 export async function openDemoted(
   registry: ReplicaRegistry,
   replica: Replica,

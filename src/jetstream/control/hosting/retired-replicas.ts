@@ -1,5 +1,6 @@
-// Handles the replicas on a volume that returns after the cluster has replaced it, as when a server has started once without it.
-// The meta group has given these replicas up without copying them, so they may contain messages that no other server has.
+// Handles the replicas on a volume that returns after the cluster has replaced it, as when a server
+// has started once without it. The meta group has given these replicas up without copying them, so
+// they may contain messages that no other server has.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
@@ -11,7 +12,10 @@ import type {
   Replicated,
 } from "./replica-registry.ts";
 
-/** Whether an open replica is neither assigned nor due to be erased. As for an erasure, the meta state must be durable. */
+/**
+ * Whether an open replica is neither assigned nor due to be erased. As for an erasure, the meta
+ * state must be durable.
+ */
 export function isUnlisted({ service }: LocalReplicasDeps, group: ReplicaGroup): boolean {
   const { meta, replicator } = service();
   const { state } = meta;
@@ -30,7 +34,10 @@ export function isUnlisted({ service }: LocalReplicasDeps, group: ReplicaGroup):
   );
 }
 
-/** Leaves the group, closes the stream and frees its directory. After a restart in between, StoredReplicas finds the files. */
+/**
+ * Leaves the group, closes the stream and frees its directory. After a restart in between,
+ * StoredReplicas finds the files.
+ */
 export async function closeUnlisted(
   registry: ReplicaRegistry,
   replica: Replica,
@@ -61,7 +68,10 @@ export async function closeUnlisted(
   });
 }
 
-/** Opening can take several turns, during which the meta state may catch up. The replica then never gets its group. */
+/**
+ * Opening can take several turns, during which the meta state may catch up. The replica then never
+ * gets its group.
+ */
 export function hasLostAssignment(
   { service }: LocalReplicasDeps,
   { id, location }: Replica,
@@ -82,13 +92,19 @@ export async function closeUngrouped(
   registry.settle(replica, null);
 }
 
-/** A stream is copied only through a Raft group, so the messages of a replica that has none were never passed on. */
+/**
+ * A stream is copied only through a Raft group, so the messages of a replica that has none were
+ * never passed on.
+ */
 export function isOnlyCopy({ markers }: LocalReplicasDeps, id: ReplicaId): boolean {
   const location = markers.locationOf(id);
   return location !== null && markers.at(location)?.isShared === false;
 }
 
-/** Gives the files a new replica id instead of erasing them. UnassignedStreams then serves them again, or sets them aside. */
+/**
+ * Gives the files a new replica id instead of erasing them. UnassignedStreams then serves them
+ * again, or sets them aside.
+ */
 export function keepOnlyCopy(registry: ReplicaRegistry, id: ReplicaId, onDone: () => void): void {
   const { markers, service } = registry.deps;
   const replica = registry.get(id);

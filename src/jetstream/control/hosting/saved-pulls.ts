@@ -1,4 +1,5 @@
-// Connects this server's streams to the file in which failover keeps their pull requests across a restart.
+// Connects this server's streams to the file in which failover keeps their pull requests across a
+// restart.
 
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { LocalReplica } from "../../assets/local-replica.ts";

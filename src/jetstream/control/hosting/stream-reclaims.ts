@@ -1,5 +1,6 @@
-// Reassigns an unreplicated stream to the server on which its lost volume has turned up. The replacement of that volume has created the
-// stream again, and gives it up only if it has never stored a message. Only that server can decide this without a race.
+// Reassigns an unreplicated stream to the server on which its lost volume has turned up. The
+// replacement of that volume has created the stream again, and gives it up only if it has never
+// stored a message. Only that server can decide this without a race.
 
 import { parseJsonObject } from "../../../formats/json-fields.ts";
 import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
@@ -35,7 +36,10 @@ export class StreamReclaims {
     });
   }
 
-  /** Asks the assigned server for the stream. Returns false once there is no point in waiting for it. */
+  /**
+   * Asks the assigned server for the stream. Returns false once there is no point in waiting for
+   * it.
+   */
   request(replica: Replica, { stream }: PlacedStream): boolean {
     const { storage, service } = this.#registry.deps;
     const { meta, replicator } = service();

@@ -1,5 +1,6 @@
-// Reconciles the unreplicated streams that were recovered or restored on this server with the meta group. It starts those that are
-// still assigned, reports unknown ones to the meta leader, and sets aside those whose name another stream has.
+// Reconciles the unreplicated streams that were recovered or restored on this server with the meta
+// group. It starts those that are still assigned, reports unknown ones to the meta leader, and sets
+// aside those whose name another stream has.
 
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountAssets } from "../../assets/account-assets.ts";
@@ -20,11 +21,17 @@ import {
 } from "./replica-registry.ts";
 import { isUnused, StreamReclaims } from "./stream-reclaims.ts";
 
-/** Without a meta leader to confirm that it still exists, a recovered stream starts after this long, unless its configuration is in doubt. */
+/**
+ * Without a meta leader to confirm that it still exists, a recovered stream starts after this long,
+ * unless its configuration is in doubt.
+ */
 const confirmationWaitMillis = 5000;
 /** The most unassigned streams that are reported to the meta leader in one pass. */
 const maxReportsPerPass = 1000;
-/** A local stream is set aside after this many passes in which the cluster has a different stream of its name. */
+/**
+ * A local stream is set aside after this many passes in which the cluster has a different stream of
+ * its name.
+ */
 const maxNameClashes = 3;
 const groupSuffixLength = 8;
 
@@ -37,7 +44,10 @@ export class UnassignedStreams {
   readonly #startMillis: number;
   /** Some unreplicated stream may be unknown to the meta group, or waiting for it. */
   #hasUnassigned = true;
-  /** The last assignment of each replica in this server's meta log, committed or not. It is read once, when first needed. */
+  /**
+   * The last assignment of each replica in this server's meta log, committed or not. It is read
+   * once, when first needed.
+   */
   #logged: ReadonlyMap<ReplicaId, MetaStream> | null = null;
 
   constructor(registry: ReplicaRegistry) {
@@ -70,7 +80,10 @@ export class UnassignedStreams {
     }
   }
 
-  /** Starts recovered streams that are still assigned, and reports unassigned streams to the meta leader. */
+  /**
+   * Starts recovered streams that are still assigned, and reports unassigned streams to the meta
+   * leader.
+   */
   reconcile(): void {
     if (!this.#hasUnassigned) {
       return;
@@ -128,7 +141,10 @@ export class UnassignedStreams {
     return started;
   }
 
-  /** Whether the meta log ends with another configuration than the stored one, whose limits might then remove too much. */
+  /**
+   * Whether the meta log ends with another configuration than the stored one, whose limits might
+   * then remove too much.
+   */
   #mayBeOutdated(id: ReplicaId, { access }: AccountStream): boolean {
     this.#logged ??= new Map(
       (this.#deps.service().meta.history()?.streams ?? []).flatMap(({ stream, replicas }) =>
@@ -169,7 +185,10 @@ export class UnassignedStreams {
     );
   }
 
-  /** The cluster has a stream of this name. It is the same stream if this server has only lost its replica id. */
+  /**
+   * The cluster has a stream of this name. It is the same stream if this server has only lost its
+   * replica id.
+   */
   #resolveClash(replica: Replica, state: Standalone | Recovered, placed: PlacedStream): void {
     const { stream, replicas } = placed;
     const { replicator } = this.#deps.service();

@@ -1,5 +1,6 @@
-// Opens and closes the gates of one hold. A gate is an internal subscription that takes one kind of a stream's messages, which the
-// fabric then delivers to every subscriber except that stream (assembly/delivery/holds.ts).
+// Opens and closes the gates of one hold. A gate is an internal subscription that takes one kind of
+// a stream's messages, which the fabric then delivers to every subscriber except that stream
+// (assembly/delivery/holds.ts).
 
 import { holdRole } from "../../../base/holds.ts";
 import type { InternalClient } from "../../../broker/internal-client.ts";
@@ -32,7 +33,8 @@ export class Gates {
     const { client, key, takesAll, onMessage } = this.#deps;
     const deliver = (message: PassingMessage): void => onMessage(kind, message);
     if (kind === "get") {
-      // A direct get goes to one member of a queue group, so its gate joins the group and needs no key.
+      // A direct get goes to one member of a queue group, so its gate joins the group and needs no
+      // key.
       const member = { deliver };
       this.#subscribe(kind, patterns, (pattern) =>
         client.subscribeAsGate(pattern, member, takesAll, reservedQueue),
@@ -43,7 +45,10 @@ export class Gates {
     }
   }
 
-  /** Subscribes in the place of a stream that has stopped here, and so receives the messages that no gate has taken. */
+  /**
+   * Subscribes in the place of a stream that has stopped here, and so receives the messages that no
+   * gate has taken.
+   */
   openForStrays(kind: Exclude<HeldKind, "get">, patterns: readonly string[]): void {
     const { client, key, onStray } = this.#deps;
     const deliver = (message: PassingMessage): void => onStray(kind, message);

@@ -1,4 +1,5 @@
-// Describes a stream as every server must know it in order to hold its messages, even a server without JetStream.
+// Describes a stream as every server must know it in order to hold its messages, even a server
+// without JetStream.
 
 import { collide } from "../../../subjects/overlap.ts";
 import { type Codec, configuredName, flag, list, record, text } from "../../codec.ts";
@@ -42,7 +43,10 @@ export function overlap(one: HeldStream, other: Pick<HeldStream, "account" | "su
   );
 }
 
-/** Both forms of the acknowledgement subjects of all the stream's consumers (consumer/ack/ack-subject.ts). */
+/**
+ * Both forms of the acknowledgement subjects of all the stream's consumers
+ * (consumer/ack/ack-subject.ts).
+ */
 export function ackPatternsOf({ domain, name }: StreamName): readonly string[] {
   return [`$JS.ACK.${name}.*.*.*.*.*.*`, `$JS.ACK.${domain || "_"}.*.${name}.*.*.*.*.*.>`];
 }

@@ -37,45 +37,66 @@ export interface NoticeLink {
 export interface HoldingDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Runs long work after a delay, or begins it at once with 0. It ends early if the server or the client's account is closed. */
+  /**
+   * Runs long work after a delay, or begins it at once with 0. It ends early if the server or the
+   * client's account is closed.
+   */
   readonly later: (millis: number, work: Gradual<unknown>, client?: InternalClient) => void;
   readonly log: Log;
   /** The bytes that the memory budget now allows for held messages. */
   readonly budgetBytes: () => number;
   readonly self: () => Sender;
-  /** Returns null for an account that this server does not have, and after the server has closed. */
+  /**
+   * Returns null for an account that this server does not have, and after the server has closed.
+   */
   readonly clientOf: (account: string) => InternalClient | null;
   /** Whether a chain of service imports leads from one account to the other. */
   readonly importsFrom: (importer: string, exporter: string) => boolean;
-  /** Whether every server at the end of a route or gateway understands held messages. Others would deliver them twice. */
+  /**
+   * Whether every server at the end of a route or gateway understands held messages. Others would
+   * deliver them twice.
+   */
   readonly isSupported: () => boolean;
   readonly hubLinksOf: (account: string) => readonly NoticeLink[];
-  /** The ID of the server at the other end of a route, `unknownEntry` for a gateway, and otherwise `noEntry`. */
+  /**
+   * The ID of the server at the other end of a route, `unknownEntry` for a gateway, and otherwise
+   * `noEntry`.
+   */
   readonly meshPeerOf: (slot: PassingMessage["origin"]) => string;
   /** The leaf node link that the message came from, if any. */
   readonly leafLinkOf: (message: PassingMessage) => NoticeLink | null;
-  /** False for a local client that has not enabled `no_responders`. It would take the status for an empty response. */
+  /**
+   * False for a local client that has not enabled `no_responders`. It would take the status for an
+   * empty response.
+   */
   readonly acceptsNoResponders: (request: KeptMessage) => boolean;
   /** The longest round trip of a route, a gateway or a link to a hub. */
   readonly maxRoundTripMillis: () => number;
   /** When the newest of the links that lead to a server was opened. */
   readonly linkedSince: (to: Sender) => number;
-  /** Sends a PING on every route. The result tells whether a connection is one of those that have not responded yet. */
+  /**
+   * Sends a PING on every route. The result tells whether a connection is one of those that have
+   * not responded yet.
+   */
   readonly pingRoutes: () => (slot: PassingMessage["origin"]) => boolean;
   readonly hasRoutes: () => boolean;
   readonly hasGateways: () => boolean;
   readonly isSilent: (server: string) => boolean;
   readonly hasHeard: (server: string, withinMillis: number) => boolean;
   /**
-   * Calls back when the links that lead to a server have answered a PING, and never if one of them closes first. "cluster" stands for all
-   * routes that are not silent, and "domain" adds the gateways and the leaf node links with `takesMoves`.
+   * Calls back when the links that lead to a server have answered a PING, and never if one of them
+   * closes first. "cluster" stands for all routes that are not silent, and "domain" adds the
+   * gateways and the leaf node links with `takesMoves`.
    */
   readonly flushLinks: (to: Sender | "cluster" | "domain", onFlushed: () => void) => void;
-  /** Whether the meta group assigns the stream to a server outside these clusters, by default those of this supercluster. */
+  /**
+   * Whether the meta group assigns the stream to a server outside these clusters, by default those
+   * of this supercluster.
+   */
   readonly isPlacedBeyond: (stream: StreamName, clusters?: readonly string[]) => boolean;
   /**
-   * Whether the meta group assigns the stream to servers whose notices arrive here, which excludes those across a leaf node link. Null if
-   * this server cannot tell.
+   * Whether the meta group assigns the stream to servers whose notices arrive here, which excludes
+   * those across a leaf node link. Null if this server cannot tell.
    */
   readonly exists: (stream: StreamName, lastLeader?: Sender) => boolean | null;
 }

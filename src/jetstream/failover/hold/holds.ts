@@ -1,4 +1,5 @@
-// Keeps the open holds of this server, at most one for each stream and scope, with their shared memory limit.
+// Keeps the open holds of this server, at most one for each stream and scope, with their shared
+// memory limit.
 
 import type { Account } from "../../../accounts/account.ts";
 import { assert } from "../../../base/assert.ts";
@@ -27,7 +28,10 @@ export class Holds {
     return [...this.#open.values()].filter(({ spec }) => spec.scope === scope);
   }
 
-  /** An open hold continues, unless the stream is now reopened. Returns null if this server does not have the account. */
+  /**
+   * An open hold continues, unless the stream is now reopened. Returns null if this server does not
+   * have the account.
+   */
   hold(id: string, spec: HoldSpec): StreamHold | null {
     const { scope, stream, account, isReopening } = spec;
     const name = `${scope} ${id}`;

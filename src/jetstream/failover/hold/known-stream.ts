@@ -1,6 +1,7 @@
-// Follows the leaders of one stream on an entry server, and holds the stream's messages while it has none. The next leader first gets
-// what a failed one has lost, and then the held messages. The quoted events are a leader's notices: it is "leading", is "leaving" in a
-// handover, or has "left" after replying to everything.
+// Follows the leaders of one stream on an entry server, and holds the stream's messages while it
+// has none. The next leader first gets what a failed one has lost, and then the held messages. The
+// quoted events are a leader's notices: it is "leading", is "leaving" in a handover, or has "left"
+// after replying to everything.
 //
 //    +---------- "leaving" ---------> handover ---+
 //    |                                   |        |  "leading", and that
@@ -39,11 +40,15 @@ import type { StreamHold } from "./stream-hold.ts";
 /**
  * - "led": messages go straight to the leader.
  * - "handover": messages are held, and none are lost.
- * - "failed": the leader may have lost messages. New ones are held, unless a successor was the first sign of the failure.
+ * - "failed": the leader may have lost messages. New ones are held, unless a successor was the
+ *   first sign of the failure.
  */
 export type KnownState = "led" | "handover" | "failed";
 
-/** With "succeeded", the next leader has announced itself during a hold, which is no sign of a failure in itself. */
+/**
+ * With "succeeded", the next leader has announced itself during a hold, which is no sign of a
+ * failure in itself.
+ */
 type LeaderLoss = FailureCause | "succeeded";
 
 export interface KnownStreamDeps extends RoleDeps {
@@ -54,7 +59,9 @@ export interface KnownStreamDeps extends RoleDeps {
 
 export class KnownStream {
   stream: HeldStream;
-  /** The tenure of the last leader that has announced itself, even if that leader has failed since. */
+  /**
+   * The tenure of the last leader that has announced itself, even if that leader has failed since.
+   */
   tenure: Tenure;
   /** The pull requests that this server has forwarded to the leader. Created with the first one. */
   pulls: ForwardedPulls | null = null;
@@ -116,8 +123,8 @@ export class KnownStream {
   // --- events
 
   /**
-   * Handles the notice "leading". Returns a function to call when that leader's subscription interest has arrived, or null if nothing
-   * waits for a leader.
+   * Handles the notice "leading". Returns a function to call when that leader's subscription
+   * interest has arrived, or null if nothing waits for a leader.
    */
   leading(leader: Sender, stream: HeldStream, tenureNumber: number): (() => void) | null {
     if (this.hold === null && isTenureOf(this.#previousTenure, leader.id, tenureNumber)) {
@@ -165,13 +172,19 @@ export class KnownStream {
     }
   }
 
-  /** The present leader has failed. One failure is often reported several times, with different causes. */
+  /**
+   * The present leader has failed. One failure is often reported several times, with different
+   * causes.
+   */
   failed(cause: FailureCause): void {
     this.openHold()?.leaderFailed();
     this.#loseLeader(cause);
   }
 
-  /** Handles a follower's notice "suspect". Calls `onAgreed` only if this server could repeat all its publishes to a successor. */
+  /**
+   * Handles a follower's notice "suspect". Calls `onAgreed` only if this server could repeat all
+   * its publishes to a successor.
+   */
   suspected(onAgreed: () => void): void {
     if (this.#deps.hasHeard(this.tenure.leader.id, recentlyHeardMillis)) {
       // The leader is alive, and the follower was cut off.
@@ -190,7 +203,10 @@ export class KnownStream {
     });
   }
 
-  /** This server has stepped down with uncommitted publishes of its own clients, which it will repeat to its successor. */
+  /**
+   * This server has stepped down with uncommitted publishes of its own clients, which it will
+   * repeat to its successor.
+   */
   keepUncommitted(publishes: Iterable<UncommittedPublish>): void {
     if (this.hold?.isHolding && this.#failure === null && !this.#recovery.is("running")) {
       // No pull requests are lost, so the tenure counts as having ended cleanly.
@@ -220,7 +236,10 @@ export class KnownStream {
     return this.pulls;
   }
 
-  /** Forwarded requests are observed while another server leads the stream, or a failed one may still respond. */
+  /**
+   * Forwarded requests are observed while another server leads the stream, or a failed one may
+   * still respond.
+   */
   #updateObservers(): void {
     if (this.#isForgotten || (this.#isLedHere && this.#failure === null)) {
       this.#stopObserving();
@@ -240,7 +259,10 @@ export class KnownStream {
 
   // --- while there is no leader
 
-  /** Begins or continues to hold. Returns null if an older server prevents that, or if this server does not have the account. */
+  /**
+   * Begins or continues to hold. Returns null if an older server prevents that, or if this server
+   * does not have the account.
+   */
   openHold({ isReopening = false }: { readonly isReopening?: boolean } = {}): StreamHold | null {
     const { stream } = this;
     this.#cancelRecovery();
@@ -278,7 +300,10 @@ export class KnownStream {
     return exists ?? leaderlessMillis < maxLeaderlessMillis;
   }
 
-  /** Searches the traffic log for the requests that have gone to the present leader since the last search. */
+  /**
+   * Searches the traffic log for the requests that have gone to the present leader since the last
+   * search.
+   */
   #loseLeader(loss: LeaderLoss): void {
     const { stream, tenure, hold } = this;
     const until = this.#client?.logPosition ?? 0;
@@ -286,7 +311,8 @@ export class KnownStream {
     this.#logFrom = until;
     this.#cancelRecovery();
     if (this.#isLedHere) {
-      // The log has only the copies that went to plain subscribers. The stream has answered its own clients.
+      // The log has only the copies that went to plain subscribers. The stream has answered its own
+      // clients.
       return;
     }
     const failure = this.#recordFailure(loss);
@@ -323,7 +349,10 @@ export class KnownStream {
     }
   }
 
-  /** Lost publishes are kept only if one hold has lasted since the failure. Otherwise later publishes have overtaken them. */
+  /**
+   * Lost publishes are kept only if one hold has lasted since the failure. Otherwise later
+   * publishes have overtaken them.
+   */
   #onSearched(
     result: SearchResult,
     failure: LeaderFailure | null,
@@ -373,7 +402,10 @@ export class KnownStream {
     }
   }
 
-  /** A gateway may end at the former leader, which has only now passed the requests on to its successor. */
+  /**
+   * A gateway may end at the former leader, which has only now passed the requests on to its
+   * successor.
+   */
   get #expectsLateResponses(): boolean {
     const failure = this.#failure;
     if (failure === null || !this.#isLeaderRemote) {
@@ -382,7 +414,9 @@ export class KnownStream {
     return failure.hasPublishes || (this.pulls !== null && failure.cause !== "closed");
   }
 
-  /** Acknowledgements go before pull requests, which would otherwise get the same messages again. */
+  /**
+   * Acknowledgements go before pull requests, which would otherwise get the same messages again.
+   */
   *#recover(client: InternalClient, recovery: Recovery): Gradual<void> {
     const failure = this.#failure;
     if (recovery.is("running") && failure !== null) {
@@ -401,8 +435,9 @@ export class KnownStream {
   }
 
   /**
-   * Puts the lost publishes before the held ones. The originals may still arrive on an old link, so they are repeated only to another
-   * server, and only on the links that existed when they were sent.
+   * Puts the lost publishes before the held ones. The originals may still arrive on an old link, so
+   * they are repeated only to another server, and only on the links that existed when they were
+   * sent.
    */
   *#queueLostPublishes(client: InternalClient, failure: LeaderFailure): Gradual<void> {
     const { notices, linkedSince, maxRoundTripMillis } = this.#deps;
@@ -443,7 +478,10 @@ export class KnownStream {
   }
 }
 
-/** Begins to follow the stream if it is not known yet. Only then do `leader` and `tenureNumber` apply. */
+/**
+ * Begins to follow the stream if it is not known yet. Only then do `leader` and `tenureNumber`
+ * apply.
+ */
 export function knownStreamOf(
   deps: KnownStreamDeps,
   stream: HeldStream,

@@ -1,5 +1,6 @@
-// Records what an entry server knows about one failure of a stream's leader: how and when it was detected, and which publishes the
-// leader has not answered. Those come from a search of the traffic log, which takes several turns.
+// Records what an entry server knows about one failure of a stream's leader: how and when it was
+// detected, and which publishes the leader has not answered. Those come from a search of the
+// traffic log, which takes several turns.
 
 import { assert } from "../../../base/assert.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -14,11 +15,17 @@ export interface Tenure {
   readonly leader: Sender;
   /** Chosen by the leader, and different for each of its tenures. */
   readonly number: number;
-  /** The leader has sent the notice "left": it has replied to everything, so nothing needs to be repeated. */
+  /**
+   * The leader has sent the notice "left": it has replied to everything, so nothing needs to be
+   * repeated.
+   */
   hasEndedCleanly: boolean;
 }
 
-/** "closed": a route to the leader has closed. "silent": it does not respond. "replaced": it was deposed, or has a successor. */
+/**
+ * "closed": a route to the leader has closed. "silent": it does not respond. "replaced": it was
+ * deposed, or has a successor.
+ */
 export type FailureCause = "closed" | "silent" | "replaced";
 
 type Search =
@@ -52,7 +59,8 @@ export class LeaderFailure implements NoticedFailure {
     this.noticedMillis = deps.clock.monotonicMillis();
     this.#isOnlySilent = cause === "silent";
     if (isRemote) {
-      // This server may have no link to the leader, and then learns of the failure only from the successor.
+      // This server may have no link to the leader, and then learns of the failure only from the
+      // successor.
       this.delayMillis = repeatWindowMillis(deps.maxRoundTripMillis());
     } else {
       this.delayMillis = cause === "closed" ? 0 : maxDetectionMillis;
@@ -111,7 +119,10 @@ export class LeaderFailure implements NoticedFailure {
     this.replacedMillis = Math.min(this.replacedMillis, nowMillis);
   }
 
-  /** False if the failure was a false alarm: the leader has left in good order, or was only silent and still leads. */
+  /**
+   * False if the failure was a false alarm: the leader has left in good order, or was only silent
+   * and still leads.
+   */
   mayHaveLostPulls(present: Tenure): boolean {
     const hasContinued = this.#isOnlySilent && this.tenure === present;
     return !(hasContinued || this.tenure.hasEndedCleanly);

@@ -1,5 +1,6 @@
-// On a server of a hub, checks the notices of a leaf cluster's stream leaders and passes them on to all servers of the hub. It also has
-// those servers hold a stream's messages when the link of its leader closes.
+// On a server of a hub, checks the notices of a leaf cluster's stream leaders and passes them on to
+// all servers of the hub. It also has those servers hold a stream's messages when the link of its
+// leader closes.
 
 import { leafHoldKey } from "../../../base/holds.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -15,7 +16,10 @@ import type { RoleDeps } from "./rounds.ts";
 
 /** The subjects of all streams in leaf clusters for which a hub holds messages at once. */
 const maxLeafSubjects = 20_000;
-/** The memory for the streams that one leaf node announces to its hub. The hub does not hide a crash for further ones. */
+/**
+ * The memory for the streams that one leaf node announces to its hub. The hub does not hide a crash
+ * for further ones.
+ */
 const maxAnnouncedBytes = 2 * 1024 * 1024;
 const overheadBytes = 64;
 
@@ -58,8 +62,9 @@ export class LeafHolds {
   }
 
   /**
-   * Whether a moving link may be closed. If the leaf node has streams, all servers must have confirmed that they hold those streams'
-   * messages. Otherwise this server must have forwarded all held messages, so that later ones cannot overtake them.
+   * Whether a moving link may be closed. If the leaf node has streams, all servers must have
+   * confirmed that they hold those streams' messages. Otherwise this server must have forwarded all
+   * held messages, so that later ones cannot overtake them.
    */
   mayClose(link: { readonly movesStreams: boolean }): boolean {
     if (link.movesStreams) {
@@ -87,7 +92,10 @@ export class LeafHolds {
     }
   }
 
-  /** If a server of the hub is late, the leaf node gets no response, so that its own round expires too. */
+  /**
+   * If a server of the hub is late, the leaf node gets no response, so that its own round expires
+   * too.
+   */
   #onLeaving(link: NoticeLink, announced: Announced, stream: HeldStream, linkRound: number): void {
     const respond = (agrees: boolean): unknown =>
       sendOnLink(link, { kind: "holding", id: "", round: linkRound, agrees });
@@ -129,7 +137,10 @@ export class LeafHolds {
     }
   }
 
-  /** Returns null if the hub does not hold. It responds in the stream's name, so it holds only the subjects that the leaf node may receive. */
+  /**
+   * Returns null if the hub does not hold. It responds in the stream's name, so it holds only the
+   * subjects that the leaf node may receive.
+   */
   #holdFor(link: NoticeLink, stream: HeldStream): { stream: HeldStream; site: LeafSite } | null {
     const { account, remoteCluster: cluster, isIsolated } = link;
     const mayHold =
@@ -151,7 +162,8 @@ export class LeafHolds {
   hold(site: LeafSite, stream: HeldStream, round: number): string {
     const { account, cluster, takesPulls, isIsolated } = site;
     const skips = (message: PassingMessage): boolean => {
-      // Messages from the stream's leaf cluster are already held there. Isolation keeps those of other leaf nodes from the stream.
+      // Messages from the stream's leaf cluster are already held there. Isolation keeps those of
+      // other leaf nodes from the stream.
       const link = this.#deps.leafLinkOf(message);
       return (
         link?.account?.name === account &&

@@ -1,4 +1,5 @@
-// Announces the streams that this server leads, and has the entry servers of every scope hold their messages before it gives one up.
+// Announces the streams that this server leads, and has the entry servers of every scope hold their
+// messages before it gives one up.
 //
 //   serving ---> asking ---> held ---> (stopped)
 //      ^            |          |
@@ -13,15 +14,24 @@ import type { Notice } from "./notice.ts";
 import { sendOnLink } from "./notices.ts";
 import type { RoleDeps, RoundRequest, RoundResult } from "./rounds.ts";
 
-/** Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route and another leaf node link. */
+/**
+ * Two flushes cover two hops. The longest path in a domain has a leaf node link, a gateway, a route
+ * and another leaf node link.
+ */
 const farRounds = 2;
 /** For a notice whose confirmations this server does not wait for. No handover has this round. */
 const unawaitedRound = 2 ** 40;
 
-/** With "late", a server or hub has not confirmed in time. With "unsupported", nothing is held because of an older server. */
+/**
+ * With "late", a server or hub has not confirmed in time. With "unsupported", nothing is held
+ * because of an older server.
+ */
 export type HoldOutcome = "held" | "late" | "unsupported";
 
-/** A stream is "reopening" while it has stopped in order to start again on this server. Each state is a new object. */
+/**
+ * A stream is "reopening" while it has stopped in order to start again on this server. Each state
+ * is a new object.
+ */
 type State =
   | { readonly kind: "serving" | "asking" | "reopening" }
   | { readonly kind: "held"; readonly scope: "mesh" | "domain"; readonly isConfirmed: boolean };
@@ -35,7 +45,10 @@ interface LedStream {
   leaving: Notice | null;
 }
 
-/** A procedure of several rounds. Each `yield` sends a notice, and continues with the result when its round has ended. */
+/**
+ * A procedure of several rounds. Each `yield` sends a notice, and continues with the result when
+ * its round has ended.
+ */
 type Steps<Result = void> = Generator<RoundRequest, Result, RoundResult>;
 
 export const flushing: RoundRequest = {
@@ -71,7 +84,10 @@ export class LedStreams {
     }
   }
 
-  /** Ends any handover, and releases the messages in every scope. The mesh also releases them to the gates of a reopening stream. */
+  /**
+   * Ends any handover, and releases the messages in every scope. The mesh also releases them to the
+   * gates of a reopening stream.
+   */
   resume(stream: StreamName, kind: "serving" | "reopening" = "serving"): void {
     const led = this.#led.get(idOf(stream));
     if (led === undefined) {
@@ -85,12 +101,16 @@ export class LedStreams {
       this.#announce(link, led);
     }
     if (kind === "serving" && this.#deps.holds.get("domain", led.id) !== null) {
-      // The flushes follow the stream's subscription interest, which is written at the end of the turn.
+      // The flushes follow the stream's subscription interest, which is written at the end of the
+      // turn.
       this.#deps.timers.after(0, () => this.#run(led, state, this.#releaseInDomain(led)));
     }
   }
 
-  /** Calls `onDone` when the stream has received the last message that was not held, and never if it stops or resumes first. */
+  /**
+   * Calls `onDone` when the stream has received the last message that was not held, and never if it
+   * stops or resumes first.
+   */
   handOver(stream: StreamName, onDone: (outcome: HoldOutcome) => void): void {
     const led = this.#led.get(idOf(stream));
     if (led === undefined || led.state.kind === "reopening") {
@@ -112,7 +132,10 @@ export class LedStreams {
     }
   }
 
-  /** The domain holds the messages if the next leader may be across a leaf node link. Otherwise the hubs do, and then the mesh. */
+  /**
+   * The domain holds the messages if the next leader may be across a leaf node link. Otherwise the
+   * hubs do, and then the mesh.
+   */
   *#hold(led: LedStream, onDone: (outcome: HoldOutcome) => void): Steps {
     // All rounds describe the stream as it is now, even if its configuration changes between them.
     const { stream, tenure } = led;
@@ -133,7 +156,10 @@ export class LedStreams {
     onDone(inMesh.outcome === "agreed" && atHubs?.outcome !== "expired" ? "held" : "late");
   }
 
-  /** Returns null if the stream stays on this side of the leaf node links, or if the domain cannot hold its messages. */
+  /**
+   * Returns null if the stream stays on this side of the leaf node links, or if the domain cannot
+   * hold its messages.
+   */
   *#holdInDomain({ id, stream }: LedStream): Steps<RoundResult | null> {
     const { notices, holds, isPlacedBeyond, self } = this.#deps;
     const { account } = stream;
@@ -189,7 +215,10 @@ export class LedStreams {
     this.#deps.notices.send("domain", { kind: "release", id });
   }
 
-  /** With `hasSuccessor`, another server is expected to lead the stream next, even without a handover. */
+  /**
+   * With `hasSuccessor`, another server is expected to lead the stream next, even without a
+   * handover.
+   */
   stopped(name: StreamName, hasSuccessor: boolean): void {
     const led = this.#led.get(idOf(name));
     if (led !== undefined && led.state.kind !== "reopening") {
@@ -229,7 +258,10 @@ export class LedStreams {
 
   // --- the mesh
 
-  /** While an older server could become the next leader, the others must not hold the stream's messages. */
+  /**
+   * While an older server could become the next leader, the others must not hold the stream's
+   * messages.
+   */
   #noticeOf({ id, stream, tenure, state, leaving }: LedStream): Notice {
     assert(leaving === null || state.kind !== "serving", "no server holds for a serving stream");
     return this.#isSupported
@@ -261,7 +293,10 @@ export class LedStreams {
     return this.#led.get(id)?.state.kind ?? null;
   }
 
-  /** Whether all entry servers hold, so that any further message is a copy of one that they have released to the successor. */
+  /**
+   * Whether all entry servers hold, so that any further message is a copy of one that they have
+   * released to the successor.
+   */
   isHandedOver(stream: StreamName): boolean {
     const state = this.#led.get(idOf(stream))?.state;
     const isFedByHub = this.#deps.clientOf(stream.account)?.isFedByHub;
@@ -286,7 +321,10 @@ export class LedStreams {
     }
   }
 
-  /** The hub holds the messages of these streams from the end of the old link until the next one is ready. */
+  /**
+   * The hub holds the messages of these streams from the end of the old link until the next one is
+   * ready.
+   */
   onLinkMove(link: NoticeLink, hasArrived: boolean, streams: readonly HeldStream[]): void {
     for (const stream of streams) {
       const id = idOf(stream);
@@ -298,7 +336,10 @@ export class LedStreams {
     }
   }
 
-  /** The notices follow the stream's subscription interest, which is written at the end of the turn, or over many turns on a new link. */
+  /**
+   * The notices follow the stream's subscription interest, which is written at the end of the turn,
+   * or over many turns on a new link.
+   */
   #announce(link: NoticeLink, led: LedStream, delayMillis = 0): void {
     const { timers, hasRoutes, isSupported } = this.#deps;
     timers.after(delayMillis, () => {

@@ -1,5 +1,6 @@
-// Searches the fabric's traffic log for the requests that failed stream leaders may have lost. Recent acknowledgements are repeated,
-// and publishes without a response are collected for the next leader.
+// Searches the fabric's traffic log for the requests that failed stream leaders may have lost.
+// Recent acknowledgements are repeated, and publishes without a response are collected for the next
+// leader.
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
@@ -17,7 +18,10 @@ import { ackPatternsOf, type HeldStream } from "./held-stream.ts";
 import type { HoldingDeps } from "./holding-deps.ts";
 import { failPublish } from "./refusals.ts";
 
-/** Decoding the log delays a failover, so only a failure that is noticed late justifies reading more of it. */
+/**
+ * Decoding the log delays a failover, so only a failure that is noticed late justifies reading more
+ * of it.
+ */
 export const recentLogBytes: number = 2 * 1024 * 1024;
 /** Repeating these has no further effect. */
 const finalAcks: readonly string[] = ["", "+ACK", "+TERM"];
@@ -46,7 +50,10 @@ type Deps = Pick<HoldingDeps, "later" | "clientOf" | "maxRoundTripMillis" | "has
 
 export class LogSearches {
   readonly #deps: Deps;
-  /** The streams of one server fail together, and share a pass over the log. Each waits for at least half of `lateResponseMillis`. */
+  /**
+   * The streams of one server fail together, and share a pass over the log. Each waits for at least
+   * half of `lateResponseMillis`.
+   */
   #batch: LogSearch[] = [];
 
   constructor(deps: Deps) {

@@ -1,5 +1,6 @@
-// Repeats the direct gets that have no response when a server or a leaf node link fails. Any replica may have been chosen for them, and
-// repeating a read is safe. A batch is ended instead, because a slow replica may still respond, which would mix two batches.
+// Repeats the direct gets that have no response when a server or a leaf node link fails. Any
+// replica may have been chosen for them, and repeating a read is safe. A batch is ended instead,
+// because a slow replica may still respond, which would mix two batches.
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isDirectGet, type LoggedMessage, maxLoggedGetBytes } from "../../../base/holds.ts";
@@ -48,7 +49,10 @@ export class LostGets {
     }
   }
 
-  /** Leaf node links close often, and most have carried no get. The log is decoded only from the first entry of a lost link. */
+  /**
+   * Leaf node links close often, and most have carried no get. The log is decoded only from the
+   * first entry of a lost link.
+   */
   *#search(client: InternalClient, from: number, losses: Losses): Gradual<void> {
     this.#losses.delete(client);
     const first = client.fabric.holds.findInLog(client.account, from, (link, millis) => {
@@ -90,7 +94,10 @@ export class LostGets {
     this.#watchBatches(log, gets.batch);
   }
 
-  /** The log does not tell which server was chosen, so a batch is left alone while its messages arrive. */
+  /**
+   * The log does not tell which server was chosen, so a batch is left alone while its messages
+   * arrive.
+   */
   #watchBatches(log: LogReader, batches: readonly LoggedMessage[]): void {
     const open = batches.filter((get) => !log.responseTo(get)?.isStatus);
     const next = new LogReader(log.client, log.client.logPosition);

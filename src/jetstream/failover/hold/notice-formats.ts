@@ -1,5 +1,6 @@
-// Maps notices to the subjects and encodings that releases since 1.1.0 understand. Each scope has its own, because the scopes came in
-// different builds, and a server shows its support for one by subscribing.
+// Maps notices to the subjects and encodings that releases since 1.1.0 understand. Each scope has
+// its own, because the scopes came in different builds, and a server shows its support for one by
+// subscribing.
 
 import { required } from "../../../base/assert.ts";
 import {
@@ -17,8 +18,9 @@ import type { Sender } from "./holding-deps.ts";
 import type { LeafSite, Notice, Scope } from "./notice.ts";
 
 /**
- * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an isolated one. Those before 1.4.0 lack
- * "takeover", and would store a repeated publish twice. Those before 1.4.3 ignore "suspect", which counts as an objection.
+ * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an
+ * isolated one. Those before 1.4.0 lack "takeover", and would store a repeated publish twice. Those
+ * before 1.4.3 ignore "suspect", which counts as an objection.
  */
 export type Channel = Scope | "isolated" | "takeover";
 
@@ -115,7 +117,10 @@ export const formats: Readonly<Record<Channel, Format>> = {
   ),
 };
 
-/** The `NOTICE` line of a leaf node link. Streams and their ids have the account names of the leaf cluster. */
+/**
+ * The `NOTICE` line of a leaf node link. Streams and their ids have the account names of the leaf
+ * cluster.
+ */
 export const linkFormat: Codec<Notice> = variants<Kinds<"release" | "leading" | "gone", unknown>>({
   leaving: [0, { stream, round }],
   holding: [1, { id: implied(""), round, agrees: flag }],

@@ -1,5 +1,6 @@
-// Acts on the notices that a server receives, including its own. Notices travel on other connections than the streams' messages and
-// subscription interest, so some take effect only after a flush of the links to their sender.
+// Acts on the notices that a server receives, including its own. Notices travel on other
+// connections than the streams' messages and subscription interest, so some take effect only after
+// a flush of the links to their sender.
 
 import { unreachable } from "../../../base/assert.ts";
 import { moveHoldKey } from "../../../base/holds.ts";
@@ -186,7 +187,8 @@ export class NoticeHandler {
     if (known === undefined || known.hold?.isReopening) {
       return;
     }
-    // The notice of a deleted stream may arrive after that of a new stream with the same name, which another server leads.
+    // The notice of a deleted stream may arrive after that of a new stream with the same name,
+    // which another server leads.
     if (known.hold !== null || known.isLedBy(from.id)) {
       known.forget();
     }

@@ -8,8 +8,8 @@
 import type { HeldStream } from "./held-stream.ts";
 
 /**
- * The servers that hold a stream's messages: those of its own cluster or supercluster, those of the hub of its leaf cluster, or all that
- * share its JetStream domain across leaf node links.
+ * The servers that hold a stream's messages: those of its own cluster or supercluster, those of the
+ * hub of its leaf cluster, or all that share its JetStream domain across leaf node links.
  */
 export type Scope = "mesh" | "hub" | "domain";
 
@@ -23,12 +23,18 @@ export interface LeafSite {
   readonly isIsolated: boolean;
 }
 
-/** The round of a hub's hold after the leader's link has closed. Its responses are paired by the stream's id. */
+/**
+ * The round of a hub's hold after the leader's link has closed. Its responses are paired by the
+ * stream's id.
+ */
 export const failureRound = 0;
 
 type Replacement = Readonly<{ id: string; former: string; tenure: number; round: number }>;
 
-/** `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding" with its request. `id` is that of a stream. */
+/**
+ * `tenure` counts the times that the sender has begun to lead a stream. `round` pairs "holding"
+ * with its request. `id` is that of a stream.
+ */
 export type Notice =
   | { readonly kind: "leading"; readonly stream: HeldStream; readonly tenure: number }
   | {
@@ -55,9 +61,14 @@ export type Notice =
   | { readonly kind: "left"; readonly id: string; readonly tenure: number }
   /** The leader has stopped without a complete handover. */
   | { readonly kind: "deposed"; readonly id: string; readonly round: number }
-  /** The sender would replace the silent server `former` before its election grace ends. An entry server that objects does not respond. */
+  /**
+   * The sender would replace the silent server `former` before its election grace ends. An entry
+   * server that objects does not respond.
+   */
   | ({ readonly kind: "suspect" } & Replacement)
-  /** The sender was elected in place of the server `former`, and serves once the entry servers hold. */
+  /**
+   * The sender was elected in place of the server `former`, and serves once the entry servers hold.
+   */
   | ({ readonly kind: "takeover" } & Replacement)
   /** The sender no longer leads the stream, and its messages need not or cannot be held. */
   | { readonly kind: "gone"; readonly id: string }

@@ -1,4 +1,5 @@
-// Sends and receives notices in the system account, and learns from its subscription interest which servers take part.
+// Sends and receives notices in the system account, and learns from its subscription interest which
+// servers take part.
 
 import type { InternalClient } from "../../../broker/internal-client.ts";
 import { decode, encode } from "../../codec.ts";
@@ -61,7 +62,10 @@ export class Notices implements Disposable {
     }
   }
 
-  /** A server joins "domain" only when it has a link that shares streams, or sees another server join. */
+  /**
+   * A server joins "domain" only when it has a link that shares streams, or sees another server
+   * join.
+   */
   join(channel: Channel): void {
     const { prefix, codec } = formats[channel];
     const scope = scopeOfChannel[channel];
@@ -98,7 +102,10 @@ export class Notices implements Disposable {
     return this.#client?.hasListener(formats[channel].prefix + server) === true;
   }
 
-  /** Whether all servers of the mesh take part. An older one would deliver a released message to its subscribers again. */
+  /**
+   * Whether all servers of the mesh take part. An older one would deliver a released message to its
+   * subscribers again.
+   */
   isSupported(channel: Channel): boolean {
     return (
       this.#deps.isSupported() &&
@@ -110,12 +117,17 @@ export class Notices implements Disposable {
     return [...this.#others[scope === "domain" ? scope : "mesh"]];
   }
 
-  /** This server is the last, so a notice is queued for the others before this server reacts to it. */
+  /**
+   * This server is the last, so a notice is queued for the others before this server reacts to it.
+   */
   serversOf(scope: Scope): readonly string[] {
     return [...this.otherServersOf(scope), this.#deps.self().id];
   }
 
-  /** This server receives the notice before the call returns, and the others in the order of sending. */
+  /**
+   * This server receives the notice before the call returns, and the others in the order of
+   * sending.
+   */
   send(scope: Scope, notice: Notice, servers: readonly string[] = this.serversOf(scope)): void {
     const self = this.#deps.self();
     const channel = this.#channelOf(scope, notice);

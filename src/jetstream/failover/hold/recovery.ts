@@ -1,5 +1,6 @@
-// Tracks one attempt of an entry server to bring a stream's next leader up to date. An attempt takes several turns, during which the
-// stream may lose its leader again. It is then cancelled and replaced, so that its remaining steps and callbacks do nothing.
+// Tracks one attempt of an entry server to bring a stream's next leader up to date. An attempt
+// takes several turns, during which the stream may lose its leader again. It is then cancelled and
+// replaced, so that its remaining steps and callbacks do nothing.
 //
 //   pending ---> running <---> done        a leader may announce itself twice
 //      |            |           |

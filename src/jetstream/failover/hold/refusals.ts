@@ -11,14 +11,17 @@ import type { HeldStream } from "./held-stream.ts";
 
 const noResponders = utf8Bytes("NATS/1.0 503\r\n\r\n");
 
-/** A reply subject under `$JS.` belongs to a consumer's delivery, which expects no response from a stream. */
+/**
+ * A reply subject under `$JS.` belongs to a consumer's delivery, which expects no response from a
+ * stream.
+ */
 function expectsReply(reply: string): boolean {
   return reply !== "" && !reply.startsWith("$JS.");
 }
 
 /**
- * For a publish that may be stored. It gets no response, as in nats-server, unless `reportsOutageAsError` or the server of an MQTT
- * client waits for it. Returns whether it got one.
+ * For a publish that may be stored. It gets no response, as in nats-server, unless
+ * `reportsOutageAsError` or the server of an MQTT client waits for it. Returns whether it got one.
  */
 export function failPublish(client: InternalClient, stream: HeldStream, reply: string): boolean {
   const isReported = reportsOutageAsError(stream.name) || reply.startsWith(mqttAckPrefix);

@@ -1,5 +1,5 @@
-// Sends a numbered notice to servers or hubs, and collects their responses. A round ends when all have agreed, when one refuses, or at
-// its time limit.
+// Sends a numbered notice to servers or hubs, and collects their responses. A round ends when all
+// have agreed, when one refuses, or at its time limit.
 
 import { assert } from "../../../base/assert.ts";
 import { PendingTable } from "../../../base/pending-table.ts";
@@ -53,7 +53,10 @@ export class Rounds implements Disposable {
     this.#notices = notices;
   }
 
-  /** Calls `onDone` once. An agreement is reported in a later turn, when the messages before the responses have been delivered. */
+  /**
+   * Calls `onDone` once. An agreement is reported in a later turn, when the messages before the
+   * responses have been delivered.
+   */
   ask(request: RoundRequest, onDone: (result: RoundResult) => void): void {
     const { timers, isSilent, maxRoundTripMillis } = this.#deps;
     const notice = request.notice(++this.#last);
@@ -112,7 +115,8 @@ export class Rounds implements Disposable {
       timers.after(0, () => round.end(agrees ? "agreed" : "refused"));
     };
     if (agrees && round.clusters.values().some((cluster) => cluster !== self().cluster)) {
-      // The last messages of another cluster may still be on the route from the server at which they entered this one.
+      // The last messages of another cluster may still be on the route from the server at which
+      // they entered this one.
       flushLinks("cluster", end);
     } else {
       end();

@@ -1,5 +1,6 @@
-// Holds the publishes, acknowledgements, pull requests and direct gets of one stream while it has no leader, and forwards them in
-// order when it has one again. Other subscribers of those subjects are not affected.
+// Holds the publishes, acknowledgements, pull requests and direct gets of one stream while it has
+// no leader, and forwards them in order when it has one again. Other subscribers of those subjects
+// are not affected.
 //
 //   holding <---> forwarding ---> ended
 //      ^              ^
@@ -78,7 +79,10 @@ export interface HoldSpec {
   readonly skipsPulls?: boolean;
   /** Whether a message would not have gone to the stream from here. */
   readonly skips?: (message: PassingMessage) => boolean;
-  /** The stream is being reopened on this server, which keeps its subscription interest and takes the messages of all servers. */
+  /**
+   * The stream is being reopened on this server, which keeps its subscription interest and takes
+   * the messages of all servers.
+   */
   readonly isReopening?: boolean;
   /** See the notice "leaving". */
   readonly isFar?: boolean;
@@ -97,17 +101,29 @@ export class StreamHold implements Backlog {
   readonly #total: { bytes: number };
   readonly #onEnded: () => void;
   readonly #gates: Gates;
-  /** After a failure, acknowledgements go first. Pull requests would otherwise get their messages again. */
+  /**
+   * After a failure, acknowledgements go first. Pull requests would otherwise get their messages
+   * again.
+   */
   readonly #urgentAcks: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
   readonly #queue: Ring<Held> = new Ring(maxHeldBytes / overheadBytes);
-  /** No gate has taken these, so another leader may have copies. They are never refused, and count only towards the total. */
+  /**
+   * No gate has taken these, so another leader may have copies. They are never refused, and count
+   * only towards the total.
+   */
   #strays: Held[] = [];
   #bytes = 0;
   #state: State = "holding";
-  /** Grows whenever the stream loses its leader, which cancels a forwarding that was prepared before. */
+  /**
+   * Grows whenever the stream loses its leader, which cancels a forwarding that was prepared
+   * before.
+   */
   #outages = 0;
   #ticks = 0;
-  /** Counted in ticks, so that a stalled server reads the notices that have arrived before it gives up. */
+  /**
+   * Counted in ticks, so that a stalled server reads the notices that have arrived before it gives
+   * up.
+   */
   #waitedMillis = 0;
   #limitMillis: number;
   #hasLeaderFailed = false;
@@ -184,7 +200,10 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** The server may have the stream's only replica, or complete its quorum, so messages are held again. */
+  /**
+   * The server may have the stream's only replica, or complete its quorum, so messages are held
+   * again.
+   */
   serverJoined(): void {
     if (this.#state === "refusing") {
       this.renew();
@@ -210,7 +229,8 @@ export class StreamHold implements Backlog {
     this.#limitMillis = maxHoldMillis;
     if (!this.#hasLeaderFailed) {
       this.#hasLeaderFailed = true;
-      // Adding the messages again moves the acknowledgements to the front, and refuses those of MQTT clients.
+      // Adding the messages again moves the acknowledgements to the front, and refuses those of
+      // MQTT clients.
       this.addAll(this.#takeAll());
     }
   }
@@ -225,7 +245,10 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Keeps the subscription interest of a leader that has stopped, for the servers that cannot hold or do not know yet. */
+  /**
+   * Keeps the subscription interest of a leader that has stopped, for the servers that cannot hold
+   * or do not know yet.
+   */
   keepStrays(): void {
     const { stream, scope } = this.spec;
     if (this.#state !== "holding") {
@@ -261,7 +284,10 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** The servers of the mesh repeat their acknowledgements and pull requests. The servers of a hub repeat nothing. */
+  /**
+   * The servers of the mesh repeat their acknowledgements and pull requests. The servers of a hub
+   * repeat nothing.
+   */
   #takeStray(kind: HeldKind, passing: PassingMessage): void {
     const isRepeated = kind !== "publish" && this.#deps.meshPeerOf(passing.origin) !== noEntry;
     if (this.spec.scope === "hub") {
@@ -383,7 +409,8 @@ export class StreamHold implements Backlog {
     if (this.spec.scope === "mesh") {
       this.#startRefusing();
     } else if (this.#waitedMillis < maxHoldMillis + maxLateHoldMillis) {
-      // Outside the mesh, the next leader's notice may never arrive, so the messages are forwarded without it.
+      // Outside the mesh, the next leader's notice may never arrive, so the messages are forwarded
+      // without it.
       this.forward();
     } else {
       this.abandon();
@@ -404,7 +431,9 @@ export class StreamHold implements Backlog {
 
   // --- forwarding messages
 
-  /** Returns a function that calls `forward`, unless the stream has lost its leader again by then. */
+  /**
+   * Returns a function that calls `forward`, unless the stream has lost its leader again by then.
+   */
   prepareToForward(): () => void {
     const outages = this.#outages;
     return () => {
@@ -422,7 +451,9 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Forwards the acknowledgements that go first, for as long as the stream keeps its new leader. */
+  /**
+   * Forwards the acknowledgements that go first, for as long as the stream keeps its new leader.
+   */
   *forwardAcks(): Gradual<void> {
     const outages = this.#outages;
     for (let count = 1; this.#urgentAcks.size > 0 && outages === this.#outages; count++) {
@@ -433,7 +464,10 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Forwards or refuses one slice. The gates close in the same step as the last message leaves, so that none can overtake it. */
+  /**
+   * Forwards or refuses one slice. The gates close in the same step as the last message leaves, so
+   * that none can overtake it.
+   */
   readonly #drainSlice = (): void => {
     const end = this.#bytes - maxSliceBytes;
     const now = this.#deps.clock.monotonicMillis();
@@ -528,7 +562,10 @@ export class StreamHold implements Backlog {
 
   // --- removing messages
 
-  /** Drops the messages that were published in an account which is about to be closed. A stream import brought them here. */
+  /**
+   * Drops the messages that were published in an account which is about to be closed. A stream
+   * import brought them here.
+   */
   dropFrom(account: KeptMessage["account"]): void {
     this.takeStrays((held) => held.message.account === account);
     this.addAll(this.#takeAll().filter((held) => held.message.account !== account));
@@ -540,7 +577,10 @@ export class StreamHold implements Backlog {
     }
   }
 
-  /** Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another server had copies of them. */
+  /**
+   * Ends the hold without a leader, and refuses the held messages. With `mayBeStored`, another
+   * server had copies of them.
+   */
   abandon({ mayBeStored = false }: { readonly mayBeStored?: boolean } = {}): void {
     for (const { kind, message } of this.close()) {
       this.#refuse(kind, message, mayBeStored);
@@ -565,8 +605,8 @@ function asPublished(passing: PassingMessage): KeptMessage {
 }
 
 /**
- * The server of an MQTT client repeats all its unacknowledged messages in order (mqtt/session/stream-acks.ts). A held one would
- * overtake those that the leader has lost.
+ * The server of an MQTT client repeats all its unacknowledged messages in order
+ * (mqtt/session/stream-acks.ts). A held one would overtake those that the leader has lost.
  */
 function isRepeatedInOrder({ reply, headers }: KeptMessage): boolean {
   return reply !== "" && headers.length > 0 && (headerValue(headers, "Nmqtt-Pub") ?? "0") !== "0";

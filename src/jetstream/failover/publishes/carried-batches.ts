@@ -1,5 +1,6 @@
-// Carries a stream's open batches across a planned change of leader or a scaling, so that their publishers can complete them. They are not
-// in the Raft log. The leader sends them to the other replicas when no more messages arrive, before it gives up the leadership.
+// Carries a stream's open batches across a planned change of leader or a scaling, so that their
+// publishers can complete them. They are not in the Raft log. The leader sends them to the other
+// replicas when no more messages arrive, before it gives up the leadership.
 
 import { PendingTable } from "../../../base/pending-table.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -15,12 +16,18 @@ import { carriedBatchMillis } from "../timing.ts";
 
 /** Followed by a peer id. Servers of older releases do not subscribe. */
 const prefix = "$MIDGE.BATCHES.";
-/** The staged messages of a stream's atomic batches that are carried to its next leader. Batches that do not fit fail. */
+/**
+ * The staged messages of a stream's atomic batches that are carried to its next leader. Batches
+ * that do not fit fail.
+ */
 const maxCarriedBytes = 8 * 1024 * 1024;
 
 interface Carried extends UnfinishedBatches {
   readonly stream: string;
-  /** If the stream has grown since, its former leader has resumed and may have completed the batches. */
+  /**
+   * If the stream has grown since, its former leader has resumed and may have completed the
+   * batches.
+   */
   readonly lastSequence: number;
 }
 

@@ -1,5 +1,6 @@
-// Decides whether a replica gives a silent leader as long to return as nats-server does. An earlier election is optional, and would lose
-// the messages that entry servers cannot repeat (docs/internals/repeated-publishes.md).
+// Decides whether a replica gives a silent leader as long to return as nats-server does. An earlier
+// election is optional, and would lose the messages that entry servers cannot repeat
+// (docs/internals/repeated-publishes.md).
 
 import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
@@ -17,7 +18,10 @@ export class ElectionGrace {
   #secondsLeft = 0;
   #lastSequence = 0;
   #hasReportedThisSecond = false;
-  /** The last log index before this leader's first report. A later commit shows that a quorum has the report. */
+  /**
+   * The last log index before this leader's first report. A later commit shows that a quorum has
+   * the report.
+   */
   #reportedAfter = -1;
 
   constructor(replica: Replica, askToWaive: AskToWaive) {
@@ -49,7 +53,10 @@ export class ElectionGrace {
     return !isWaived;
   }
 
-  /** Whether the configuration admits publishes that cannot be repeated, which the traffic log would not show. */
+  /**
+   * Whether the configuration admits publishes that cannot be repeated, which the traffic log would
+   * not show.
+   */
   get #isPermanent(): boolean {
     const { config, accountClient } = this.#replica.stream;
     const rewritesMessages = config.allowCounter || config.subjectTransform !== null;
@@ -66,7 +73,10 @@ export class ElectionGrace {
     );
   }
 
-  /** The stream has received a publish that cannot be repeated. A leader reports that at most once a second. */
+  /**
+   * The stream has received a publish that cannot be repeated. A leader reports that at most once a
+   * second.
+   */
   renew(): void {
     const { group } = this.#replica;
     if (!this.#hasReportedThisSecond && group?.isLeading) {
@@ -89,7 +99,8 @@ export class ElectionGrace {
     this.#hasReportedThisSecond = false;
     if (lastSequence > this.#lastSequence) {
       this.#secondsLeft--;
-      // Followers before release 1.4.3 do not derive a grace from the configuration, and none before 1.5 from its own release.
+      // Followers before release 1.4.3 do not derive a grace from the configuration, and none
+      // before 1.5 from its own release.
       if (this.#isPermanent || this.#hasOlderMember) {
         this.renew();
       }

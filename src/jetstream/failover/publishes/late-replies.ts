@@ -1,5 +1,6 @@
-// Keeps the replies of a leader that has stepped down before their entries were committed. The next leader either commits those entries
-// or replaces them. This replica learns which when it applies the log, and sends the replies that have become true.
+// Keeps the replies of a leader that has stepped down before their entries were committed. The next
+// leader either commits those entries or replaces them. This replica learns which when it applies
+// the log, and sends the replies that have become true.
 
 import type { AbandonedWork } from "../../replica/log/abandoned-work.ts";
 import { maxLateErrorMillis, maxLateReplyMillis } from "../timing.ts";
@@ -15,7 +16,10 @@ export class LateReplies {
   #term = 0;
   #keptMillis = 0;
 
-  /** Replaces the replies of an earlier leadership, whose entries were decided before this one began. */
+  /**
+   * Replaces the replies of an earlier leadership, whose entries were decided before this one
+   * began.
+   */
   keep(term: number, abandoned: AbandonedWork): void {
     this.#abandoned = abandoned;
     this.#term = term;

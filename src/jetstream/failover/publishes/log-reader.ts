@@ -1,4 +1,5 @@
-// Reads an account's part of the fabric's traffic log in steps, and pairs the forwarded requests with their responses.
+// Reads an account's part of the fabric's traffic log in steps, and pairs the forwarded requests
+// with their responses.
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
@@ -15,7 +16,10 @@ export class LogReader {
   hasGap = false;
   /** The last response to each subject. */
   readonly #responses: Map<string, LoggedMessage> = new Map();
-  /** The position at which each reply subject first appears, or -1 if a request has used it after that. */
+  /**
+   * The position at which each reply subject first appears, or -1 if a request has used it after
+   * that.
+   */
   readonly #firstAt: Map<string, number> = new Map();
   #end: number;
   #reading: Gradual<void>;
@@ -76,7 +80,10 @@ export class LogReader {
   }
 }
 
-/** Whether the subscriber is still a client or leaf node of this server. A leaf cluster may also have links to other servers. */
+/**
+ * Whether the subscriber is still a client or leaf node of this server. A leaf cluster may also
+ * have links to other servers.
+ */
 export function isOwnInbox(client: InternalClient, reply: string): boolean {
   const ways = client.locateInbox(reply);
   const isLocal = ways.length > 0 && ways.every((way) => way === "local");

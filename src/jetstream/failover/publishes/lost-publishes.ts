@@ -1,5 +1,5 @@
-// Selects the publishes that a failed leader has not answered, and that its successor may safely get again
-// (docs/internals/repeated-publishes.md).
+// Selects the publishes that a failed leader has not answered, and that its successor may safely
+// get again (docs/internals/repeated-publishes.md).
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage, Tally } from "../../../base/holds.ts";
@@ -18,7 +18,10 @@ const stepPublishes = 32;
 /** As `sinceMillis` of `LostPublishes`, it fails all of them. */
 export const repeatNone: number = Number.POSITIVE_INFINITY;
 
-/** Returns the publishes to repeat, in order, and fails the others. A logged publish is repeated only if it was sent after `sinceMillis`. */
+/**
+ * Returns the publishes to repeat, in order, and fails the others. A logged publish is repeated
+ * only if it was sent after `sinceMillis`.
+ */
 export type LostPublishes = (
   deps: Pick<HoldingDeps, "clock" | "later">,
   client: InternalClient,
@@ -44,14 +47,16 @@ export function loggedPublishes(
       mute?.close();
     });
     later(mutedRejectionMillis, unmute);
-    // Any rejection is either in the log or dropped, so a client never sees one for a publish that the successor stores.
+    // Any rejection is either in the log or dropped, so a client never sees one for a publish that
+    // the successor stores.
     yield* forEachInBatches(publishes, stepPublishes, (publish) => {
       if (publish.millis > sinceMillis && log.isIdentified(publish)) {
         mutes.set(publish, client.fabric.holds.openTally(client.account, publish.reply, true));
       }
     });
     yield* log.update();
-    // The newest publish comes first, because one that precedes an answered publish would be stored out of order.
+    // The newest publish comes first, because one that precedes an answered publish would be stored
+    // out of order.
     let isOvertaken = log.hasGap;
     yield* forEachInBatches(publishes.toReversed(), stepPublishes, (publish) => {
       const { subject, reply, millis: sentMillis } = publish;

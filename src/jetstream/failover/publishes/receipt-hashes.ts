@@ -1,4 +1,5 @@
-// Computes the two hashes that identify a publish: its receipt and its sender. Servers compare them, so they must not change.
+// Computes the two hashes that identify a publish: its receipt and its sender. Servers compare
+// them, so they must not change.
 
 import { fnvOfCodeUnits } from "../../../base/fnv.ts";
 
@@ -22,14 +23,18 @@ export function senderOf(serverId: string): number {
 /** `_GR_` as a little-endian word, and the length of the gateway prefix that it begins. */
 const gatewayWord = 0x5f52475f;
 const gatewayPrefixBytes = 19;
-// The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
+// The constants are signed because the engine treats values above 31 bits as floating point, which
+// is slow.
 const primeOne: number = 0x85ebca6b | 0;
 const primeTwo: number = 0xc2b2ae35 | 0;
 
 let viewed: Uint8Array = new Uint8Array(0);
 let view: DataView = new DataView(viewed.buffer);
 
-/** Hashes a reply subject to 53 bits. It skips a gateway prefix, which only one of two copies of a publish may have. */
+/**
+ * Hashes a reply subject to 53 bits. It skips a gateway prefix, which only one of two copies of a
+ * publish may have.
+ */
 export function receiptOf(bytes: Uint8Array, start: number, length: number): number {
   if (bytes !== viewed) {
     viewed = bytes;

@@ -1,9 +1,10 @@
-// Copies a leader's receipts to its followers, outside the Raft log and ahead of the entries that they describe. A follower that misses a
-// report only covers fewer sequences.
+// Copies a leader's receipts to its followers, outside the Raft log and ahead of the entries that
+// they describe. A follower that misses a report only covers fewer sequences.
 //
-// A report is the prefix and then doubles: the term, the sequence after which it begins, its last sequence, and a receipt for each
-// sequence. Those at the end are omitted if their messages had no reply subject. A negative value among the receipts is the negated
-// sender of those that follow, less one.
+// A report is the prefix and then doubles: the term, the sequence after which it begins, its last
+// sequence, and a receipt for each sequence. Those at the end are omitted if their messages had no
+// reply subject. A negative value among the receipts is the negated sender of those that follow,
+// less one.
 
 import { hasFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
@@ -23,7 +24,10 @@ const maxLagEntries = 64;
 /** A follower that lacks more receipts than this gets only the latest. */
 const maxReportReceipts = 32 * 1024;
 
-/** All reports are encoded and decoded here. The prefix ends where the doubles begin, which are aligned. */
+/**
+ * All reports are encoded and decoded here. The prefix ends where the doubles begin, which are
+ * aligned.
+ */
 const valuesOffset = 16;
 const buffer = new ArrayBuffer(valuesOffset + 8 * (headValues + 2 * maxReportReceipts));
 const report: Uint8Array = new Uint8Array(buffer, valuesOffset - prefix.length);
@@ -45,7 +49,10 @@ export class ReceiptReports {
     this.#reported.clear();
   }
 
-  /** `last` is the last sequence that the leader has proposed. A report goes only with entries, so it shares their flow control. */
+  /**
+   * `last` is the last sequence that the leader has proposed. A report goes only with entries, so
+   * it shares their flow control.
+   */
   beforeSend(group: ReplicaGroup, peer: ReplicaId, message: Message, last: number): void {
     const reported = this.#reported.get(peer) ?? this.receipts.predecessor.lastSequence;
     if (
@@ -77,7 +84,10 @@ export class ReceiptReports {
     return report.subarray(0, prefix.length + 8 * end);
   }
 
-  /** Returns false if the message is of another kind. A replica that still serves keeps its own receipts. */
+  /**
+   * Returns false if the message is of another kind. A replica that still serves keeps its own
+   * receipts.
+   */
   receive(bytes: Uint8Array, isLeading: boolean): boolean {
     for (let at = 0; at < prefix.length; at++) {
       if (bytes[at] !== prefix[at]) {

@@ -1,6 +1,7 @@
-// Remembers which publish each recent sequence of a replicated stream came from. A receipt is the hash of the publish's reply subject,
-// and is kept with its sender: the server that brought the publish into the cluster.
-// With the receipts of a failed leader, its successor can tell whether a repeated publish is stored (docs/internals/repeated-publishes.md).
+// Remembers which publish each recent sequence of a replicated stream came from. A receipt is the
+// hash of the publish's reply subject, and is kept with its sender: the server that brought the
+// publish into the cluster. With the receipts of a failed leader, its successor can tell whether a
+// repeated publish is stored (docs/internals/repeated-publishes.md).
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { assert } from "../../../base/assert.ts";
@@ -26,12 +27,18 @@ export class Receipts {
   lastWithReceipt = 0;
   /** Called for a publish that its entry server could not have repeated. */
   onUnrepeatable: () => void = () => undefined;
-  /** On a leader: the term that wrote the end of the log which it has inherited, and that log's last sequence. */
+  /**
+   * On a leader: the term that wrote the end of the log which it has inherited, and that log's last
+   * sequence.
+   */
   predecessor: { readonly term: number; readonly lastSequence: number } = {
     term: 0,
     lastSequence: 0,
   };
-  /** On a leader: the start and the exclusive end of each recent range of sequences whose publishes entered the cluster here. */
+  /**
+   * On a leader: the start and the exclusive end of each recent range of sequences whose publishes
+   * entered the cluster here.
+   */
   readonly #own: number[] = [];
   /** When this replica last began to serve as the leader. */
   #servedMillis = 0;
@@ -54,7 +61,10 @@ export class Receipts {
     this.#index = null;
   }
 
-  /** Keeps the receipts of the committed messages, if they are complete and `areValid`. The later sequences will be assigned again. */
+  /**
+   * Keeps the receipts of the committed messages, if they are complete and `areValid`. The later
+   * sequences will be assigned again.
+   */
   lead(lastSequence: number, areValid: boolean, nowMillis: number): void {
     if (!areValid || lastSequence < this.after || lastSequence > this.last) {
       this.restart(lastSequence);
@@ -196,15 +206,18 @@ export class Receipts {
   }
 
   /**
-   * The lowest sequence that a publish of this age can have. The entry server has measured the age after this leader began to serve, so
-   * the publish is no older than that moment less the age, however long its way here was.
+   * The lowest sequence that a publish of this age can have. The entry server has measured the age
+   * after this leader began to serve, so the publish is no older than that moment less the age,
+   * however long its way here was.
    */
   lowestSequenceFor(ageMillis: number): number {
     const sentMillis = this.#servedMillis - ageMillis;
     return 1 + (this.#samples.findLast(({ millis }) => millis < sentMillis)?.sequence ?? 0);
   }
 
-  /** Returns the last sequence with this receipt, 0 if there is none, and null if that is unknown. */
+  /**
+   * Returns the last sequence with this receipt, 0 if there is none, and null if that is unknown.
+   */
   find(receipt: number, lowestSequence: number): number | null {
     const bound = lowestSequence - 1;
     const after = Math.max(bound, this.after);

@@ -1,6 +1,7 @@
-// Marks a publish that its entry server sends again after the stream's leader has failed, and reads that mark on the next leader.
-// The header has that leader's server id, the age in milliseconds, the receipt of `lastReply`, `lowestSequence` and `uniqueAfter`. A slash
-// joins the id to a `term`, or else to `byReceipt`, so that the releases which would misread the publish drop it.
+// Marks a publish that its entry server sends again after the stream's leader has failed, and reads
+// that mark on the next leader. The header has that leader's server id, the age in milliseconds,
+// the receipt of `lastReply`, `lowestSequence` and `uniqueAfter`. A slash joins the id to a `term`,
+// or else to `byReceipt`, so that the releases which would misread the publish drop it.
 
 import { utf8Bytes, utf8Length } from "../../../base/text.ts";
 import type { KeptMessage } from "../../../broker/message.ts";
@@ -9,7 +10,10 @@ import { natsHeader, natsHeaderNames } from "../../stream/publish/nats-headers.t
 import { receiptOf } from "./receipt-hashes.ts";
 
 export const repeatedHeaderName: string = natsHeaderNames[natsHeader.repeated] ?? "";
-/** Release 1.4 would acknowledge the publish if any other had the same reply subject. It takes this for a term that is not its predecessor's. */
+/**
+ * Release 1.4 would acknowledge the publish if any other had the same reply subject. It takes this
+ * for a term that is not its predecessor's.
+ */
 const byReceipt = "receipt";
 
 export interface Repetition {
@@ -19,16 +23,25 @@ export interface Repetition {
   readonly lastReply?: string;
   /** The lowest sequence that the publish can have. Without it, the age tells. */
   readonly lowestSequence?: number;
-  /** No other publish of this server with the same reply subject has a sequence above this one. Without it, that is not known. */
+  /**
+   * No other publish of this server with the same reply subject has a sequence above this one.
+   * Without it, that is not known.
+   */
   readonly uniqueAfter?: number;
-  /** For a publish without a unique reply subject: the leader of this term gave it exactly `lowestSequence`. */
+  /**
+   * For a publish without a unique reply subject: the leader of this term gave it exactly
+   * `lowestSequence`.
+   */
   readonly term?: number;
 }
 
 export type UncommittedPublish = Pick<KeptMessage, "subject" | "reply" | "headers" | "body"> &
   Repetition;
 
-/** A publish is repeated only once. The other messages of an atomic batch are lost, because they have no reply subject. */
+/**
+ * A publish is repeated only once. The other messages of an atomic batch are lost, because they
+ * have no reply subject.
+ */
 export function isRepeatable(headers: Uint8Array): boolean {
   return [repeatedHeaderName, "Nats-Batch-Id"].every((name) => headerValue(headers, name) === null);
 }

@@ -1,5 +1,6 @@
-// Finds the sequence above which a receipt can only belong to a repeated publish, and not to an earlier one with the same reply subject.
-// The traffic log shows only the recent uses of that subject (docs/internals/repeated-publishes.md).
+// Finds the sequence above which a receipt can only belong to a repeated publish, and not to an
+// earlier one with the same reply subject. The traffic log shows only the recent uses of that
+// subject (docs/internals/repeated-publishes.md).
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import type { LoggedMessage } from "../../../base/holds.ts";
@@ -8,7 +9,10 @@ import { LogReader, stepEntries } from "./log-reader.ts";
 import type { UniqueAfter } from "./lost-publishes.ts";
 
 const unproven = Number.POSITIVE_INFINITY;
-/** The end of a PubAck, `"seq":7}`. It does not match the response to a duplicate, whose sequence is that of an earlier publish. */
+/**
+ * The end of a PubAck, `"seq":7}`. It does not match the response to a duplicate, whose sequence is
+ * that of an earlier publish.
+ */
 const pubAckEnd = /q": ?(\d{1,12})\}$/;
 
 /** Serves all streams of one account that have failed together. */
@@ -26,12 +30,15 @@ export class ReplyHistory {
     this.#hasGateways = hasGateways;
   }
 
-  /** `answered` are one stream's publishes before its first unanswered one, in the order of sending. */
+  /**
+   * `answered` are one stream's publishes before its first unanswered one, in the order of sending.
+   */
   *after(answered: readonly LoggedMessage[]): Gradual<UniqueAfter> {
     if (this.#hasGateways) {
       return yield* this.#bySubscription(answered);
     }
-    // A route keeps its order, so every publish that is older than the log has a lower sequence than any that is in it.
+    // A route keeps its order, so every publish that is older than the log has a lower sequence
+    // than any that is in it.
     let sequence = unproven;
     yield* forEachInBatches(answered, stepEntries, (publish) => {
       if (sequence === unproven) {
@@ -52,8 +59,9 @@ export class ReplyHistory {
   }
 
   /**
-   * The server at the end of a gateway is the sender for several entry servers, and none has the others' publishes in its log. But a
-   * subscription that has received one PubAck also receives all later ones for its subjects, and the log has those.
+   * The server at the end of a gateway is the sender for several entry servers, and none has the
+   * others' publishes in its log. But a subscription that has received one PubAck also receives all
+   * later ones for its subjects, and the log has those.
    */
   *#bySubscription(answered: readonly LoggedMessage[]): Gradual<UniqueAfter> {
     const { client } = this.#log;

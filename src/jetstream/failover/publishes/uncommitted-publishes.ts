@@ -1,5 +1,6 @@
-// Rebuilds the publishes in a former leader's uncommitted entries, so that it can repeat those from local clients to its successor. The
-// traffic log does not have them, because they were not forwarded.
+// Rebuilds the publishes in a former leader's uncommitted entries, so that it can repeat those from
+// local clients to its successor. The traffic log does not have them, because they were not
+// forwarded.
 
 import { maxLoggedPayloadBytes } from "../../../base/holds.ts";
 import type { AbandonedWork } from "../../replica/log/abandoned-work.ts";
@@ -16,8 +17,8 @@ const maxUncommittedPublishes = 32 * 1024;
 type Content = StreamEntry | Uint8Array;
 
 /**
- * The result is decoded as it is read. It is null if the entries do not have the messages as they were published. Without a `term`, it
- * omits the publishes that no reply subject identifies.
+ * The result is decoded as it is read. It is null if the entries do not have the messages as they
+ * were published. Without a `term`, it omits the publishes that no reply subject identifies.
  */
 export function uncommittedPublishes(
   { config, store }: ReplicaStream,
@@ -53,7 +54,10 @@ interface Identities {
 
 type Message = Pick<UncommittedPublish, "subject" | "headers" | "body">;
 
-/** The successor identifies a publish by its reply subject if that is unique, and otherwise by its term and sequence. */
+/**
+ * The successor identifies a publish by its reply subject if that is unique, and otherwise by its
+ * term and sequence.
+ */
 function* identified(
   messages: Iterable<readonly [sequence: number, Message]>,
   { own, replies, lowestSequence, term }: Identities,

@@ -1,5 +1,5 @@
-// Gives a consumer its failover components. This is the only way into leader/ and acks/. A standalone server uses them too, because its
-// clients can reconnect behind a leaf node link.
+// Gives a consumer its failover components. This is the only way into leader/ and acks/. A
+// standalone server uses them too, because its clients can reconnect behind a leaf node link.
 
 import type { ConsumerFailover } from "../../consumer/failover-hooks.ts";
 import { LeaderAcks } from "./acks/leader-acks.ts";

@@ -1,5 +1,6 @@
-// Remembers the pull requests that this server has forwarded to one stream's leader, and resumes the open ones at the next leader if
-// that one fails. The fabric counts their deliveries and statuses, so a complete request is left alone.
+// Remembers the pull requests that this server has forwarded to one stream's leader, and resumes
+// the open ones at the next leader if that one fails. The fabric counts their deliveries and
+// statuses, so a complete request is left alone.
 
 import { required } from "../../../base/assert.ts";
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
@@ -26,9 +27,15 @@ import {
   type SentPull,
 } from "./resumed-pull.ts";
 
-/** The reply subjects per stream whose pull requests an entry server remembers. Beyond that it forgets the oldest. */
+/**
+ * The reply subjects per stream whose pull requests an entry server remembers. Beyond that it
+ * forgets the oldest.
+ */
 const maxForwardedInboxes = 65_536;
-/** The open pull requests that an entry server remembers for one reply subject. It is the default of `max_waiting`. */
+/**
+ * The open pull requests that an entry server remembers for one reply subject. It is the default of
+ * `max_waiting`.
+ */
 const maxPullsPerInbox = 512;
 const minSweptInboxes = 64;
 /** While a sweep runs, each new request checks this many reply subjects. */
@@ -47,7 +54,10 @@ interface Inbox {
   readonly pulls: SentPull[];
   /** The sum of the batch sizes in `pulls`. */
   requested: number;
-  /** The ID of the connection that sent the last request, the number of its requests, and the time of the first. */
+  /**
+   * The ID of the connection that sent the last request, the number of its requests, and the time
+   * of the first.
+   */
   connection: number;
   count: number;
   sinceMillis: number;
@@ -87,7 +97,9 @@ export class ForwardedPulls {
     }
   }
 
-  /** A former leader remains the entry server of the requests that came through its service imports. */
+  /**
+   * A former leader remains the entry server of the requests that came through its service imports.
+   */
   addHandedOver(stream: string, pulls: readonly OpenPull[]): void {
     const sinceMillis = this.#deps.clock.monotonicMillis();
     for (const pull of pulls.filter(({ reply }) => this.#client.isImportedReply(reply))) {
@@ -133,7 +145,9 @@ export class ForwardedPulls {
     this.#sweepSome();
   }
 
-  /** A sweep begins when the number of reply subjects has doubled, and each new request advances it. */
+  /**
+   * A sweep begins when the number of reply subjects has doubled, and each new request advances it.
+   */
   #sweepSome(): void {
     if (this.#inboxes.size >= Math.min(this.#sweepAt, maxForwardedInboxes)) {
       this.#sweeping ??= this.#sweep();
@@ -144,7 +158,10 @@ export class ForwardedPulls {
     }
   }
 
-  /** After "no responders", a client that consumes continuously pulls again only when it misses heartbeats or gets a timeout status. */
+  /**
+   * After "no responders", a client that consumes continuously pulls again only when it misses
+   * heartbeats or gets a timeout status.
+   */
   addRefused(request: KeptMessage): void {
     const pull = readPull(request, this.#deps.clock.monotonicMillis());
     if (pull !== null && pull.wanted.heartbeatMillis > 0) {
@@ -156,7 +173,10 @@ export class ForwardedPulls {
     }
   }
 
-  /** Call this when the stream has a leader again, before any newer request is forwarded. `failure` is null if nothing was lost. */
+  /**
+   * Call this when the stream has a leader again, before any newer request is forwarded. `failure`
+   * is null if nothing was lost.
+   */
   *resume(key: number, failure: NoticedFailure | null, isFar: boolean): Gradual<void> {
     const client = this.#client;
     const send: Send = (subject, message) =>
@@ -196,14 +216,16 @@ export class ForwardedPulls {
     const open = openPullsOf(inbox, now);
     if (hasMoved) {
       this.#forget(reply);
-      // The tally is wrong from now on, and the next leader has copies of all but the latest requests.
+      // The tally is wrong from now on, and the next leader has copies of all but the latest
+      // requests.
       if (!open.some((pull) => isRecent(pull) && now < pull.expiresAt)) {
         return;
       }
     }
     const owed = sumOf(open);
     const isIdle = lastAck === "" || deliveredMillis + pullMemoryMillis < noticedMillis;
-    // The reply subject of a service import belongs to one request, which this server may have taken over as its former leader.
+    // The reply subject of a service import belongs to one request, which this server may have
+    // taken over as its former leader.
     const tally: ResumedTally | null = this.#client.isImportedReply(reply)
       ? null
       : {
@@ -220,7 +242,10 @@ export class ForwardedPulls {
     }
   }
 
-  /** Ends the requests whose reply subject will disappear with this server. Returns whether there were any. */
+  /**
+   * Ends the requests whose reply subject will disappear with this server. Returns whether there
+   * were any.
+   */
   endImported(): boolean {
     const now = this.#deps.clock.monotonicMillis();
     const open = [...this.#inboxes].flatMap(([reply, inbox]) =>
@@ -256,7 +281,10 @@ export class ForwardedPulls {
     return fabric.match(account, reply).some(({ slot }) => this.#deps.meshPeerOf(slot) === noEntry);
   }
 
-  /** Forgets the reply subjects that no longer wait, except for the one with each consumer's last delivery. */
+  /**
+   * Forgets the reply subjects that no longer wait, except for the one with each consumer's last
+   * delivery.
+   */
   *#sweep(): Gradual<void> {
     const lastOf: Map<string, SentPull> = new Map();
     let checked = 0;
@@ -315,7 +343,10 @@ function isOver({ wanted, sinceMillis }: SentPull, now: number): boolean {
   return wanted.expiresMillis !== 0 && now >= sinceMillis + wanted.expiresMillis + pullMemoryMillis;
 }
 
-/** Drops the oldest requests that are complete, or whose end this server has missed, and adds a new one. */
+/**
+ * Drops the oldest requests that are complete, or whose end this server has missed, and adds a new
+ * one.
+ */
 function append(inbox: Inbox, pull: SentPull): void {
   const { tally, pulls } = inbox;
   for (let oldest = pulls[0]; oldest !== undefined; oldest = pulls[0]) {

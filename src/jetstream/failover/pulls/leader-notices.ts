@@ -1,5 +1,5 @@
-// Encodes the notices that entry servers and former leaders send to a consumer's new leader. They go to its pull subject without a reply
-// subject, so a leader of an earlier release ignores them.
+// Encodes the notices that entry servers and former leaders send to a consumer's new leader. They
+// go to its pull subject without a reply subject, so a leader of an earlier release ignores them.
 
 import { headerValue } from "../../../protocol/headers.ts";
 import {

@@ -1,5 +1,6 @@
-// Sends the pull requests that a former leader could not hand over to the next leader, once that one serves their consumer. This happens
-// when the leader was cut off or deposed, and when its successor may be of an earlier release.
+// Sends the pull requests that a former leader could not hand over to the next leader, once that
+// one serves their consumer. This happens when the leader was cut off or deposed, and when its
+// successor may be of an earlier release.
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isInbox, returnAddressOf } from "../../../broker/imports/return-address.ts";
@@ -29,7 +30,9 @@ import { resumeMessage } from "./resumed-pull.ts";
 
 const stepPulls = 256;
 
-/** The requests of one consumer with one reply subject, or its other messages for the next leader. */
+/**
+ * The requests of one consumer with one reply subject, or its other messages for the next leader.
+ */
 interface Orphans extends PassOnOptions {
   readonly stream: StreamName;
   readonly consumer: string;
@@ -122,7 +125,10 @@ export class OrphanedPulls implements PullCluster {
     this.#orphans.getOrInsert(id, new Set()).add(orphans);
   }
 
-  /** Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery would be acknowledged with the unsent ones. */
+  /**
+   * Sends the notices ahead of the held pull requests. With ack policy "all", a later delivery
+   * would be acknowledged with the unsent ones.
+   */
   onLeading(stream: StreamName): void {
     for (const orphans of this.#orphans.get(idOf(stream)) ?? []) {
       if (orphans.notices) {
@@ -165,7 +171,10 @@ export class OrphanedPulls implements PullCluster {
     }
   }
 
-  /** Whether the subscriber may still be at the entry server, which resumes the requests itself. A gateway hides its server. */
+  /**
+   * Whether the subscriber may still be at the entry server, which resumes the requests itself. A
+   * gateway hides its server.
+   */
   #isAtEntry({ fabric, account }: InternalClient, { entry, pulls }: Orphans): boolean {
     if (entry === undefined) {
       return false;

@@ -1,5 +1,6 @@
-// Writes the replicas' copies of long pull requests to a file in the background, so that they outlast a crash of all replicas. A restored
-// copy is used only if its replica is elected before any leader has sent a report.
+// Writes the replicas' copies of long pull requests to a file in the background, so that they
+// outlast a crash of all replicas. A restored copy is used only if its replica is elected before
+// any leader has sent a report.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { failureOf } from "../../../base/server-error.ts";
@@ -35,7 +36,10 @@ export class PullCheckpoint {
   readonly #deps: PullFileDeps;
   readonly #file: ReplacedFile;
   #found: Map<string, Part[]> = new Map();
-  /** The replicas with requests: in the file, and in the current round. Null if the file must be written again. */
+  /**
+   * The replicas with requests: in the file, and in the current round. Null if the file must be
+   * written again.
+   */
   #written: Map<ReplicaId, LongPulls> | null = new Map();
   #noted: Map<ReplicaId, LongPulls> = new Map();
   #parts: readonly Part[] = [];

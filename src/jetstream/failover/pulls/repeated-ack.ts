@@ -1,5 +1,6 @@
-// Marks an acknowledgement that a server sends again after a stream's leader has failed. It carries its age, so that it does not
-// apply to a consumer that was reset or created after the client had sent it.
+// Marks an acknowledgement that a server sends again after a stream's leader has failed. It carries
+// its age, so that it does not apply to a consumer that was reset or created after the client had
+// sent it.
 
 import { utf8Bytes } from "../../../base/text.ts";
 import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
@@ -26,7 +27,10 @@ export function isRepeated(ack: PassingMessage): boolean {
   return ack.headerLength > 0 && headerValue(ack.headers, ageHeader) !== null;
 }
 
-/** Whether the acknowledgement is a repeated one that its client may have sent more than `millis` ago. */
+/**
+ * Whether the acknowledgement is a repeated one that its client may have sent more than `millis`
+ * ago.
+ */
 export function isRepeatedFromBefore(ack: PassingMessage, millis: number): boolean {
   const age = headerValue(ack.headers, ageHeader);
   return age !== null && Number(age) + ackTransitMillis >= millis;

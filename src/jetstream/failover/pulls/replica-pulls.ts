@@ -1,5 +1,6 @@
-// Keeps the consumer state of one stream replica that is not in the Raft log, and is the only way into copies/ for a running replica. As a
-// leader, the replica reports that state. As a follower it keeps a copy, from which it continues if it is elected.
+// Keeps the consumer state of one stream replica that is not in the Raft log, and is the only way
+// into copies/ for a running replica. As a leader, the replica reports that state. As a follower it
+// keeps a copy, from which it continues if it is elected.
 
 import { unreachable } from "../../../base/assert.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -26,7 +27,9 @@ export interface LeadershipDeps extends Omit<ReceiverReporterDeps, "clock" | "ow
 /** One period of leadership. */
 export interface FailoverLeadership {
   readonly reporter: ReceiverReporter;
-  /** Requests a better copy from the other replicas. Returns false if there is nothing to wait for. */
+  /**
+   * Requests a better copy from the other replicas. Returns false if there is nothing to wait for.
+   */
   readonly fetchCopy: () => boolean;
   /** Returns a consumer's state from the best copy so far. A second call returns no state. */
   readonly inheritanceOf: (consumer: string) => Inheritance;

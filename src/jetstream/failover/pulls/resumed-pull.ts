@@ -1,5 +1,6 @@
-// Encodes the messages with which a server resumes or repeats an open pull request at a new leader. They are pull requests with headers,
-// so a leader of an earlier release takes them for ordinary ones.
+// Encodes the messages with which a server resumes or repeats an open pull request at a new leader.
+// They are pull requests with headers, so a leader of an earlier release takes them for ordinary
+// ones.
 
 import { fnvOfCodeUnits } from "../../../base/fnv.ts";
 import { utf8Bytes } from "../../../base/text.ts";
@@ -25,12 +26,18 @@ const originHeader = "Midge-Pull-Origin";
 /** `<entry server, or - for none> <uncounted messages> <uncounted bytes> <ordinal> <age in ms>` */
 const originValue = /^([-?0-9A-Z]{1,64})((?: \d{1,16}){4})$/;
 const tallyHeader = "Midge-Pull-Tally";
-/** `<entry server> <here|moved> <count> <age in ms>`, and then the messages and bytes that are owed, reported and spare. */
+/**
+ * `<entry server> <here|moved> <count> <age in ms>`, and then the messages and bytes that are owed,
+ * reported and spare.
+ */
 const tallyValue = /^([?0-9A-Z]{1,64}) (here|moved)((?: \d{1,16}){8})$/;
 /** `<source> <first|next> <ms until the expiry>` */
 const resumeValue = /^(entry|leader|late) (first|next) (\d{1,15}|never)$/;
 
-/** A server neither resumes nor repeats a pull request with a larger body, which limits the memory for each. */
+/**
+ * A server neither resumes nor repeats a pull request with a larger body, which limits the memory
+ * for each.
+ */
 const maxRememberedPullBytes = 4096;
 
 const reader: PullRequestReader = new PullRequestReader();
@@ -43,7 +50,10 @@ export interface SentPull {
   readonly sinceMillis: number;
 }
 
-/** Returns null for an invalid or oversized request, and for one that a server has resumed, unless that was a hub and the next hop may lose it too. */
+/**
+ * Returns null for an invalid or oversized request, and for one that a server has resumed, unless
+ * that was a hub and the next hop may lose it too.
+ */
 export function readPull(
   { subject, reply, headers, body }: Pick<PassingMessage, "subject" | "reply" | "headers" | "body">,
   sinceMillis: number,
@@ -83,7 +93,10 @@ export function repeatedMessage(pull: SentPull, now: number, silentServer: strin
   return { ...message, headers: withHeader(message.headers, repeatedHeader, value) };
 }
 
-/** Whether the original of a repeated request is on its way to one of these servers. Only the link was silent then. */
+/**
+ * Whether the original of a repeated request is on its way to one of these servers. Only the link
+ * was silent then.
+ */
 export function isOnlyDelayed(
   request: PassingMessage,
   liveServers: () => readonly string[],
@@ -92,7 +105,10 @@ export function isOnlyDelayed(
   return value !== null && liveServers().some((name) => `${fnvOfCodeUnits(name)}` === value);
 }
 
-/** Marks a hub's request that a server of a leaf cluster passes on. That server does not see the deliveries, so it keeps no tally. */
+/**
+ * Marks a hub's request that a server of a leaf cluster passes on. That server does not see the
+ * deliveries, so it keeps no tally.
+ */
 export function markedAsOfHub(headers: Uint8Array): Uint8Array {
   return withHeader(headers, hubHeader, "true");
 }
@@ -113,7 +129,9 @@ export interface Resumption {
   readonly leftMillis: number;
   /** The term of the former leader, or `anyTerm`. */
   readonly term: number;
-  /** The entry server saw no delivery shortly before the failure, so the reported copies lack none. */
+  /**
+   * The entry server saw no delivery shortly before the failure, so the reported copies lack none.
+   */
   readonly isIdle: boolean;
   /**
    * The request is a repeat: a link lost the original, or still buffers it for the former leader.
@@ -139,7 +157,9 @@ export interface ResumedTally {
   readonly owed: Owed;
   /** The part of `owed` that was requested early enough for the followers to have a copy. */
   readonly reported: Owed;
-  /** What the tally has beyond `owed`, because its messages and bytes do not fit the same requests. */
+  /**
+   * What the tally has beyond `owed`, because its messages and bytes do not fit the same requests.
+   */
   readonly spare: Owed;
   /** The number of requests from the client's present connection, and the time of the first. */
   readonly count: number;

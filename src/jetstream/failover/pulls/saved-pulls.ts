@@ -1,5 +1,6 @@
-// Keeps pull requests in a file while this server is down, if it stops and no other server has taken them. That happens when the whole
-// cluster is restarted, or the stream is unreplicated. Their clients have disconnected by then, so a status would not reach them.
+// Keeps pull requests in a file while this server is down, if it stops and no other server has
+// taken them. That happens when the whole cluster is restarted, or the stream is unreplicated.
+// Their clients have disconnected by then, so a status would not reach them.
 
 import { ServerError } from "../../../base/server-error.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";

@@ -1,5 +1,6 @@
-// Repeats the pull requests that were lost on a leaf node link, or on the route by which a leaf cluster passed on its hub's request. No tally
-// covers them, because their deliveries may take another link. A PONG shows that the peer has taken them (docs/internals/handover.md).
+// Repeats the pull requests that were lost on a leaf node link, or on the route by which a leaf
+// cluster passed on its hub's request. No tally covers them, because their deliveries may take
+// another link. A PONG shows that the peer has taken them (docs/internals/handover.md).
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { observed } from "../../../base/holds.ts";
@@ -18,7 +19,10 @@ import {
 import { expiryOf, isOfHub, readPull, repeatedMessage, type SentPull } from "./resumed-pull.ts";
 
 const patterns = ["$JS.API.CONSUMER.MSG.NEXT.*.*", "$JS.*.API.CONSUMER.MSG.NEXT.*.*"] as const;
-/** The pull requests that a server keeps for one link until the peer confirms them. It does not repeat further ones. */
+/**
+ * The pull requests that a server keeps for one link until the peer confirms them. It does not
+ * repeat further ones.
+ */
 const maxUnconfirmedPulls = 16_384;
 /** The unanswered PINGs for the pull requests of one link. Further requests share the next one. */
 const maxPullPings = 32;
@@ -40,7 +44,10 @@ interface Review extends Pick<PullLink, "remoteName" | "isMoving"> {
   readonly now: number;
   /** The link is closed or quiet, so a request is repeated if its consumer appears elsewhere. */
   readonly isFailing: boolean;
-  /** The link is closed or has long been silent, so any other server of the domain may get a request. */
+  /**
+   * The link is closed or has long been silent, so any other server of the domain may get a
+   * request.
+   */
   readonly isGivenUp: boolean;
   /** The destinations to which this review has found no other way. */
   readonly unreachable: Set<string>;
@@ -201,7 +208,10 @@ class UnconfirmedPulls {
     }
   }
 
-  /** Whether the consumer, or a member of the queue group, is on this server or behind another link whose peer responds. */
+  /**
+   * Whether the consumer, or a member of the queue group, is on this server or behind another link
+   * whose peer responds.
+   */
   #hasOtherWay({ client, sent: { subject } }: Pull, group: string): boolean {
     return client.fabric.match(client.account, subject).some((one) => {
       const isResponder = one.queue === "" ? one.subject === subject : one.queue === group;

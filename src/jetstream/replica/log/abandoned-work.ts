@@ -1,4 +1,5 @@
-// Describes the entries and replies that wait for a commit, which a leader leaves behind when it steps down.
+// Describes the entries and replies that wait for a commit, which a leader leaves behind when it
+// steps down.
 
 import type { TicketQueue } from "../../../base/ticket-queue.ts";
 import type { KeptReplies } from "../../stream/committer.ts";

@@ -1,5 +1,6 @@
-// Reads the changes in a log entry of kind `changes` (entry-layout.ts) one after another. Messages are not copied, and the objects
-// that describe messages and removals are reused. Malformed input ends the reading and never throws.
+// Reads the changes in a log entry of kind `changes` (entry-layout.ts) one after another. Messages
+// are not copied, and the objects that describe messages and removals are reused. Malformed input
+// ends the reading and never throws.
 
 import { assert } from "../../../base/assert.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
@@ -13,7 +14,10 @@ export type Change = MessageDraft | RemoveEntry | PurgeEntry | ConsumerEntry;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const headBytes = 3;
-/** One array of each short length, which all readers share. A view or a copy of a few bytes would be several times their size. */
+/**
+ * One array of each short length, which all readers share. A view or a copy of a few bytes would be
+ * several times their size.
+ */
 const shortLedgers: readonly Uint8Array[] = Array.from({ length: 64 }, (_, length) => {
   return new Uint8Array(length);
 });
@@ -70,7 +74,10 @@ export class ChangesReader {
     return this;
   }
 
-  /** The result is valid until the next call, and a ledger until that of any reader. Returns null at the end of the entry. */
+  /**
+   * The result is valid until the next call, and a ledger until that of any reader. Returns null at
+   * the end of the entry.
+   */
   next(): Change | null {
     const reader = this.#reader;
     const change = reader.isAtEnd ? null : this.#read(reader);
@@ -137,7 +144,9 @@ export class ChangesReader {
     return short;
   }
 
-  /** Reads a change of kind `run`, and those directly after it that continue it with other subjects. */
+  /**
+   * Reads a change of kind `run`, and those directly after it that continue it with other subjects.
+   */
   #readRun(reader: VarintReader): MessageDraft {
     const run = this.#run;
     const entry = this.#entry;

@@ -1,6 +1,7 @@
-// Collects a stream's frequent changes in one log entry of kind `changes` (entry-layout.ts). Each change is encoded when it is
-// proposed, and these bytes are what the journal, the followers and the leader's own store receive. A long run is encoded directly
-// in the pooled buffer that the log will keep; other entries are copied out of a buffer that is reused.
+// Collects a stream's frequent changes in one log entry of kind `changes` (entry-layout.ts). Each
+// change is encoded when it is proposed, and these bytes are what the journal, the followers and
+// the leader's own store receive. A long run is encoded directly in the pooled buffer that the log
+// will keep; other entries are copied out of a buffer that is reused.
 
 import { entryBuffers } from "../../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../../base/bytes.ts";
@@ -14,11 +15,20 @@ import { changeKind, entryKind, entryVersion, runFlag } from "./entry-layout.ts"
 const maxKeptBytes = 1024 * 1024;
 /** An entry of this size takes no further change. */
 const maxChangesBytes = 256 * 1024;
-/** An entry with this many changes of subject takes no further message. An entry is applied in one step, and each subject costs a search of the index. */
+/**
+ * An entry with this many changes of subject takes no further message. An entry is applied in one
+ * step, and each subject costs a search of the index.
+ */
 const maxSubjectGroups = 512;
-/** The content of a long run. Copying a shorter one costs less than the additional log entries would. */
+/**
+ * The content of a long run. Copying a shorter one costs less than the additional log entries
+ * would.
+ */
 const minLongRunBytes = 64 * 1024;
-/** An upper bound on the encoding of a message or another change, apart from its subject and content. */
+/**
+ * An upper bound on the encoding of a message or another change, apart from its subject and
+ * content.
+ */
 const maxOverheadBytes = 48;
 /** The space after a long run for the removals that it causes. */
 const spareBytes = 1024;
@@ -43,7 +53,10 @@ function isLongRun(change: FrequentChange): boolean {
   return change.kind === "append" && change.contentBytes >= minLongRunBytes;
 }
 
-/** The most bytes that a change adds to an entry. It omits a ledger's consumer name; if that does not fit, the entry is copied. */
+/**
+ * The most bytes that a change adds to an entry. It omits a ledger's consumer name; if that does
+ * not fit, the entry is copied.
+ */
 function estimatedBytes(change: FrequentChange | Uint8Array): number {
   if (change instanceof Uint8Array) {
     return maxOverheadBytes + change.length;
@@ -62,7 +75,9 @@ export class ChangesWriter {
   #nextSequence = 0;
   #nextMicros = 0;
   #subjectGroups = 0;
-  /** Set if the entry has a long run: the buffer that the log will keep, and the writer's usual one. */
+  /**
+   * Set if the entry has a long run: the buffer that the log will keep, and the writer's usual one.
+   */
   #long: { readonly pooled: Uint8Array; readonly usual: Uint8Array } | null = null;
 
   constructor(copy?: CopyBytes) {
@@ -79,7 +94,10 @@ export class ChangesWriter {
     return this.#writer.bytes;
   }
 
-  /** Whether the entry should be taken before this change or ledger is added. An entry ends early rather than move a long run. */
+  /**
+   * Whether the entry should be taken before this change or ledger is added. An entry ends early
+   * rather than move a long run.
+   */
   isFullFor(change: FrequentChange | Uint8Array): boolean {
     const { length } = this.#writer;
     if (length >= maxChangesBytes) {
@@ -133,7 +151,8 @@ export class ChangesWriter {
   take(): Uint8Array {
     const writer = this.#writer;
     const pooled = this.#long?.pooled;
-    // A run with long subjects can be far shorter than its estimate, and must not keep a nearly empty buffer in the log.
+    // A run with long subjects can be far shorter than its estimate, and must not keep a nearly
+    // empty buffer in the log.
     const isInPlace =
       pooled !== undefined && writer.isIn(pooled) && 2 * writer.length >= pooled.length;
     const entry = isInPlace ? writer.bytes : writer.copy(entryBuffers);

@@ -1,5 +1,6 @@
-// Encodes the changes of a stream's consumers as log entries. Each consumer's changes are buffered, and flushed before any entry
-// that removes messages, so that the log keeps them in the order in which they happened.
+// Encodes the changes of a stream's consumers as log entries. Each consumer's changes are buffered,
+// and flushed before any entry that removes messages, so that the log keeps them in the order in
+// which they happened.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
@@ -96,7 +97,9 @@ export class ConsumerRecorder implements ConsumerLog {
     // The recorder's owner flushes it after every consumer has finished its turn.
   }
 
-  /** Drops all consumers and their buffered changes, because this server is no longer their leader. */
+  /**
+   * Drops all consumers and their buffered changes, because this server is no longer their leader.
+   */
   forget(): void {
     this.#changes.clear();
     this.#changed.clear();
@@ -130,7 +133,10 @@ export class ConsumerRecorder implements ConsumerLog {
     this.#whenCommitted(onDone, onLate);
   }
 
-  /** Called before `entry` is appended. Flushes the buffered changes first if the entry may remove messages. */
+  /**
+   * Called before `entry` is appended. Flushes the buffered changes first if the entry may remove
+   * messages.
+   */
   before(entry: StreamEntry): void {
     if (mayRemove(entry)) {
       this.flush();

@@ -1,5 +1,5 @@
-// Defines the binary format of a stream's log entries. Integers are varints (formats/varint-writer.ts); strings and byte ranges are
-// prefixed with their length.
+// Defines the binary format of a stream's log entries. Integers are varints
+// (formats/varint-writer.ts); strings and byte ranges are prefixed with their length.
 //
 // An entry is a version byte, a kind byte, and then:
 //   messages    the count, then for each message: flags; sequence, time in microseconds, remaining
@@ -33,7 +33,8 @@
 //                 ledger        name of a consumer, its deliveries and acknowledgements in their
 //                               on-disk format
 //
-// The format of a version never changes. Anything it cannot express needs a new kind or a new version.
+// The format of a version never changes. Anything it cannot express needs a new kind or a new
+// version.
 
 export const entryVersion = 1;
 
@@ -80,7 +81,9 @@ export function isOfTier(entry: Uint8Array): boolean {
 export const changeKind = { run: 1, remove: 2, acknowledged: 3, evict: 4, ledger: 5 } as const;
 
 export const runFlag = {
-  /** The sequence and time are omitted. Each is one more than that of the entry's previous message. */
+  /**
+   * The sequence and time are omitted. Each is one more than that of the entry's previous message.
+   */
   follows: 1,
   hasHeaders: 2,
   hasIds: 4,
@@ -98,7 +101,10 @@ export const messageFlag = {
   rollsUpAll: 16,
   endsSchedule: 32,
   expires: 64,
-  /** The reply subject follows. It identifies the message's fast batch and the publisher that awaits acknowledgements. */
+  /**
+   * The reply subject follows. It identifies the message's fast batch and the publisher that awaits
+   * acknowledgements.
+   */
   isOfFastBatch: 128,
 } as const;
 

@@ -1,5 +1,5 @@
-// Begins the loads for the removals of a committed log entry, so that a replica can wait for the disk before it applies the entry.
-// Also estimates how long those removals take.
+// Begins the loads for the removals of a committed log entry, so that a replica can wait for the
+// disk before it applies the entry. Also estimates how long those removals take.
 
 import { hasWildcard } from "../../../subjects/subject.ts";
 import type { RemovalLoads } from "../../store/removal-loads.ts";
@@ -15,10 +15,15 @@ const reader: ChangesReader = new ChangesReader();
 const draft: MessageDraft = new MessageDraft();
 const noEntry: Uint8Array = new Uint8Array(0);
 
-/** This many entries of a purge that each read one record take as long as one that scans a range. */
+/**
+ * This many entries of a purge that each read one record take as long as one that scans a range.
+ */
 const singleClearsPerSlice = 16;
 
-/** Returns the fraction of a slice of applied entries that this one takes, or 0 if only its length counts. */
+/**
+ * Returns the fraction of a slice of applied entries that this one takes, or 0 if only its length
+ * counts.
+ */
 export function sliceShareOf(entry: Uint8Array): number {
   if (!isPurgeStep(entry)) {
     return 0;
@@ -26,7 +31,10 @@ export function sliceShareOf(entry: Uint8Array): number {
   return singleClearOf(entry) > 0 ? 1 / singleClearsPerSlice : 1;
 }
 
-/** Returns the sequence if the entry is a step of a wildcard purge that covers only one, and otherwise 0. */
+/**
+ * Returns the sequence if the entry is a step of a wildcard purge that covers only one, and
+ * otherwise 0.
+ */
 function singleClearOf(entry: Uint8Array): number {
   const step = readEntry(entry);
   return step?.kind === "clear" && step.below === step.from + 1 && hasWildcard(step.filter)
@@ -34,7 +42,9 @@ function singleClearOf(entry: Uint8Array): number {
     : 0;
 }
 
-/** Returns true if the entry removes cold messages. `onLoaded` is then called once, in a later turn. */
+/**
+ * Returns true if the entry removes cold messages. `onLoaded` is then called once, in a later turn.
+ */
 export function loadForEntry(stream: Stream, entry: Uint8Array, onLoaded: () => void): boolean {
   const loads = stream.store.removalLoads;
   const { maxMessagesPerSubject, retention } = stream.config;

@@ -1,4 +1,5 @@
-// Decodes log entries (entry-layout.ts) into the objects that apply.ts takes. Malformed input returns null and never throws.
+// Decodes log entries (entry-layout.ts) into the objects that apply.ts takes. Malformed input
+// returns null and never throws.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
@@ -24,7 +25,10 @@ export interface ConsumerEntry {
   readonly bytes: Uint8Array;
 }
 
-/** Returns null for a malformed entry or one of a later version. Decoded messages point into `bytes`; they are not copied. A single message is decoded into `spare`, if given. */
+/**
+ * Returns null for a malformed entry or one of a later version. Decoded messages point into
+ * `bytes`; they are not copied. A single message is decoded into `spare`, if given.
+ */
 export function readEntry(
   bytes: Uint8Array,
   spare?: MessageDraft,
@@ -112,7 +116,10 @@ function readRun(reader: VarintReader, bytes: Uint8Array): MessageDraft | null {
   return total === 0 || run.total !== total ? null : run;
 }
 
-/** Adds a subject's messages to the run, in the form that entries of kind `run` and `changes` share. `flags` are `runFlag` values. */
+/**
+ * Adds a subject's messages to the run, in the form that entries of kind `run` and `changes` share.
+ * `flags` are `runFlag` values.
+ */
 export function readGroup(reader: VarintReader, run: MessageDraft, flags: number): void {
   const hasHeaders = (flags & runFlag.hasHeaders) !== 0;
   const hasIds = (flags & runFlag.hasIds) !== 0;
@@ -180,7 +187,8 @@ function readMessage(
     draft.id.set(reader.text());
     return draft;
   }
-  // A view of a small entry would give it an ArrayBuffer, and freeing thousands of those lengthens a garbage collection's pause.
+  // A view of a small entry would give it an ArrayBuffer, and freeing thousands of those lengthens
+  // a garbage collection's pause.
   if (has(messageFlag.hasHeaders)) {
     const headerLength = reader.size();
     draft.setHeaders(bytes, reader.skip(headerLength), reader.isBroken ? 0 : headerLength);

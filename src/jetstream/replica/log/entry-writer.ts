@@ -1,4 +1,5 @@
-// Encodes a stream's entries as bytes (entry-layout.ts). A standalone server applies its entries without encoding them.
+// Encodes a stream's entries as bytes (entry-layout.ts). A standalone server applies its entries
+// without encoding them.
 
 import { unreachable } from "../../../base/assert.ts";
 import { type CopyBytes, copyBytes } from "../../../base/bytes.ts";

@@ -1,5 +1,6 @@
-// Commits the changes of a replicated stream: appends them to the Raft log and applies them once they are committed. Until then,
-// the stream's rules see them through `inFlight`. The frequent changes of a turn share one log entry; any other change gets its own.
+// Commits the changes of a replicated stream: appends them to the Raft log and applies them once
+// they are committed. Until then, the stream's rules see them through `inFlight`. The frequent
+// changes of a turn share one log entry; any other change gets its own.
 
 import type { CopyBytes } from "../../../base/bytes.ts";
 import { clearList } from "../../../base/lists.ts";
@@ -25,7 +26,10 @@ import { olderLedgerEntry } from "./older-replicas.ts";
 import { ProposedView } from "./proposed-view.ts";
 
 export interface ReplicatedLog {
-  /** Returns the entry's index, which is above that of the previous one. Nothing is committed before this returns. */
+  /**
+   * Returns the entry's index, which is above that of the previous one. Nothing is committed before
+   * this returns.
+   */
   append(entry: Uint8Array): number;
   /** This leader commits the entries from `first` to `last`, appended in this turn, in one step. */
   commitTogether(first: number, last: number): void;
@@ -44,7 +48,10 @@ interface Proposal extends ProposedEntry {
   readonly onCommitted: OnCommitted | undefined;
 }
 
-/** This many consecutive evictions on one subject become one purge. Fewer are cheaper as single removals. */
+/**
+ * This many consecutive evictions on one subject become one purge. Fewer are cheaper as single
+ * removals.
+ */
 const minPurgedMessages = 8;
 
 export class LogCommitter implements Committer {
@@ -66,7 +73,10 @@ export class LogCommitter implements Committer {
   #waiting: TicketQueue<CommitWaiter> = new TicketQueue();
   /** Callers of `whenApplied`, in order. */
   readonly #awaitingApply: TicketQueue<() => void> = new TicketQueue();
-  /** The ticket of the last change of the stream or of a consumer, and of the last one that is in the log. */
+  /**
+   * The ticket of the last change of the stream or of a consumer, and of the last one that is in
+   * the log.
+   */
   #last = 0;
   #appended = 0;
   /** Whether a reply waits for `#changes`. */
@@ -167,8 +177,8 @@ export class LogCommitter implements Committer {
   }
 
   /**
-   * Appends the collected changes to the log. With `mayWait`, changes that no reply waits for are kept for a later entry; the result
-   * is then true, and the caller must call again.
+   * Appends the collected changes to the log. With `mayWait`, changes that no reply waits for are
+   * kept for a later entry; the result is then true, and the caller must call again.
    */
   appendChanges(mayWait = false): boolean {
     if (this.#changes.length === 0) {
@@ -213,7 +223,10 @@ export class LogCommitter implements Committer {
     }
   }
 
-  /** This server no longer leads the stream. Uncommitted entries may be lost, so their replies are returned instead of sent. */
+  /**
+   * This server no longer leads the stream. Uncommitted entries may be lost, so their replies are
+   * returned instead of sent.
+   */
   abandon(): AbandonedWork {
     const unlogged = this.#changes.bytes.slice();
     const entries: ProposedEntry[] = this.#proposals;
@@ -249,7 +262,10 @@ export class LogCommitter implements Committer {
     this.consumers.flush();
   }
 
-  /** Counters and schedules read messages in flight, which is quick only for a message with its own entry. */
+  /**
+   * Counters and schedules read messages in flight, which is quick only for a message with its own
+   * entry.
+   */
   get #mayShare(): boolean {
     const { allowCounter, allowSchedules } = this.#target.stored.config;
     return this.#log.takesChanges && !allowCounter && !allowSchedules;
@@ -320,7 +336,10 @@ export class LogCommitter implements Committer {
     return 0;
   }
 
-  /** Returns 0 if it is unknown. Other replicas may have older messages that this one has lost, which a purge would also remove. */
+  /**
+   * Returns 0 if it is unknown. Other replicas may have older messages that this one has lost,
+   * which a purge would also remove.
+   */
   #firstSequence(): number {
     try {
       return this.#target.store.lost === null ? this.#view.firstSequence : 0;
@@ -340,7 +359,10 @@ export class LogCommitter implements Committer {
   }
 }
 
-/** Collects the messages that a stream's limits push out, one by one, and expresses them as few changes. */
+/**
+ * Collects the messages that a stream's limits push out, one by one, and expresses them as few
+ * changes.
+ */
 class EvictionEntries {
   readonly #sequences: number[] = [];
   /** Purges of one subject each. They cover evictions that are not in `#sequences`. */
@@ -360,7 +382,10 @@ class EvictionEntries {
     return this.#sequences.length === 0 && this.#purges.length === 0;
   }
 
-  /** The message must be the oldest remaining one of its subject. `subject` is null if it is not known. */
+  /**
+   * The message must be the oldest remaining one of its subject. `subject` is null if it is not
+   * known.
+   */
   add(sequence: number, subject: TextBytes | null): void {
     const isSame =
       subject !== null && subject === this.#subject && subject.version === this.#version;
@@ -373,7 +398,8 @@ class EvictionEntries {
     } else if (subject === null || this.#streak < minPurgedMessages) {
       this.#sequences.push(sequence);
     } else if (hasWildcardBytes(subject)) {
-      // A client may publish to a subject with a literal "*", which a purge would take for a pattern.
+      // A client may publish to a subject with a literal "*", which a purge would take for a
+      // pattern.
       this.#sequences.push(sequence);
       this.#streak = 0;
     } else {
@@ -382,7 +408,10 @@ class EvictionEntries {
     }
   }
 
-  /** No message remains below `firstSequence` after these evictions. An entry is valid only during its call of `propose`. */
+  /**
+   * No message remains below `firstSequence` after these evictions. An entry is valid only during
+   * its call of `propose`.
+   */
   take(firstSequence: number, committer: Pick<Committer, "propose">): void {
     const sequences = this.#sequences;
     const purges = this.#purges;

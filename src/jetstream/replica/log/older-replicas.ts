@@ -1,5 +1,6 @@
-// Encodes for groups with a member whose release cannot read `changes` entries. Such a group gets one log entry per change. A stream's
-// changes need no code here: counters, schedules and rare changes have their own entries in every group.
+// Encodes for groups with a member whose release cannot read `changes` entries. Such a group gets
+// one log entry per change. A stream's changes need no code here: counters, schedules and rare
+// changes have their own entries in every group.
 
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { consumerEntry } from "./consumer-recorder.ts";

@@ -1,6 +1,7 @@
-// Tracks the messages that a stream will contain once its proposed entries are applied, as a copy-on-write overlay on the store. The
-// overlay stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
-// proposed and loses messages that it lists as removed. Methods that read from the store throw UnreadableError.
+// Tracks the messages that a stream will contain once its proposed entries are applied, as a
+// copy-on-write overlay on the store. The overlay stays valid while those entries are applied,
+// because the store then only gains messages that the overlay lists as proposed and loses messages
+// that it lists as removed. Methods that read from the store throw UnreadableError.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
@@ -17,7 +18,9 @@ import { none, ProposedRows } from "./proposed-rows.ts";
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class ProjectedMessages {
-  /** Whether `messagesOf` and `firstOf` work. Counting needs the subject of every removed message. */
+  /**
+   * Whether `messagesOf` and `firstOf` work. Counting needs the subject of every removed message.
+   */
   countsSubjects = false;
   readonly #store: MessageStore;
   readonly #costKind: CostKind;
@@ -58,7 +61,9 @@ export class ProjectedMessages {
     this.#floor = firstSequence;
   }
 
-  /** Empties the overlay for another `begin`. Returns null if it uses too much memory to be kept. */
+  /**
+   * Empties the overlay for another `begin`. Returns null if it uses too much memory to be kept.
+   */
   recycle(): this | null {
     if (!this.#rows.isSmall || this.#drafts.size > 0) {
       return null;
@@ -103,7 +108,10 @@ export class ProjectedMessages {
       : this.#rows.sequences[this.#rows.rowFrom(sequence)] === sequence;
   }
 
-  /** A proposed message that has its own log entry or is part of an atomic batch. Other messages have no draft. */
+  /**
+   * A proposed message that has its own log entry or is part of an atomic batch. Other messages
+   * have no draft.
+   */
   draftAt(sequence: number): MessageDraft | null {
     return this.#isRemoved(sequence) ? null : (this.#drafts.get(sequence) ?? null);
   }
@@ -142,7 +150,10 @@ export class ProjectedMessages {
     return first;
   }
 
-  /** The last remaining message that matches the filter, given the last one in the store; 0 if there is none. */
+  /**
+   * The last remaining message that matches the filter, given the last one in the store; 0 if there
+   * is none.
+   */
   lastOf(filter: string, lastInStore: number): number {
     const proposed = this.#lastProposedOf(filter);
     if (proposed > 0) {
@@ -160,7 +171,10 @@ export class ProjectedMessages {
     return last < this.#floor ? 0 : last;
   }
 
-  /** Does to the overlay what apply.ts will do to the store. `isKept` means that the entry stays valid after the call. */
+  /**
+   * Does to the overlay what apply.ts will do to the store. `isKept` means that the entry stays
+   * valid after the call.
+   */
   add(entry: StreamEntry, isKept: boolean): void {
     switch (entry.kind) {
       case "append":
@@ -184,7 +198,10 @@ export class ProjectedMessages {
     }
   }
 
-  /** Returns false if the message is not present or is damaged. `knownSubject` saves looking its subject up again. */
+  /**
+   * Returns false if the message is not present or is damaged. `knownSubject` saves looking its
+   * subject up again.
+   */
   remove(sequence: number, knownSubject: TextBytes | null = null): boolean {
     const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
     if (cost === 0) {

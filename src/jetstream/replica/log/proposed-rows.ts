@@ -1,5 +1,6 @@
-// Lists a stream's proposed messages in order of sequence, and links those of each subject. Messages and subjects are numbers that
-// index columns, so neither needs an object or a string. The owner decides which messages are removed.
+// Lists a stream's proposed messages in order of sequence, and links those of each subject.
+// Messages and subjects are numbers that index columns, so neither needs an object or a string. The
+// owner decides which messages are removed.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { SubjectTree } from "../../../subjects/subject-tree.ts";
@@ -121,7 +122,10 @@ export class ProposedRows {
     return this.#numberOf(name);
   }
 
-  /** Links the rows that were added since the last call. Streams that never ask about subjects save this work. */
+  /**
+   * Links the rows that were added since the last call. Streams that never ask about subjects save
+   * this work.
+   */
   link(): void {
     for (let row = this.#subjects.length; row < this.sequences.length; row++) {
       const isSame = row > 0 && this.#names[row] === this.#names[row - 1];

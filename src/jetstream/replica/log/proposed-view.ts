@@ -1,5 +1,6 @@
-// Shows a replicated stream as it will be after its proposed entries are applied. Admission rules and the retention planner see
-// this view, so they decide exactly as they would on a stream that applies entries at once.
+// Shows a replicated stream as it will be after its proposed entries are applied. Admission rules
+// and the retention planner see this view, so they decide exactly as they would on a stream that
+// applies entries at once.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { CostKind } from "../../store/message-cost.ts";
@@ -16,8 +17,8 @@ import type { FrequentChange } from "./changes-writer.ts";
 import { ProjectedMessages } from "./projected-messages.ts";
 
 /**
- * The projection also lists applied changes. To bound its memory, it is rebuilt once it has more than `maxAppliedChanges` of them and
- * `maxAppliedPerProposed` for each one in flight.
+ * The projection also lists applied changes. To bound its memory, it is rebuilt once it has more
+ * than `maxAppliedChanges` of them and `maxAppliedPerProposed` for each one in flight.
  */
 const maxAppliedChanges = 8192;
 const maxAppliedPerProposed = 4;
@@ -36,7 +37,10 @@ export class ProposedView implements StagedView, RetentionView {
   #proposedBytes = 0;
   /** Proposed messages and other changes. */
   #proposedChanges = 0;
-  /** The part of these three totals that is in `#entries`. The rest is in the entry that is still being collected. */
+  /**
+   * The part of these three totals that is in `#entries`. The rest is in the entry that is still
+   * being collected.
+   */
   #listedMessages = 0;
   #listedBytes = 0;
   #listedChanges = 0;
@@ -50,11 +54,16 @@ export class ProposedView implements StagedView, RetentionView {
   readonly #costKind: CostKind;
   readonly #collected: () => Uint8Array;
   readonly #entries: ProposedEntry[] = [];
-  /** The IDs of the proposed messages, with their sequence in place of a time. It may also have some that are applied. */
+  /**
+   * The IDs of the proposed messages, with their sequence in place of a time. It may also have some
+   * that are applied.
+   */
   readonly #ids: DuplicateWindow = new DuplicateWindow();
   #lastIdSequence = 0;
   readonly #id: IdHash = new IdHash();
-  /** Built on demand: most streams have no limits, and their publishes need only the fields above. */
+  /**
+   * Built on demand: most streams have no limits, and their publishes need only the fields above.
+   */
   #projection: ProjectedMessages | null = null;
   /**
    * `#spare` and `#reader` are reused, because a stream with little traffic builds a projection for
@@ -90,7 +99,9 @@ export class ProposedView implements StagedView, RetentionView {
     this.#projectAdded(change, false);
   }
 
-  /** The changes added since the last entry are now in this one. Returns false if there were none. */
+  /**
+   * The changes added since the last entry are now in this one. Returns false if there were none.
+   */
   endChanges(entry: Uint8Array): boolean {
     const hasChanges = this.#proposedChanges > this.#listedChanges;
     if (hasChanges) {
@@ -136,7 +147,10 @@ export class ProposedView implements StagedView, RetentionView {
     this.#onEmptied();
   }
 
-  /** Takes a message out of the view before its entry is proposed. Returns false if it does not exist. Throws UnreadableError. */
+  /**
+   * Takes a message out of the view before its entry is proposed. Returns false if it does not
+   * exist. Throws UnreadableError.
+   */
   evict(sequence: number, knownSubject: TextBytes | null): boolean {
     this.#beginIfEmpty();
     this.#isEvicting = true;
@@ -285,7 +299,10 @@ export class ProposedView implements StagedView, RetentionView {
     this.#listedBytes = this.#proposedBytes;
   }
 
-  /** Projecting a removal twice changes nothing, so the entries for evictions are added like any other. */
+  /**
+   * Projecting a removal twice changes nothing, so the entries for evictions are added like any
+   * other.
+   */
   #projectAdded(entry: StreamEntry, isKept: boolean): void {
     try {
       this.#projection?.add(entry, isKept);
@@ -296,7 +313,10 @@ export class ProposedView implements StagedView, RetentionView {
     }
   }
 
-  /** Adds the proposed changes to the visitor in order. A change is valid only during the call unless `isKept` is set. */
+  /**
+   * Adds the proposed changes to the visitor in order. A change is valid only during the call
+   * unless `isKept` is set.
+   */
   #eachChange(visitor: Pick<ProjectedMessages, "add">): void {
     for (const { content } of this.#entries) {
       if (content instanceof Uint8Array) {

@@ -1,5 +1,5 @@
-// Compares log entries with a replica's message store. The store does not record log indexes, so after a restart only its contents
-// show which entries it has applied.
+// Compares log entries with a replica's message store. The store does not record log indexes, so
+// after a restart only its contents show which entries it has applied.
 
 import type { CommittedEntry } from "../../../replication/replicated-state.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -11,8 +11,9 @@ import { ChangesReader, isChanges } from "./changes-reader.ts";
 import { readEntry } from "./entry-reader.ts";
 
 /**
- * The highest sequence that these entries assign; 0 if they assign none. Messages are stored only after their entry is durable,
- * so a stored message that no entry accounts for proves that the log lost its end.
+ * The highest sequence that these entries assign; 0 if they assign none. Messages are stored only
+ * after their entry is durable, so a stored message that no entry accounts for proves that the log
+ * lost its end.
  */
 export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
   for (const entry of entries.toReversed()) {
@@ -31,7 +32,10 @@ export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
   return 0;
 }
 
-/** Whether the store has passed a sequence that neither the log nor the progress file, which ends at `savedSequence`, accounts for. */
+/**
+ * Whether the store has passed a sequence that neither the log nor the progress file, which ends at
+ * `savedSequence`, accounts for.
+ */
 export function hasUnloggedSequence(
   store: MessageStore,
   entries: readonly CommittedEntry[],
@@ -54,7 +58,10 @@ export function hasMessageOf(store: MessageStore, entries: readonly CommittedEnt
   return first !== undefined && first.sequence <= store.state.lastSequence;
 }
 
-/** Whether the first removal of these entries would change nothing. That is also true of one that had nothing to remove. */
+/**
+ * Whether the first removal of these entries would change nothing. That is also true of one that
+ * had nothing to remove.
+ */
 export function hasRemovalOf(store: MessageStore, entries: readonly CommittedEntry[]): boolean {
   for (const change of changesIn(entries)) {
     switch (change.kind) {

@@ -41,7 +41,10 @@ function writeObject(writer: VarintWriter, object: RemoteObject, index: Uint8Arr
   writer.range(index, 0, index.length);
 }
 
-/** Returns null for any other kind. The result contains copies, because the store keeps them longer than the entry's buffer lasts. */
+/**
+ * Returns null for any other kind. The result contains copies, because the store keeps them longer
+ * than the entry's buffer lasts.
+ */
 export function readTierEntry(kind: number, reader: VarintReader): TierEntry | AdoptEntry | null {
   switch (kind) {
     case entryKind.epoch: {

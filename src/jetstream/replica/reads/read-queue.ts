@@ -1,5 +1,6 @@
-// Queues reads until a Raft group has applied a read index (replication/read-index.ts) that was requested after they arrived. One
-// request is open at a time. It covers the reads that wait when it is sent, and later reads share the next one.
+// Queues reads until a Raft group has applied a read index (replication/read-index.ts) that was
+// requested after they arrived. One request is open at a time. It covers the reads that wait when
+// it is sent, and later reads share the next one.
 
 import { Timer } from "../../../base/timer.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -29,7 +30,9 @@ interface WaitingRead {
 export interface ReadQueueDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Whether the local log's last index will do if the leader runs a release that has no read index. */
+  /**
+   * Whether the local log's last index will do if the leader runs a release that has no read index.
+   */
   readonly allowsEstimate?: () => boolean;
   /** Called when a read index is requested. The result is called with the index. */
   readonly onRequest?: () => (index: number) => void;

@@ -1,6 +1,7 @@
-// Decides when a replica may respond to gets, using a read index (read-queue.ts). By default the replica requests one if
-// another server has sent anything in the account since the last one, or if that one is getting old; otherwise reads are local. With
-// linearizable reads, every get waits for a read index that was requested after the get arrived.
+// Decides when a replica may respond to gets, using a read index (read-queue.ts). By default the
+// replica requests one if another server has sent anything in the account since the last one, or if
+// that one is getting old; otherwise reads are local. With linearizable reads, every get waits for
+// a read index that was requested after the get arrived.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { lastGetsMillis, leavingReplicaMillis } from "../../failover/timing.ts";
@@ -10,12 +11,20 @@ import type { Stream } from "../../stream/stream.ts";
 import { ReadQueue } from "./read-queue.ts";
 
 const maxStaleMillis = 3000;
-/** A read index of this age is renewed in the background, so that steady readers never wait for it. */
+/**
+ * A read index of this age is renewed in the background, so that steady readers never wait for it.
+ */
 const renewMillis = 1000;
-/** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
+/**
+ * Where stale reads are allowed, a read waits this long for the entries that the replica has
+ * already received.
+ */
 const maxStaleWaitMillis = 250;
 
-/** After a download from the bucket has failed, a follower leaves direct gets to the other replicas for this long. */
+/**
+ * After a download from the bucket has failed, a follower leaves direct gets to the other replicas
+ * for this long.
+ */
 const bucketPauseMillis = 30_000;
 
 /** A read index, with the time and the count of link reads at which it was requested. */
@@ -30,7 +39,10 @@ export class ReplicaReads implements ReadGate {
   readonly #isVerified: () => boolean;
   readonly #queue: ReadQueue<ReplicaGroup>;
   #isServing = false;
-  /** A read timed out. The replica leaves direct gets to the others until it has caught up with a read index. */
+  /**
+   * A read timed out. The replica leaves direct gets to the others until it has caught up with a
+   * read index.
+   */
   #isSuspended = false;
   #isRemoved = false;
   /** This follower would make gets wait for its disk, which is much slower than the leader's. */
@@ -40,7 +52,9 @@ export class ReplicaReads implements ReadGate {
   #failedDownloads = 0;
   #downloadFailedMillis = Number.NEGATIVE_INFINITY;
 
-  /** `isVerified` is false while the store may contain messages whose removal was lost to damage. */
+  /**
+   * `isVerified` is false while the store may contain messages whose removal was lost to damage.
+   */
   constructor(stream: Stream, isVerified: () => boolean) {
     this.#stream = stream;
     this.#isVerified = isVerified;
@@ -63,12 +77,18 @@ export class ReplicaReads implements ReadGate {
     }
   }
 
-  /** Called every second. An unverified replica, even the leader, leaves linearizable direct gets to the others. */
+  /**
+   * Called every second. An unverified replica, even the leader, leaves linearizable direct gets to
+   * the others.
+   */
   checkVerified(): void {
     this.#stream.direct.withhold(this.#isUnfit);
   }
 
-  /** Called every second on a follower. Subscribes to direct gets while the replica is fit to answer them. */
+  /**
+   * Called every second on a follower. Subscribes to direct gets while the replica is fit to answer
+   * them.
+   */
   maintain(group: ReplicaGroup | null): void {
     this.#queue.group = group;
     const now = this.#now;
@@ -95,7 +115,10 @@ export class ReplicaReads implements ReadGate {
     return Boolean(reads?.error) && now - this.#downloadFailedMillis < bucketPauseMillis;
   }
 
-  /** Called when this replica becomes the leader. From then on the stream manages the subscriptions itself. */
+  /**
+   * Called when this replica becomes the leader. From then on the stream manages the subscriptions
+   * itself.
+   */
   lead(group: ReplicaGroup | null): void {
     this.#queue.group = group;
     this.#isServing = true;
@@ -111,7 +134,10 @@ export class ReplicaReads implements ReadGate {
     this.#stopIfLeaving();
   }
 
-  /** A removed follower gets no read index any more, so it leaves its gets to the other replicas beforehand. */
+  /**
+   * A removed follower gets no read index any more, so it leaves its gets to the other replicas
+   * beforehand.
+   */
   setLeaving(isLeaving: boolean): void {
     if (isLeaving !== this.#isRemoved) {
       this.#isRemoved = isLeaving;
@@ -235,7 +261,10 @@ export class ReplicaReads implements ReadGate {
     return this.#mode === "stale";
   }
 
-  /** Requests a read index if the last one does not show that the replica has every entry committed before this time. */
+  /**
+   * Requests a read index if the last one does not show that the replica has every entry committed
+   * before this time.
+   */
   #isCurrentAt(millis: number): boolean {
     const confirmed = this.#confirmed;
     if (confirmed === null || confirmed.millis < millis) {

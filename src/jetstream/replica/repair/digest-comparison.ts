@@ -1,9 +1,11 @@
-// Compares a replica with its peers, one range of sequences at a time, and corrects this replica where it is the one in error. This
-// finds differences that no checksum shows, such as a lost tombstone or files restored from an old backup.
+// Compares a replica with its peers, one range of sequences at a time, and corrects this replica
+// where it is the one in error. This finds differences that no checksum shows, such as a lost
+// tombstone or files restored from an old backup.
 //
-// A shallow pass compares which messages are present and reads only the index. A deep pass also compares their contents. Replicas need
-// not be at the same log index: a peer replies after it has applied every entry that the asker had, and the asker decides after it has
-// applied every entry that the peers had.
+// A shallow pass compares which messages are present and reads only the index. A deep pass also
+// compares their contents. Replicas need not be at the same log index: a peer replies after it has
+// applied every entry that the asker had, and the asker decides after it has applied every entry
+// that the peers had.
 
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { SequenceState } from "../../store/store-integrity.ts";
@@ -24,9 +26,15 @@ const shallowPauseMillis = 15_000;
 /** The pause after a deep pass grows with the square of its duration, like that of the scrubber. */
 const minDeepPauseMillis = 30_000;
 const maxDeepPauseMillis = 24 * 60 * 60 * 1000;
-/** A round is given up after this long, or longer on a slow line, for example because a peer is down. */
+/**
+ * A round is given up after this long, or longer on a slow line, for example because a peer is
+ * down.
+ */
 const roundMillis = 4500;
-/** What a round and each hashed message count as, besides the bytes read, in the server's budget for comparisons. */
+/**
+ * What a round and each hashed message count as, besides the bytes read, in the server's budget for
+ * comparisons.
+ */
 const roundBytes = 16 * 1024;
 const messageBytes = 200;
 const maxDropsPerRound = 1000;
@@ -67,7 +75,10 @@ export class DigestComparison {
   #round: Round | null = null;
   #lastRoundId: number;
   #budgetMillis = 0;
-  /** False from a start with damaged files until a whole pass finds no message here that may have been removed. */
+  /**
+   * False from a start with damaged files until a whole pass finds no message here that may have
+   * been removed.
+   */
   isVerified: boolean;
   /** The current shallow pass has found such a message. */
   #hasUnverifiedRange = false;
@@ -143,7 +154,10 @@ export class DigestComparison {
     return this.#context.stream.store.tier?.uploadedSequence ?? 0;
   }
 
-  /** Returns true, once, if the records from this sequence on have been prefetched. Otherwise it starts doing so. */
+  /**
+   * Returns true, once, if the records from this sequence on have been prefetched. Otherwise it
+   * starts doing so.
+   */
   #takePrefetch(asker: ReplicaId | null, from: number): boolean {
     let prefetch = this.#prefetches.get(asker);
     if (prefetch === undefined || (prefetch.isDone && prefetch.from !== from)) {
@@ -163,7 +177,8 @@ export class DigestComparison {
   #begin({ lastIndex }: LogPosition): void {
     const { integrity, stream, peers, send } = this.#context;
     const now = stream.clock.monotonicMillis();
-    // Linearizable reads are refused until the replica is verified, so that pass waits for neither its time nor the budget.
+    // Linearizable reads are refused until the replica is verified, so that pass waits for neither
+    // its time nor the budget.
     const isUrgent = !this.isVerified && readModeOf(stream.config) === "linearizable";
     const pass = this.#passes.find(({ dueMillis }) => isUrgent || dueMillis <= now);
     if (pass === undefined || (now < this.#budgetMillis && !isUrgent) || peers().length === 0) {
@@ -235,7 +250,10 @@ export class DigestComparison {
     }
   }
 
-  /** This replica's inventory is the first. Returns the sequence below which the range has been dealt with. */
+  /**
+   * This replica's inventory is the first. Returns the sequence below which the range has been
+   * dealt with.
+   */
   #correctPresence(
     inventories: readonly (Inventory | null)[],
     peerDamage: readonly boolean[],
@@ -316,7 +334,10 @@ export class DigestComparison {
   }
 }
 
-/** Whether this replica, whose state is the first, has messages that others have removed, and is not known to be right. */
+/**
+ * Whether this replica, whose state is the first, has messages that others have removed, and is not
+ * known to be right.
+ */
 function isDoubted(states: readonly SequenceState[], damage: readonly boolean[]): boolean {
   return states[0] === "present" && states.includes("removed") && decide(states, damage) !== "keep";
 }
@@ -337,6 +358,7 @@ function actionFor(
   if (result === "keep" || own === "lost") {
     return "fetch";
   }
-  // Only this side can report a difference: on the other side, the removal may simply be newer than the inventory.
+  // Only this side can report a difference: on the other side, the removal may simply be newer than
+  // the inventory.
   return result === "undecided" ? "report" : "nothing";
 }

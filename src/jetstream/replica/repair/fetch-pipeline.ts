@@ -1,4 +1,5 @@
-// Requests lost messages from one peer in ascending slices, of which several are in flight if the peer is distant and the line has space.
+// Requests lost messages from one peer in ascending slices, of which several are in flight if the
+// peer is distant and the line has space.
 
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";

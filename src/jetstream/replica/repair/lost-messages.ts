@@ -1,5 +1,6 @@
-// Fetches the messages that a replica has lost from the other replicas. One intact copy is enough to restore a message. A lost message
-// counts as removed, or as unrecoverable, only after every other replica has said that it does not have it.
+// Fetches the messages that a replica has lost from the other replicas. One intact copy is enough
+// to restore a message. A lost message counts as removed, or as unrecoverable, only after every
+// other replica has said that it does not have it.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
@@ -15,7 +16,9 @@ import { FetchPipeline } from "./fetch-pipeline.ts";
 import { addRun, eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";
 
 const maxWantedRuns = 500;
-/** A reply ends after this many messages and ranges, or after the message that reaches this size. */
+/**
+ * A reply ends after this many messages and ranges, or after the message that reaches this size.
+ */
 const maxReplyItems = 500;
 const maxReplyBytes = 256 * 1024;
 /** A release before 1.0 takes sequences one by one. */
@@ -29,11 +32,17 @@ export class LostMessageRepair {
   readonly #lacking: Map<ReplicaId, SequenceSet> = new Map();
   /** The awaited messages that at least one peer calls removed. */
   readonly #removed: SequenceSet = new SequenceSet();
-  /** Sequences that a snapshot of a release before 1.0 called removed, although its sender may only have lost them. */
+  /**
+   * Sequences that a snapshot of a release before 1.0 called removed, although its sender may only
+   * have lost them.
+   */
   readonly #unconfirmed: SequenceSet = new SequenceSet();
   #confirmTicks = 0;
   readonly #pipelines: Map<ReplicaId, FetchPipeline> = new Map();
-  /** Peers before 1.0 that are partway through the list of wanted messages, and replied since the last tick. */
+  /**
+   * Peers before 1.0 that are partway through the list of wanted messages, and replied since the
+   * last tick.
+   */
   readonly #busy: Set<ReplicaId> = new Set();
   #restored = 0;
 
@@ -201,7 +210,10 @@ export class LostMessageRepair {
 
   // --- the format before 1.0: a request lists sequences, and a reply lists log entries
 
-  /** Sends messages only, because the requester would give up a message if a single replica reported it as removed. */
+  /**
+   * Sends messages only, because the requester would give up a message if a single replica reported
+   * it as removed.
+   */
   answerLegacy(question: Uint8Array): Uint8Array | null {
     const reader = new VarintReader(question);
     const sequences = new Set<number>();

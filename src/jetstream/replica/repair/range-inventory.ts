@@ -1,4 +1,5 @@
-// Lists what a replica has in a range of sequences, and decides which side is right where replicas differ.
+// Lists what a replica has in a range of sequences, and decides which side is right where replicas
+// differ.
 
 import { fnvOffsetBasis, fnvPrime } from "../../../base/fnv.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -9,17 +10,25 @@ import { addRun, eachRun, type Inventory, type Runs } from "./repair-message.ts"
 const maxRuns = 2000;
 const maxHashedMessages = 2000;
 const maxHashedBytes = 512 * 1024;
-/** A deep inventory usually reads less than this, including removed records and the overhead of the others. */
+/**
+ * A deep inventory usually reads less than this, including removed records and the overhead of the
+ * others.
+ */
 export const deepInventoryBytes: number = 3 * maxHashedBytes;
 
-/** Stands for the hash of an uploaded message, which is not compared: all replicas share one copy of it. */
+/**
+ * Stands for the hash of an uploaded message, which is not compared: all replicas share one copy of
+ * it.
+ */
 const notHashed = 0;
 
 export interface TakenInventory extends Inventory {
   readonly readBytes: number;
 }
 
-/** Returns null if a message could not be read. `below` must not be above the store's next sequence. */
+/**
+ * Returns null if a message could not be read. `below` must not be above the store's next sequence.
+ */
 export function takeInventory(
   integrity: StoreIntegrity,
   from: number,
@@ -55,7 +64,10 @@ export function takeInventory(
   return { below: next, present: runs.present, lost: runs.lost, hashes, readBytes };
 }
 
-/** A 52-bit digest, from two multiplicative hashes. It guards against accidents, not against attackers. */
+/**
+ * A 52-bit digest, from two multiplicative hashes. It guards against accidents, not against
+ * attackers.
+ */
 export function digestOf({ below, present, lost, hashes }: Inventory): number {
   let [one, two] = [fnvOffsetBasis, 0x9e3779b9];
   for (const list of [[below, present.length, lost.length], present, lost, hashes]) {
@@ -70,7 +82,10 @@ export function digestOf({ below, present, lost, hashes }: Inventory): number {
   return (two >>> 12) * 2 ** 32 + (one >>> 0);
 }
 
-/** Cuts [from, below) into ranges in which no replica's state changes. A missing inventory has the state "lost" throughout. */
+/**
+ * Cuts [from, below) into ranges in which no replica's state changes. A missing inventory has the
+ * state "lost" throughout.
+ */
 export function* uniformRanges(
   inventories: readonly (Inventory | null)[],
   from: number,
@@ -156,10 +171,12 @@ export function eachHash(
 }
 
 /**
- * Decides about a message that some replicas have and others consider removed. Every replica reaches the same result.
+ * Decides about a message that some replicas have and others consider removed. Every replica
+ * reaches the same result.
  *
- * Damage that only one side has seen shows which side is in error. Without such evidence, a majority keeps the message, and it is removed
- * only if a single replica has it. A tie changes nothing: either choice could lose a message or bring back a removed one.
+ * Damage that only one side has seen shows which side is in error. Without such evidence, a
+ * majority keeps the message, and it is removed only if a single replica has it. A tie changes
+ * nothing: either choice could lose a message or bring back a removed one.
  */
 export function decide(
   states: readonly SequenceState[],

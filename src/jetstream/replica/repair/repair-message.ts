@@ -1,8 +1,10 @@
-// Defines the messages with which the replicas of a stream fetch lost messages and compare their contents, and encodes them with
-// MessagePack. They travel as the questions and answers of a replica group.
+// Defines the messages with which the replicas of a stream fetch lost messages and compare their
+// contents, and encodes them with MessagePack. They travel as the questions and answers of a
+// replica group.
 //
-// Every message starts with eight bytes 0xff. A server before 1.0 reads a question as a list of varint sequences, stops
-// at those bytes, and answers that sequence 0 is removed. That answer is harmless, and identifies the server as an old one.
+// Every message starts with eight bytes 0xff. A server before 1.0 reads a question as a list of
+// varint sequences, stops at those bytes, and answers that sequence 0 is removed. That answer is
+// harmless, and identifies the server as an old one.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
 import { isJsonObject } from "../../../formats/json-fields.ts";
@@ -22,7 +24,10 @@ export interface Fetch {
   readonly wanted: Runs;
 }
 
-/** The state of the wanted sequences below `next`. About a sequence that is not listed, the sender can say nothing now. */
+/**
+ * The state of the wanted sequences below `next`. About a sequence that is not listed, the sender
+ * can say nothing now.
+ */
 export interface Fetched {
   readonly kind: "fetched";
   /** Log entries of one message each. */
@@ -75,11 +80,16 @@ const prefixByte = 0xff;
 const encoder: Encoder = new Encoder();
 const decoder: Decoder = new Decoder({ maxArrayLength: maxListLength, maxMapLength: 32 });
 
-/** Declares what fetching lost messages and comparing digests both need from the replica they work for. */
+/**
+ * Declares what fetching lost messages and comparing digests both need from the replica they work
+ * for.
+ */
 export interface RepairContext {
   readonly stream: Stream;
   readonly integrity: StoreIntegrity;
-  /** Whether this replica has found its own files damaged or incomplete since the server started. */
+  /**
+   * Whether this replica has found its own files damaged or incomplete since the server started.
+   */
   hasSeenDamage(): boolean;
   /** The other members of the replica group. */
   peers(): readonly ReplicaId[];

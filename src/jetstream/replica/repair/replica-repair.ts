@@ -1,5 +1,6 @@
-// Connects a stream replica's repair of lost messages and its digest comparison to the replica group: it decodes what peers send,
-// and decides when the replica's state is settled enough to be compared.
+// Connects a stream replica's repair of lost messages and its digest comparison to the replica
+// group: it decodes what peers send, and decides when the replica's state is settled enough to be
+// compared.
 
 import type { ReplicaMessage } from "../../../replication/frame.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
@@ -16,7 +17,10 @@ import {
 } from "./repair-message.ts";
 import { ReplicaTierPeers } from "./tier-peers.ts";
 
-/** A snapshot can contain changes after its index. The replica is not compared until the log has had time to bring them. */
+/**
+ * A snapshot can contain changes after its index. The replica is not compared until the log has had
+ * time to bring them.
+ */
 const settleTicks = 3;
 
 export interface RepairedReplica {

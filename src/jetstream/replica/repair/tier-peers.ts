@@ -1,5 +1,6 @@
-// Lets the tier of a replicated stream reach the other replicas: the leader fetches their local copies of a lost object's messages,
-// and a follower that is about to stop asks the leader to upload the backlog while it still has a quorum.
+// Lets the tier of a replicated stream reach the other replicas: the leader fetches their local
+// copies of a lost object's messages, and a follower that is about to stop asks the leader to
+// upload the backlog while it still has a quorum.
 
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { NewMessage } from "../../store/message-store.ts";
@@ -8,7 +9,10 @@ import { readEntry } from "../log/entry-reader.ts";
 import type { LostMessageRepair } from "./lost-messages.ts";
 import type { Fetched, RepairContext } from "./repair-message.ts";
 
-/** A replica that has not replied within this time, or longer on a slow line, counts as not having the messages. */
+/**
+ * A replica that has not replied within this time, or longer on a slow line, counts as not having
+ * the messages.
+ */
 const maxFetchMillis = 2000;
 const recheckMillis = 100;
 
@@ -76,7 +80,10 @@ export class ReplicaTierPeers implements TierPeers {
     return this.#hasLeader();
   }
 
-  /** A peer's reply to an earlier request may arrive late. It ends at or before the first message of the present one. */
+  /**
+   * A peer's reply to an earlier request may arrive late. It ends at or before the first message of
+   * the present one.
+   */
   take(peer: ReplicaId, { messages, next }: Fetched): void {
     for (const { first, silent, end } of this.#fetching) {
       const [head] = decoded(messages);

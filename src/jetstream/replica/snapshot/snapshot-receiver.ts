@@ -1,6 +1,7 @@
-// Applies the messages and records of a snapshot (stream-snapshot.ts) to a replica that may already have some of them. A message is dropped
-// only where the snapshot says that it was removed. A sequence that the sender has lost, or does not mention, is kept if this replica
-// has it, and is marked as lost otherwise.
+// Applies the messages and records of a snapshot (stream-snapshot.ts) to a replica that may already
+// have some of them. A message is dropped only where the snapshot says that it was removed. A
+// sequence that the sender has lost, or does not mention, is kept if this replica has it, and is
+// marked as lost otherwise.
 
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import type { GroupSpace } from "../../../replication/group-space.ts";
@@ -15,8 +16,9 @@ import { readEntry } from "../log/entry-reader.ts";
 import { recordKind, snapshotTag } from "./stream-snapshot.ts";
 
 /**
- * A snapshot of a release before 1.0 calls everything before its first readable message removed, including lost messages. This many
- * sequences, the most that it could list as lost, are checked with the other replicas before they are dropped.
+ * A snapshot of a release before 1.0 calls everything before its first readable message removed,
+ * including lost messages. This many sequences, the most that it could list as lost, are checked
+ * with the other replicas before they are dropped.
  */
 const maxUnconfirmed = 65_536;
 
@@ -25,7 +27,10 @@ const admissionStepBytes = 256 * 1024;
 type SnapshotSpace = Pick<GroupSpace, "admitSnapshot" | "shortage">;
 
 export class SnapshotReceiver {
-  /** The log index that the snapshot's consumers reflect, if that is after the snapshot's index, and otherwise 0. */
+  /**
+   * The log index that the snapshot's consumers reflect, if that is after the snapshot's index, and
+   * otherwise 0.
+   */
   consumersIndex = 0;
   /** True once a message did not fit on the disk. The removals before it have been applied. */
   isRefused = false;
@@ -80,7 +85,8 @@ export class SnapshotReceiver {
     }
     this.#stream.replay(entry);
     if (entry.kind === "tier") {
-      // The epoch follows the messages. A snapshot does not say which of the absent ones were erased.
+      // The epoch follows the messages. A snapshot does not say which of the absent ones were
+      // erased.
       const { tier, state } = this.#stream.store;
       tier?.assumeErased(state.lastSequence);
     }
@@ -180,7 +186,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The sender has none of the messages from the last described sequence up to this one, and has not called them removed. */
+  /**
+   * The sender has none of the messages from the last described sequence up to this one, and has
+   * not called them removed.
+   */
   #reach(below: number): void {
     const { store } = this.#stream;
     const first = Math.max(this.#next, store.state.lastSequence + 1);

@@ -1,7 +1,9 @@
-// Writes a snapshot of a stream in pieces, for a replica that is too far behind. A piece is a list of log entries and snapshot records,
-// each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
-// twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
-// Uploaded messages are not sent: the snapshot lists their objects instead. Nor are the messages that the receiver already has.
+// Writes a snapshot of a stream in pieces, for a replica that is too far behind. A piece is a list
+// of log entries and snapshot records, each preceded by its length. Changes during the snapshot do
+// no harm: the entries after its index follow it, and applying an entry twice changes nothing.
+// Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the
+// result. Uploaded messages are not sent: the snapshot lists their objects instead. Nor are the
+// messages that the receiver already has.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -21,7 +23,10 @@ import { objectFrom } from "../../tier/upload/upload-plan.ts";
 import { entryKind } from "../log/entry-layout.ts";
 import { EntryWriter, originEntries } from "../log/entry-writer.ts";
 
-/** A piece ends after the message that reaches this size or count. Publishers wait while a piece is built or applied. */
+/**
+ * A piece ends after the message that reaches this size or count. Publishers wait while a piece is
+ * built or applied.
+ */
 const maxPieceBytes = 256 * 1024;
 const maxPieceMessages = 500;
 /** A piece also ends after this many steps of encoding a large consumer, even if it is empty. */
@@ -52,14 +57,18 @@ export class StreamSnapshot implements SnapshotSource {
     this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
     this.#view.sequence <= this.#last;
 
-  /** `consumers` are the entries that recreate the stream's consumers. Up to `receivedUpTo`, only absent sequences are listed. */
+  /**
+   * `consumers` are the entries that recreate the stream's consumers. Up to `receivedUpTo`, only
+   * absent sequences are listed.
+   */
   constructor(stream: Stream, consumers: Iterable<Uint8Array>, receivedUpTo = 0) {
     this.#stream = stream;
     this.#consumers = consumers[Symbol.iterator]();
     this.#writer = new EntryWriter(stream.createdNanos);
     const { state, integrity, tier } = stream.store;
     const { lastSequence } = state;
-    // The store's first sequence is that of its first readable message. Lost messages before it were not removed.
+    // The store's first sequence is that of its first readable message. Lost messages before it
+    // were not removed.
     const firstLost = integrity?.lost.nextPresent(0) ?? -1;
     const firstSequence = Math.min(state.firstSequence, firstLost < 0 ? Infinity : firstLost);
     this.#next = firstSequence;
@@ -95,7 +104,10 @@ export class StreamSnapshot implements SnapshotSource {
     ];
   }
 
-  /** Tells the receiver not to apply the entries up to this index to the consumers again. Call it before `next`. */
+  /**
+   * Tells the receiver not to apply the entries up to this index to the consumers again. Call it
+   * before `next`.
+   */
   setConsumersIndex(index: number): void {
     this.prepend([recordOf(recordKind.consumersIndex, [index, 0])]);
   }
@@ -197,7 +209,10 @@ export class StreamSnapshot implements SnapshotSource {
     }
   }
 
-  /** The leader goes on uploading during a snapshot. The receiver gets no object without all earlier ones, whatever messages it has. */
+  /**
+   * The leader goes on uploading during a snapshot. The receiver gets no object without all earlier
+   * ones, whatever messages it has.
+   */
   #nextObject(): RemoteObject | undefined {
     const { tier } = this.#stream.store;
     return tier !== undefined && this.#next <= tier.uploadedSequence
@@ -220,7 +235,8 @@ export class StreamSnapshot implements SnapshotSource {
       return;
     }
     if (this.#objectsUpTo === 0) {
-      // The real epoch comes last. A replica that got it from an unfinished snapshot would ignore the log's earlier objects.
+      // The real epoch comes last. A replica that got it from an unfinished snapshot would ignore
+      // the log's earlier objects.
       this.#add([this.#epochEntry({ ...tier.archive, epoch: 1 })]);
     }
     const { firstSequence: first } = object;
@@ -321,17 +337,29 @@ export const recordKind = {
   gap: 1,
   /** The ids of removed messages, which still count as duplicates. */
   ids: 2,
-  /** 0, 0, from, below: the sender has lost these messages. A release before 1.0 reads the zeros as an empty gap. */
+  /**
+   * 0, 0, from, below: the sender has lost these messages. A release before 1.0 reads the zeros as
+   * an empty gap.
+   */
   lost: 3,
   /** From, below: the sender has lost these messages in the range of the last object. */
   lostRemote: 4,
   /** From, below: these messages were erased, and an object may still contain them. */
   erased: 5,
-  /** The last sequence and the id of its message, which the receiver cannot read if that is uploaded. */
+  /**
+   * The last sequence and the id of its message, which the receiver cannot read if that is
+   * uploaded.
+   */
   lastId: 6,
-  /** Index, 0: the consumers and the configuration reflect the log up to this index, which is after the snapshot's. */
+  /**
+   * Index, 0: the consumers and the configuration reflect the log up to this index, which is after
+   * the snapshot's.
+   */
   consumersIndex: 7,
-  /** 0, 0, and the history of the sender's terms. It comes first. Earlier releases ignore it, or read the zeros as an empty gap. */
+  /**
+   * 0, 0, and the history of the sender's terms. It comes first. Earlier releases ignore it, or
+   * read the zeros as an empty gap.
+   */
   terms: 8,
   /** 0, 0, the size of the sender's messages, and the disk space that they take. */
   size: 9,
@@ -399,13 +427,19 @@ function recordOf(kind: number, numbers: readonly number[], text?: string): Uint
   return writer.bytes.slice();
 }
 
-/** Whether the entry contains consumer or source state, which is applied only after all of the snapshot's messages. */
+/**
+ * Whether the entry contains consumer or source state, which is applied only after all of the
+ * snapshot's messages.
+ */
 export function isOfEnd(entry: Uint8Array): boolean {
   const [mark, kind] = entry;
   return mark !== snapshotTag && (kind === entryKind.consumer || kind === entryKind.origins);
 }
 
-/** Calls `take` with each entry of a piece. Returns false if the piece is malformed or `take` rejects an entry. */
+/**
+ * Calls `take` with each entry of a piece. Returns false if the piece is malformed or `take`
+ * rejects an entry.
+ */
 export function eachEntry(piece: Uint8Array, take: (entry: Uint8Array) => boolean): boolean {
   const reader = new VarintReader(piece);
   while (!reader.isAtEnd) {

@@ -1,5 +1,6 @@
-// Writes a file store's checkpoint on close and after enough growth of the log. The state is captured along with the write that it
-// describes, goes to a temporary file over several turns, and is renamed once that write is durable, so it is never ahead of the log.
+// Writes a file store's checkpoint on close and after enough growth of the log. The state is
+// captured along with the write that it describes, goes to a temporary file over several turns, and
+// is renamed once that write is durable, so it is never ahead of the log.
 
 import {
   type ByteSnapshot,
@@ -24,36 +25,55 @@ import {
 } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 
-/** A checkpoint is due when the log has grown by `checkpointBytes` and by this multiple of the checkpoint's size. */
+/**
+ * A checkpoint is due when the log has grown by `checkpointBytes` and by this multiple of the
+ * checkpoint's size.
+ */
 const sizeTimes = 8;
 /**
- * Small messages make it due earlier, because recovery takes time for each message: after one message for this many bytes of the
- * checkpoint, but never before the log has grown by 1/`maxAmplification` of its size.
+ * Small messages make it due earlier, because recovery takes time for each message: after one
+ * message for this many bytes of the checkpoint, but never before the log has grown by
+ * 1/`maxAmplification` of its size.
  */
 const bytesPerMessage = 512;
 const maxAmplification = 2;
-/** The owner's sections count this many times their size, because they are cheaper to rebuild than the index. */
+/**
+ * The owner's sections count this many times their size, because they are cheaper to rebuild than
+ * the index.
+ */
 const sectionWeight = 4;
-/** A log of this multiple of `checkpointBytes` keeps the removed records that its checkpoint needs, and dropped segments up to 1/`keptShare` of its size. */
+/**
+ * A log of this multiple of `checkpointBytes` keeps the removed records that its checkpoint needs,
+ * and dropped segments up to 1/`keptShare` of its size.
+ */
 const longLogTimes = 4;
 const keptShare = 16;
 /**
- * A turn writes this much, and `stepBytesPerChange` for each change since the previous turn. That bounds the memory which the index
- * needs to preserve the captured state.
+ * A turn writes this much, and `stepBytesPerChange` for each change since the previous turn. That
+ * bounds the memory which the index needs to preserve the captured state.
  */
 const minStepBytes = 1 << 20;
 const stepBytesPerChange = 2048;
 const maxStepBytes = 1 << 21;
 
-/** After this many messages, a log that has been idle for `idleMillis` need not have grown by `checkpointBytes`. */
+/**
+ * After this many messages, a log that has been idle for `idleMillis` need not have grown by
+ * `checkpointBytes`.
+ */
 const minIdleMessages = 32_768;
 const idleMillis = 1000;
 
-/** A deferred compaction that frees little waits this long for a checkpoint, and longer in proportion to the checkpoint's size. */
+/**
+ * A deferred compaction that frees little waits this long for a checkpoint, and longer in
+ * proportion to the checkpoint's size.
+ */
 const minDeferredMillis = 5000;
 const deferredBytesPerMilli = 4096;
 
-/** Stands for the checkpoint from which the store was recovered. All compactions wait for the next one. */
+/**
+ * Stands for the checkpoint from which the store was recovered. All compactions wait for the next
+ * one.
+ */
 const unknownCheckpoint: Checkpointed = { segment: 0, liveBytes: new WeakMap(), has: always };
 
 function always(): boolean {
@@ -71,7 +91,10 @@ interface Pending {
 }
 
 export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
-  /** Returns false while the tier's catalog still expects local messages that the store has given up. */
+  /**
+   * Returns false while the tier's catalog still expects local messages that the store has given
+   * up.
+   */
   isTierSaved: () => boolean = always;
   readonly recoveredSequence: number;
   readonly #context: FileStoreContext;
@@ -81,7 +104,10 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   #owner: CheckpointOwner | null = null;
   /** The start of the recovered checkpoint's sections, until the owner has read them. */
   #sections: ChunkPosition | null;
-  /** The bytes written since the last checkpoint, and the log position up to which they were counted. */
+  /**
+   * The bytes written since the last checkpoint, and the log position up to which they were
+   * counted.
+   */
   #bytes: number;
   #segment: number;
   #end: number;
@@ -96,7 +122,10 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
   #abandoning: Promise<void> | null = null;
   /** The log's last ticket at the previous step of the pending checkpoint. */
   #stepTicket = 0;
-  /** Dropped segments, in order, whose files recovery would need to subtract their messages from the checkpoint. */
+  /**
+   * Dropped segments, in order, whose files recovery would need to subtract their messages from the
+   * checkpoint.
+   */
   readonly #kept: Segment[] = [];
   #skipsFinal = false;
 
@@ -148,7 +177,8 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     if (this.checkpointed !== null) {
       this.wantCheckpoint(0);
     } else if (this.#bytes >= this.#weightedBytes * sizeTimes) {
-      // The tombstones of the omitted messages are gone. If the new file is lost, only a checkpoint shows which messages it contained.
+      // The tombstones of the omitted messages are gone. If the new file is lost, only a checkpoint
+      // shows which messages it contained.
       this.request();
     }
   }
@@ -193,7 +223,10 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     this.#log.touch(null);
   }
 
-  /** Deletes the file of a dropped segment, or keeps it until the next checkpoint if recovery would otherwise scan a long log. */
+  /**
+   * Deletes the file of a dropped segment, or keeps it until the next checkpoint if recovery would
+   * otherwise scan a long log.
+   */
   onDropped(segment: Segment): void {
     this.#kept.push(segment);
     if (!this.#isLong || this.#sequence === 0 || this.#log.isErasing) {
@@ -322,7 +355,10 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     return this.#bytes >= wanted || keptBytes > Math.max(size / maxAmplification, maxKeptBytes);
   }
 
-  /** False while the index counts messages that the files lack, or the owner's sections would be lost. No checkpoint is written then. */
+  /**
+   * False while the index counts messages that the files lack, or the owner's sections would be
+   * lost. No checkpoint is written then.
+   */
   get #isExact(): boolean {
     const { segments } = this.#log.list;
     return (
@@ -402,7 +438,10 @@ export class FileCheckpoints implements StoreCheckpoints, CheckpointKeeper {
     }
   }
 
-  /** Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is scanned. */
+  /**
+   * Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is
+   * scanned.
+   */
   #settle({ checkpointed, obsoleteFiles, onSaved }: Pending, writeFailure: string | null): void {
     const { deps, directory, name } = this.#context;
     const { disk, log } = deps;

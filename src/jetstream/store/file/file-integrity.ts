@@ -1,6 +1,6 @@
-// Tracks the lost messages of a file store, restores them from another replica or from the cache, and schedules rewrites of
-// damaged segments. A restored message is readable immediately; if the server stops before the rewrite, it is lost and fetched
-// again.
+// Tracks the lost messages of a file store, restores them from another replica or from the cache,
+// and schedules rewrites of damaged segments. A restored message is readable immediately; if the
+// server stops before the rewrite, it is lost and fetched again.
 
 import { assert } from "../../../base/assert.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -27,15 +27,24 @@ import type { LostList } from "./lost-list.ts";
 
 /** Readers wait this long for an awaited message, unless `keepWaiting` is called. */
 const awaitedMillis = 30_000;
-/** The delay during which changes accumulate before the list of lost messages is saved and segments are rewritten. */
+/**
+ * The delay during which changes accumulate before the list of lost messages is saved and segments
+ * are rewritten.
+ */
 const reviewMillis = 100;
 const retryMillis = 1000;
-/** Restored records kept in memory. At this limit their segments are rewritten before more are accepted. */
+/**
+ * Restored records kept in memory. At this limit their segments are rewritten before more are
+ * accepted.
+ */
 const maxRestoredBytes = 64 * 1024 * 1024;
 /** Limits on one step of a recount. */
 const maxStepMessages = 2000;
 const maxStepBytes = 512 * 1024;
-/** At startup, up to this many previously lost messages that the checkpoint still lists are read again. */
+/**
+ * At startup, up to this many previously lost messages that the checkpoint still lists are read
+ * again.
+ */
 const maxRecheckedMessages = 1000;
 
 export interface FileIntegrityDeps {
@@ -48,7 +57,10 @@ export interface FileIntegrityDeps {
   /** Null while the store has no tier. */
   readonly tier: () => FileTier | null;
   readonly search: IndexedStore;
-  /** Called when the first message was lost, so that the store reads the timestamp of the new first message. */
+  /**
+   * Called when the first message was lost, so that the store reads the timestamp of the new first
+   * message.
+   */
   readonly onFirstMoved: () => void;
 }
 
@@ -127,12 +139,14 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   /** Throws DiskError. */
   beforeWrite(): void {
     const { messages, firstSequence } = this.#index.state;
-    // A new segment's header records the log's first sequence, and recovery drops every message below it.
+    // A new segment's header records the log's first sequence, and recovery drops every message
+    // below it.
     assert(
       messages === 0 || this.log.firstSequence <= firstSequence,
       "the log begins after a present message",
     );
-    // A message that came back from the tier is still listed, and recovery would ignore its tombstone.
+    // A message that came back from the tier is still listed, and recovery would ignore its
+    // tombstone.
     if (this.#lost.isUrgent || (this.#lost.isChanged && this.#deps.tier() !== null)) {
       this.#lost.save(this.#context.deps, this.#context.directory);
     }
@@ -261,7 +275,8 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
   // --- losing
 
   /**
-   * Marks a present but unreadable message as lost, unless the tier has it. Returns true if that changed the store's first message.
+   * Marks a present but unreadable message as lost, unless the tier has it. Returns true if that
+   * changed the store's first message.
    */
   noteLost(sequence: number): boolean {
     const segment = sequence < this.#firstLocal ? null : this.log.list.segmentOf(sequence);
@@ -413,7 +428,9 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
       : this.peek(sequence, into);
   }
 
-  /** Restores a message that the file lacks from the cache, or marks it as lost if it is not cached. */
+  /**
+   * Restores a message that the file lacks from the cache, or marks it as lost if it is not cached.
+   */
   #rescue(segment: Segment, cached: Block | null, sequence: number): void {
     const at = messageAt(cached, sequence);
     if (cached === null || at < 0) {
@@ -484,7 +501,10 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
     }
   }
 
-  /** A segment is rewritten when nothing in it is awaited. One with lost messages and nothing restored is left for inspection. */
+  /**
+   * A segment is rewritten when nothing in it is awaited. One with lost messages and nothing
+   * restored is left for inspection.
+   */
   #repairSegments(): void {
     const { list } = this.log;
     const isFull = this.#restoredBytes >= maxRestoredBytes;
@@ -510,9 +530,10 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget, TierIntegrity
 }
 
 /**
- * Corrects the subject totals and the byte count of an index after messages were permanently lost. The subject and size of an
- * unreadable message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
- * Returns "done" when the index has taken the new totals, and "failed" when a message could not be read.
+ * Corrects the subject totals and the byte count of an index after messages were permanently lost.
+ * The subject and size of an unreadable message are unknown, so the index still includes them. All
+ * remaining messages are counted again, a few in each step. Returns "done" when the index has taken
+ * the new totals, and "failed" when a message could not be read.
  */
 function recountStep(
   index: MessageIndex,

@@ -1,5 +1,5 @@
-// Probes the records of a file store's upcoming removals, and loads the cold ones. Only a sample of the removals is probed until one
-// of them is cold.
+// Probes the records of a file store's upcoming removals, and loads the cold ones. Only a sample of
+// the removals is probed until one of them is cold.
 
 import { required } from "../../../base/assert.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
@@ -16,7 +16,10 @@ const probesAfterCold = 256;
 /** A store gets a few probes after this time, even if busier ones use up those of the server. */
 const maxUnprobedMillis = 250;
 const minProbes = 8;
-/** The longest history whose back links are followed. It is the longest that a key-value bucket can have. */
+/**
+ * The longest history whose back links are followed. It is the longest that a key-value bucket can
+ * have.
+ */
 const maxLoadedHistory = 64;
 /** A record is in a block, which is found through a table whose footer may take two reads. */
 const loadsPerRecord = 3;
@@ -76,7 +79,10 @@ export class FileRemovalLoads implements RemovalLoads {
     return pending;
   }
 
-  /** Follows the back links from `last` to `first`. A disk error ends the probe, and is handled when the removal meets it. */
+  /**
+   * Follows the back links from `last` to `first`. A disk error ends the probe, and is handled when
+   * the removal meets it.
+   */
   #probe(
     last: number,
     first: number,

@@ -1,5 +1,5 @@
-// Rebuilds a file store's index, either from its checkpoint and the records after it, or from all records. Messages that should
-// exist but are not found are listed as lost.
+// Rebuilds a file store's index, either from its checkpoint and the records after it, or from all
+// records. Messages that should exist but are not found are listed as lost.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -38,8 +38,8 @@ export interface FileStoreContext extends TierContext {
   readonly sealer: Sealer | null;
   readonly isRelaxed: boolean;
   /**
-   * True if unsynced messages can be replayed from the Raft log. Recovery then truncates the log at the first gap in its unsynced
-   * part.
+   * True if unsynced messages can be replayed from the Raft log. Recovery then truncates the log at
+   * the first gap in its unsynced part.
    */
   readonly isReplayable: boolean;
   /** The first sequence of a new stream. */
@@ -59,13 +59,22 @@ export interface RecoveredFileStore {
   readonly tail: RewrittenTail | null;
   /** The number of bytes that were scanned, which count towards the next checkpoint. */
   readonly recoveredBytes: number;
-  /** The last sequence of the checkpoint from which recovery continued; 0 if it scanned the whole log. */
+  /**
+   * The last sequence of the checkpoint from which recovery continued; 0 if it scanned the whole
+   * log.
+   */
   readonly resumedSequence: number;
-  /** The owner's sections of the checkpoint, if it has any and does not describe more than the log contains. */
+  /**
+   * The owner's sections of the checkpoint, if it has any and does not describe more than the log
+   * contains.
+   */
   readonly sections: SavedSections | null;
   /** Messages that reappeared because their tombstones were damaged. They must be removed again. */
   readonly reappeared: readonly number[];
-  /** The checkpoint describes more than the log contains. It must be deleted before the log grows past that point again. */
+  /**
+   * The checkpoint describes more than the log contains. It must be deleted before the log grows
+   * past that point again.
+   */
   readonly isCheckpointStale: boolean;
   /** Damage was found, or the log is shorter than its checkpoint says. */
   readonly hasDamage: boolean;
@@ -73,7 +82,10 @@ export interface RecoveredFileStore {
   readonly isFirstTimeKnown: boolean;
   /** The messages below this sequence have to be read from the tier. */
   readonly firstLocalSequence: number;
-  /** True if remote messages had to be added from their indexes, which a new checkpoint would avoid next time. */
+  /**
+   * True if remote messages had to be added from their indexes, which a new checkpoint would avoid
+   * next time.
+   */
   readonly hasReadIndexes: boolean;
 }
 
@@ -117,7 +129,8 @@ function* recoverFileStore(
   if (resumed !== null) {
     return resumed;
   }
-  // The failed attempt modified the checkpoint's index, so read it again for the comparison, which needs no subjects.
+  // The failed attempt modified the checkpoint's index, so read it again for the comparison, which
+  // needs no subjects.
   stored?.index.keepOnlySequences();
   const expected = known === null ? null : yield* readKnown(context, progress);
   expected?.index.keepOnlySequences();
@@ -164,7 +177,10 @@ function keepLost({ sequences }: LostMessages, recovery: LogRecovery, lost: Lost
   }
 }
 
-/** True if the log, which may have been truncated at `end`, still contains everything that the checkpoint covers. */
+/**
+ * True if the log, which may have been truncated at `end`, still contains everything that the
+ * checkpoint covers.
+ */
 function isWithin({ segment, offset }: LogCheckpoint, end: LogPosition | null): boolean {
   return end === null || !isBefore(end, { segment, offset });
 }
@@ -214,7 +230,8 @@ function* recoveryOf(
 }
 
 /**
- * Replays the scanned records into the index. `expected` is a checkpoint that could not be used as a base, but can reveal losses.
+ * Replays the scanned records into the index. `expected` is a checkpoint that could not be used as
+ * a base, but can reveal losses.
  */
 function* finish(
   { context, tier, lost }: Found,
@@ -300,7 +317,8 @@ function* attemptRemovals(
 }
 
 /**
- * Applies the tombstones after the checkpoint to the messages before it. Returns false if one of those messages is unreadable.
+ * Applies the tombstones after the checkpoint to the messages before it. Returns false if one of
+ * those messages is unreadable.
  */
 function* applyRemovals(
   { context: { cost }, tier, lost: { kept }, progress }: Found,
@@ -419,8 +437,9 @@ class Replay implements RecoveryVisitor {
 }
 
 /**
- * Corrects `missing` using the checkpoint: a message that it lists is missing if it was neither found nor removed later. Returns
- * the messages that were found although the checkpoint lists them as removed.
+ * Corrects `missing` using the checkpoint: a message that it lists is missing if it was neither
+ * found nor removed later. Returns the messages that were found although the checkpoint lists them
+ * as removed.
  */
 function* compare(
   known: Known,
@@ -486,7 +505,9 @@ export interface RecoveryResult {
   readonly failure: string | null;
 }
 
-/** Like `recoverFileStore`, but returns an empty state and the reason if the files are unreadable. */
+/**
+ * Like `recoverFileStore`, but returns an empty state and the reason if the files are unreadable.
+ */
 export function* attemptRecovery(context: FileStoreContext): Gradual<RecoveryResult> {
   let tier: OpenedTier | null = null;
   try {

@@ -1,5 +1,6 @@
-// Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
-// the log handles the disk layout. Messages are read through a bounded cache; the store itself keeps none.
+// Stores a stream's messages in files, as an in-memory index over a segmented log. The store
+// decides which messages are live, and the log handles the disk layout. Messages are read through a
+// bounded cache; the store itself keeps none.
 
 import type { RecordRange } from "../../../base/delivery-batch.ts";
 import { atOnce } from "../../../base/gradual.ts";
@@ -256,7 +257,8 @@ export class FileStore implements MessageStore {
 
   whenSynced(onDone: () => void): void {
     this.integrity.save();
-    // A replica's log must keep an erasure until it is complete, so that it is repeated after a crash.
+    // A replica's log must keep an erasure until it is complete, so that it is repeated after a
+    // crash.
     this.#whenTierSaved((isSaved) => {
       if (isSaved) {
         this.#log.whenErased(0, (result) => result === "interrupted" || this.#syncs.add(onDone));
@@ -287,8 +289,8 @@ export class FileStore implements MessageStore {
   }
 
   /**
-   * Reports the result of storing the stream's configuration. After a failure, the pending changes are dropped without calling
-   * `onFailed`.
+   * Reports the result of storing the stream's configuration. After a failure, the pending changes
+   * are dropped without calling `onFailed`.
    */
   described(failure: string | null): void {
     this.#log.isPaused = false;
@@ -354,7 +356,8 @@ export class FileStore implements MessageStore {
     if (this.#log.failure !== null || !this.index.isPresent(sequence)) {
       this.integrity.removeLost(sequence, sequence);
       if (erases) {
-        // A crash can occur between removal and overwriting, and a replica then applies the erasure again.
+        // A crash can occur between removal and overwriting, and a replica then applies the erasure
+        // again.
         this.eraseRemoved(sequence);
       }
       return false;
@@ -586,7 +589,10 @@ export class FileStore implements MessageStore {
     }
   }
 
-  /** Handles a present message whose record is missing. Returns true if the tier has it; otherwise it is lost. */
+  /**
+   * Handles a present message whose record is missing. Returns true if the tier has it; otherwise
+   * it is lost.
+   */
   #isTakenOver(sequence: number): boolean {
     if (this.#log.failure !== null) {
       return false;
@@ -595,7 +601,10 @@ export class FileStore implements MessageStore {
     return this.index.isPresent(sequence);
   }
 
-  /** Adds the headers and the body to a view that has only a head. Returns false if the message is lost, and so has left the index. */
+  /**
+   * Adds the headers and the body to a view that has only a head. Returns false if the message is
+   * lost, and so has left the index.
+   */
   #complete(view: MessageView, filter?: SubjectFilter): boolean {
     const { sequence } = view;
     if (view.recordsEnd > 0 || this.#readPresent(sequence, view, filter)) {
@@ -682,7 +691,9 @@ export class FileStore implements MessageStore {
     return isRemoved;
   }
 
-  /** Never throws: after a disk error the timestamp stays outdated until a retry or `next` reads it. */
+  /**
+   * Never throws: after a disk error the timestamp stays outdated until a retry or `next` reads it.
+   */
   #readFirstTime(): void {
     const { state } = this.index;
     const view = this.#own;

@@ -1,5 +1,5 @@
-// Manages a server's assets on disk: opens the stores of streams and consumers under one directory, stores their configurations,
-// and finds them at startup. It has no stream or consumer logic.
+// Manages a server's assets on disk: opens the stores of streams and consumers under one directory,
+// stores their configurations, and finds them at startup. It has no stream or consumer logic.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
@@ -73,7 +73,9 @@ export interface FileStoresOptions extends StorageOptions {
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: TieredStorage | null;
 
-  /** Returns the name in a stream's or consumer's stored configuration, or null if it is invalid. */
+  /**
+   * Returns the name in a stream's or consumer's stored configuration, or null if it is invalid.
+   */
   readonly storedNameOf?: (description: Uint8Array) => string | null;
 
   /** The stores for streams and consumers with memory storage. */
@@ -85,7 +87,10 @@ export function openFileStores(options: FileStoresOptions): Stores {
   return new FileStores(options);
 }
 
-/** An unused cache block is evicted after one to two of these intervals, and its memory is released after one more. */
+/**
+ * An unused cache block is evicted after one to two of these intervals, and its memory is released
+ * after one more.
+ */
 const idleBlockMillis = 4000;
 
 const lockName = ".lock";
@@ -286,7 +291,8 @@ class FileStores implements Stores {
     const directory = this.#streamDirectory(location);
     const isThere = (): boolean =>
       [0, 1].some((turn) => this.#options.disk.exists(journalPath(directory, idsName, turn)));
-    // Replicas rely on this journal being synced regardless of the sync interval. Only a replica's checkpoint waits for it.
+    // Replicas rely on this journal being synced regardless of the sync interval. Only a replica's
+    // checkpoint waits for it.
     return storage === "file" && (isWanted || isThere())
       ? this.#journal(directory, idsName, contextOf(location), true)
       : null;
@@ -418,7 +424,10 @@ class FileStores implements Stores {
     }
   }
 
-  /** Returns whether the stream has a stored configuration, and otherwise removes what an interrupted restore has left. */
+  /**
+   * Returns whether the stream has a stored configuration, and otherwise removes what an
+   * interrupted restore has left.
+   */
   #keepIfDescribed(location: StreamLocation): boolean {
     const isDescribed = this.#options.disk.exists(
       `${this.#streamDirectory(location)}/${descriptionName}`,
@@ -448,8 +457,9 @@ class FileStores implements Stores {
   }
 
   /**
-   * Creates an asset's sealer, and stores a new wrapped key in its directory. Returns null for plaintext. `compression` is null for
-   * everything but message segments: only those record whether they are sealed. Throws DiskError or SealError.
+   * Creates an asset's sealer, and stores a new wrapped key in its directory. Returns null for
+   * plaintext. `compression` is null for everything but message segments: only those record whether
+   * they are sealed. Throws DiskError or SealError.
    */
   #sealerOf(
     directory: string,
@@ -471,7 +481,8 @@ class FileStores implements Stores {
           replaceFileNow(this.#deps, directory, keyName, key);
           this.#small.renew(path, key);
         } else {
-          // The asset is not acknowledged until its configuration is durable, and the journal stores that after this key.
+          // The asset is not acknowledged until its configuration is durable, and the journal
+          // stores that after this key.
           this.#small.replaceSync(path, key);
         }
         writeKeyCopy(this.#deps, directory, key);
@@ -552,7 +563,10 @@ class FileStores implements Stores {
     }
   }
 
-  /** Reads the stream's files lazily, because reading those of many streams at once would cause a long pause. */
+  /**
+   * Reads the stream's files lazily, because reading those of many streams at once would cause a
+   * long pause.
+   */
   #findStream(location: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
       this.#contentIn(this.#streamDirectory(location), descriptionName, contextOf(location));
@@ -572,7 +586,10 @@ class FileStores implements Stores {
     };
   }
 
-  /** An unreadable marker counts as replicated: other replicas may exist, so the stream must not be served standalone. */
+  /**
+   * An unreadable marker counts as replicated: other replicas may exist, so the stream must not be
+   * served standalone.
+   */
   #replicaMarker(location: StreamLocation): ReplicaMarker | null {
     const directory = this.#streamDirectory(location);
     if (!this.#options.disk.exists(`${directory}/${replicaName}`)) {
@@ -602,7 +619,10 @@ class FileStores implements Stores {
     });
   }
 
-  /** Reads and opens a small file. If that fails, logs the error, leaves the file in place and returns null. */
+  /**
+   * Reads and opens a small file. If that fails, logs the error, leaves the file in place and
+   * returns null.
+   */
   #contentIn(directory: string, name: string, context: string): Uint8Array | null {
     const { log } = this.#options;
     const path = `${directory}/${name}`;
@@ -622,7 +642,10 @@ class FileStores implements Stores {
     }
   }
 
-  /** Returns the sorted asset names in a directory. An unreadable directory hides only its own contents. */
+  /**
+   * Returns the sorted asset names in a directory. An unreadable directory hides only its own
+   * contents.
+   */
   *#namesIn(directory: string, nameOf = nameOfDirectory): Generator<string, void> {
     const { log } = this.#options;
     try {
@@ -642,9 +665,9 @@ class FileStores implements Stores {
   }
 
   /**
-   * Lists the assets in `parent`, and deletes those whose creation was never completed and so never acknowledged: they have a
-   * temporary configuration file, or at most a key and a replica marker. Any other asset without a configuration is kept and
-   * reported.
+   * Lists the assets in `parent`, and deletes those whose creation was never completed and so never
+   * acknowledged: they have a temporary configuration file, or at most a key and a replica marker.
+   * Any other asset without a configuration is kept and reported.
    */
   #finishedIn(parent: string, areStreams = false): IteratorObject<string> {
     const { log } = this.#options;
@@ -672,7 +695,8 @@ class FileStores implements Stores {
       return false;
     }
     const names = disk.list(directory);
-    // The journal of small files gets a consumer's initial state just before its configuration, and may end between the two.
+    // The journal of small files gets a consumer's initial state just before its configuration, and
+    // may end between the two.
     const isTorn = this.#small.isJournaled(`${directory}/${firstStateName}`);
     const isEmpty =
       isTorn || names.every((entry) => entry.startsWith(keyName) || entry === replicaName);

@@ -1,5 +1,6 @@
-// Takes a file store's local messages out of its index and out of its log's counts. The oldest messages leave as a range, and
-// are described by their heads (storage/segment/record-heads.ts), so a stream at its limit does not read them.
+// Takes a file store's local messages out of its index and out of its log's counts. The oldest
+// messages leave as a range, and are described by their heads (storage/segment/record-heads.ts), so
+// a stream at its limit does not read them.
 
 import type { Records } from "../../../storage/block/single-record.ts";
 import type { SegmentedLog } from "../../../storage/log/segmented-log.ts";
@@ -34,7 +35,10 @@ export class LocalRemoval {
     this.#deps = deps;
   }
 
-  /** See `MessageStore.prepareRemoval`. The message at `below` is included, because its time becomes the stream's first. */
+  /**
+   * See `MessageStore.prepareRemoval`. The message at `below` is included, because its time becomes
+   * the stream's first.
+   */
   prepare(below: number): void {
     const { index, log } = this.#deps;
     const { firstSequence: first, lastSequence } = index.state;
@@ -50,8 +54,9 @@ export class LocalRemoval {
   }
 
   /**
-   * Removes a message. If it is the first, some or all of those below `below` follow. Returns false, and changes nothing, if the
-   * message's record is missing. Throws UnreadableError, also without a change.
+   * Removes a message. If it is the first, some or all of those below `below` follow. Returns
+   * false, and changes nothing, if the message's record is missing. Throws UnreadableError, also
+   * without a change.
    */
   remove(sequence: number, erases: boolean, below: number): boolean {
     const { index, log } = this.#deps;

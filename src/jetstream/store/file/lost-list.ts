@@ -1,5 +1,6 @@
-// Records which messages a file store has lost. The log alone cannot do that, because its tombstones and rewritten segments do not
-// distinguish a lost message from a removed one. The record is the file `lost` next to the segments.
+// Records which messages a file store has lost. The log alone cannot do that, because its
+// tombstones and rewritten segments do not distinguish a lost message from a removed one. The
+// record is the file `lost` next to the segments.
 
 import type { ByteSource } from "../../../base/byte-snapshot.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -18,13 +19,17 @@ export class LostList implements LostMessages {
   /** The messages that are currently lost. */
   readonly all: SequenceSet = new SequenceSet();
   /**
-   * The messages that were lost at some time and have not been removed since: this is what the file contains. Recovery ignores
-   * tombstones for them, and reports as lost those that it does not find.
+   * The messages that were lost at some time and have not been removed since: this is what the file
+   * contains. Recovery ignores tombstones for them, and reports as lost those that it does not
+   * find.
    */
   readonly kept: SequenceSet;
   /** True if `kept` differs from the file. */
   isChanged = false;
-  /** The file must be written before the log is, or a crash could turn a lost message into a removed one. */
+  /**
+   * The file must be written before the log is, or a crash could turn a lost message into a removed
+   * one.
+   */
   isUrgent = false;
   #listed: readonly number[] | null = null;
 
@@ -96,7 +101,10 @@ export class LostList implements LostMessages {
     this.kept.clear();
   }
 
-  /** After recovery, the kept messages that the index lacks are the lost ones. Sequences after the log's end will be used again. */
+  /**
+   * After recovery, the kept messages that the index lacks are the lost ones. Sequences after the
+   * log's end will be used again.
+   */
   reconcile(index: MessageIndex, damagedBytes: number): void {
     const { kept, all } = this;
     if (kept.removeRange(index.state.lastSequence + 1, Number.MAX_SAFE_INTEGER) > 0) {

@@ -1,5 +1,6 @@
-// Recognises a store directory written by nats-server. Both servers use `<store_dir>/jetstream/<account>/streams/<stream>`,
-// but their file formats differ, so Midge imports such a directory and never writes to it.
+// Recognises a store directory written by nats-server. Both servers use
+// `<store_dir>/jetstream/<account>/streams/<stream>`, but their file formats differ, so Midge
+// imports such a directory and never writes to it.
 
 import { failureOf } from "../../../base/server-error.ts";
 import type { Disk } from "../../../ports/disk.ts";
@@ -15,7 +16,10 @@ export function isNatsServerStore(disk: ReadOnlyDisk, directory: string): boolea
   return findSignatureFile(disk, directory) !== null;
 }
 
-/** Explains why the `jetstream` directory cannot be used, or returns null if nats-server has no data in it. Writes nothing. */
+/**
+ * Explains why the `jetstream` directory cannot be used, or returns null if nats-server has no data
+ * in it. Writes nothing.
+ */
 export function natsServerStoreProblem(disk: ReadOnlyDisk, directory: string): string | null {
   // A store_dir that already ends in "jetstream" would put our store inside that of nats-server.
   const parent = parentOf(directory);
@@ -49,7 +53,10 @@ function findSignatureFile(disk: ReadOnlyDisk, directory: string): string | null
   return null;
 }
 
-/** Returns nothing for a path that is missing, unreadable or not a directory: opening the store reports those. */
+/**
+ * Returns nothing for a path that is missing, unreadable or not a directory: opening the store
+ * reports those.
+ */
 function pathsIn(disk: ReadOnlyDisk, directory: string, only?: readonly string[]): string[] {
   let names: readonly string[] = [];
   failureOf(() => {

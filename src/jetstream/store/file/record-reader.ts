@@ -1,5 +1,5 @@
-// Reads a file store's records by sequence, from the local log or from the tier, without consulting the index. A read that fails, or
-// that must wait for a load, throws UnreadableError.
+// Reads a file store's records by sequence, from the local log or from the tier, without consulting
+// the index. A read that fails, or that must wait for a load, throws UnreadableError.
 
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
@@ -60,7 +60,9 @@ export class RecordReader {
     return active !== null && sequence < active.remote.firstLocalSequence ? active : null;
   }
 
-  /** Fills the view with at least the head of the record. Returns false if the record is missing. */
+  /**
+   * Fills the view with at least the head of the record. Returns false if the record is missing.
+   */
   describe(sequence: number, into: MessageView): boolean {
     const tier = this.tierOf(sequence);
     return tier === null

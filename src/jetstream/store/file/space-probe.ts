@@ -1,5 +1,5 @@
-// Finds out whether a store has space again after a failure that its volume's free space does not explain: a quota, a lack of inodes,
-// or another volume that contains some of the streams.
+// Finds out whether a store has space again after a failure that its volume's free space does not
+// explain: a quota, a lack of inodes, or another volume that contains some of the streams.
 
 import { failureOf } from "../../../base/server-error.ts";
 import type { Disk } from "../../../ports/disk.ts";

@@ -5,11 +5,16 @@ import { Timer } from "../../../base/timer.ts";
 import type { DiskSpace } from "../../../ports/disk.ts";
 import type { Host } from "../../../ports/host.ts";
 
-/** JetStream restarts after a full disk when this much is free, or `minFreeShare` of a small volume. */
+/**
+ * JetStream restarts after a full disk when this much is free, or `minFreeShare` of a small volume.
+ */
 const minResumeBytes = 16 * 1024 * 1024;
 const minFreeShare = 1 / 10;
 const checkMillis = 1000;
-/** The first check is delayed twice as long each time that the disk is full again within `stableMillis`, up to this limit. */
+/**
+ * The first check is delayed twice as long each time that the disk is full again within
+ * `stableMillis`, up to this limit.
+ */
 const maxResumeDelayMillis = 30_000;
 const stableMillis = 60_000;
 

@@ -14,14 +14,19 @@ export class WaitingSyncs {
     this.#timers = timers;
   }
 
-  /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
+  /**
+   * Calls `onDone` once all changes so far are synced. It is never called if the disk fails first.
+   */
   add(onDone: () => void): void {
     this.#waiting.add(this.#log.written, onDone);
     this.#log.flush();
     this.advance();
   }
 
-  /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
+  /**
+   * Called after each write or sync. Completes the satisfied waiters, and starts a sync if any
+   * remain.
+   */
   advance(): void {
     const done = this.#waiting.takeUpTo(this.#log.synced);
     if (done.length > 0) {

@@ -1,5 +1,6 @@
-// Implements a consumer's state journal that defers creating its files, since the consumer may never be used. The initial state
-// is a small file that shares one sync with all others of the turn. The real journal starts with the first change.
+// Implements a consumer's state journal that defers creating its files, since the consumer may
+// never be used. The initial state is a small file that shares one sync with all others of the
+// turn. The real journal starts with the first change.
 
 import type { OnReplaced } from "../../../storage/file/atomic-file.ts";
 import type { JournalFile, RecoveredState } from "../../../storage/file/journal-file.ts";

@@ -1,5 +1,5 @@
-// Keeps the state of a message index, and serializes the parts of the index as a sequence of opaque byte arrays. The enclosing
-// file's checksums detect damage.
+// Keeps the state of a message index, and serializes the parts of the index as a sequence of opaque
+// byte arrays. The enclosing file's checksums detect damage.
 
 import {
   type ByteSnapshot,
@@ -30,7 +30,9 @@ export interface IndexParts {
 
 /** "MIX2", little-endian. */
 const magic = 0x3258494d;
-/** "MIX3", which has range totals after the clock shifts. An index without any is written as "MIX2". */
+/**
+ * "MIX3", which has range totals after the clock shifts. An index without any is written as "MIX2".
+ */
 const rangesMagic = 0x3358494d;
 /** "MIX1", which has no time spans and clock shifts. */
 const firstMagic = 0x3158494d;
@@ -50,8 +52,8 @@ const fields = [
 ] as const;
 
 /**
- * Keeps a store's state, which is updated in place so that a reference always shows current values. Only the message index writes
- * it.
+ * Keeps a store's state, which is updated in place so that a reference always shows current values.
+ * Only the message index writes it.
  */
 export class IndexState implements StoreState {
   static readonly dumpBytes: number = fields.length * 8;
@@ -112,7 +114,10 @@ export function snapshotIndex(parts: IndexParts): ByteSnapshot {
   return joinedSnapshot([...pieces, subjects.snapshot()]);
 }
 
-/** Returns false, and leaves the parts in an undefined state, if the bytes are truncated or are not a valid index. */
+/**
+ * Returns false, and leaves the parts in an undefined state, if the bytes are truncated or are not
+ * a valid index.
+ */
 export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolean> {
   const found = takeNumber(source);
   const version = [firstMagic, magic, rangesMagic].indexOf(found ?? 0) + 1;

@@ -1,4 +1,5 @@
-// Uses the subject tree to find out how far a search can skip, in steps. Messages may be stored and removed between the steps.
+// Uses the subject tree to find out how far a search can skip, in steps. Messages may be stored and
+// removed between the steps.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
@@ -8,17 +9,26 @@ import type { BoundsVisit, MessageIndex } from "./message-index.ts";
 import { linkCost, maxStepCost, nodeCost } from "./search-costs.ts";
 import { type ChainSource, firstLinked, followChain } from "./subject-chains.ts";
 
-/** The first step is short, because the scan that runs alongside often finds a match soon. Each further one is twice as long. */
+/**
+ * The first step is short, because the scan that runs alongside often finds a match soon. Each
+ * further one is twice as long.
+ */
 export const firstStepCost = 256;
 /** The first step of a walk covers a prefix with a few hundred subjects. */
 const firstStepNodes = 256;
-/** Limits on the subjects, and on their messages, whose back links are followed to find the next match. */
+/**
+ * Limits on the subjects, and on their messages, whose back links are followed to find the next
+ * match.
+ */
 const maxLinkedSubjects = 64;
 const maxLinkedMessages = 512;
 
 type BoundsSource = ChainSource & { readonly index: MessageIndex };
 
-/** Returns a lower bound for the first match at or after `from`. It is beyond the end of the store if there is none. */
+/**
+ * Returns a lower bound for the first match at or after `from`. It is beyond the end of the store
+ * if there is none.
+ */
 export function* lowerBound(
   source: BoundsSource,
   filter: SubjectFilter,
@@ -58,7 +68,10 @@ export function* lowerBound(
   return lowest;
 }
 
-/** Like `lowerBound`, from one short walk that reads no record. Returns `from` if that is not enough. */
+/**
+ * Like `lowerBound`, from one short walk that reads no record. Returns `from` if that is not
+ * enough.
+ */
 export function quickLowerBound(index: MessageIndex, filter: SubjectFilter, from: number): number {
   const bound = filter.isAll ? from : index.lowerBound(filter, from, firstStepNodes);
   return Math.max(from, Math.min(bound, index.state.lastSequence + 1));

@@ -1,5 +1,6 @@
-// Counts the messages that match a filter, in steps and by the cheapest method: the totals in the subject tree, the back links of
-// the subjects with messages on both sides of the start, or a scan of the records before it, after it, or between it and a kept count.
+// Counts the messages that match a filter, in steps and by the cheapest method: the totals in the
+// subject tree, the back links of the subjects with messages on both sides of the start, or a scan
+// of the records before it, after it, or between it and a kept count.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
@@ -20,7 +21,10 @@ import { followChain } from "./subject-chains.ts";
 
 /** What one count has found out about its costs. */
 interface Effort {
-  /** The estimated number of messages after the start, on the subjects that have some on both sides of it. */
+  /**
+   * The estimated number of messages after the start, on the subjects that have some on both sides
+   * of it.
+   */
   divided: number;
   /** The work since the last pause, and whether there was one. */
   cost: number;
@@ -32,7 +36,10 @@ interface Effort {
 /** `sequences` are the first matches from `from` on. */
 type OnFound = (filter: SubjectFilter, from: number, sequences: Float64Array) => void;
 
-/** Matches that are closer together than this are found quickly again, so their sequences are not kept. */
+/**
+ * Matches that are closer together than this are found quickly again, so their sequences are not
+ * kept.
+ */
 const minKeptGap = 256;
 
 export class MatchCounter {
@@ -114,7 +121,10 @@ export class MatchCounter {
     }
   }
 
-  /** Adds up the subjects that lie wholly after the start. Returns false as soon as its share of a scan would have cost less. */
+  /**
+   * Adds up the subjects that lie wholly after the start. Returns false as soon as its share of a
+   * scan would have cost less.
+   */
   *#walkTotals(count: RunningCount, effort: Effort): Gradual<boolean> {
     const { index } = this.#source;
     const { filter, from } = count;
@@ -148,7 +158,10 @@ export class MatchCounter {
     return false;
   }
 
-  /** Walks the subjects again, and follows the back links of the divided ones. Returns false if a chain is broken. */
+  /**
+   * Walks the subjects again, and follows the back links of the divided ones. Returns false if a
+   * chain is broken.
+   */
   *#followChains(count: RunningCount, effort: Effort): Gradual<boolean> {
     const { index } = this.#source;
     const { filter, from } = count;
@@ -235,7 +248,10 @@ export class MatchCounter {
     return index.countBetween(first, last) * averageRecordCost(index.state);
   }
 
-  /** Like `#scanCost`, for the shared pass, which takes the totals of whole ranges instead of reading their records. */
+  /**
+   * Like `#scanCost`, for the shared pass, which takes the totals of whole ranges instead of
+   * reading their records.
+   */
   #passCost(first: number, last: number): number {
     const { ranges, state } = this.#source.index;
     const whole = ranges.within(first, last);

@@ -1,5 +1,5 @@
-// Caches the next matching sequences of a few filters, for readers that want a few messages from a large stream. They are found
-// once, by following a subject's back links or by the scan of a count.
+// Caches the next matching sequences of a few filters, for readers that want a few messages from a
+// large stream. They are found once, by following a subject's back links or by the scan of a count.
 
 import { countBelow } from "../../../base/lists.ts";
 /** A back link whose result is cached is worth a scan of this many messages. */
@@ -11,7 +11,9 @@ const maxCachedFilters = 256;
 
 /** The cached sequences of one filter. */
 interface Known {
-  /** `sequences` lists every match that existed from this sequence up to the list's last element. */
+  /**
+   * `sequences` lists every match that existed from this sequence up to the list's last element.
+   */
   readonly from: number;
   /** The sequences, in ascending order. */
   readonly sequences: Float64Array;
@@ -21,7 +23,9 @@ interface Known {
 
 const nothing: Float64Array = new Float64Array(0);
 
-/** A filter is identified by its key. The caller must check for messages that were removed since. */
+/**
+ * A filter is identified by its key. The caller must check for messages that were removed since.
+ */
 export class MatchPositions {
   /** Null until first used, because most streams never need it. */
   #known: Map<string, Known> | null = null;
@@ -37,14 +41,20 @@ export class MatchPositions {
     }
   }
 
-  /** Returns the filter's last cached sequence at or before `upTo`, or `upTo` itself if that is not between two of them. */
+  /**
+   * Returns the filter's last cached sequence at or before `upTo`, or `upTo` itself if that is not
+   * between two of them.
+   */
   previous(key: string, upTo: number): number {
     const sequences = this.#known?.get(key)?.sequences ?? nothing;
     const count = countBelow(sequences, upTo + 1);
     return count > 0 && count < sequences.length ? (sequences[count - 1] ?? upTo) : upTo;
   }
 
-  /** Returns the filter's first cached sequence at or after `from`, or 0 if the cache does not cover `from`. */
+  /**
+   * Returns the filter's first cached sequence at or after `from`, or 0 if the cache does not cover
+   * `from`.
+   */
   next(key: string, from: number): number {
     const known = this.#known?.get(key);
     if (known === undefined || from < known.from) {
@@ -59,7 +69,8 @@ export class MatchPositions {
   }
 
   /**
-   * Whether following all `messages` back links of a subject is cheaper than scanning, if its messages are `gap` sequences apart.
+   * Whether following all `messages` back links of a subject is cheaper than scanning, if its
+   * messages are `gap` sequences apart.
    */
   isWorthIt(messages: number, gap: number): boolean {
     return messages <= maxPositions || (messages / maxPositions) * hopCost < gap;

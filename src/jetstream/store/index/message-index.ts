@@ -1,5 +1,6 @@
-// Indexes a store's messages: the stream state, per-subject totals, deleted sequences, expiry times and tags. Both the file store
-// and the memory store use it. It contains no messages, and asks the store when one must be read.
+// Indexes a store's messages: the stream state, per-subject totals, deleted sequences, expiry times
+// and tags. Both the file store and the memory store use it. It contains no messages, and asks the
+// store when one must be read.
 
 import { assert } from "../../../base/assert.ts";
 import type { ByteSnapshot, ByteSource } from "../../../base/byte-snapshot.ts";
@@ -26,7 +27,9 @@ import { RangeTotals } from "./range-totals.ts";
 
 /** The queries that the index makes to its store. */
 export interface IndexedStore {
-  /** The first message on a literal subject from `from` to its last one, `to`; 0 if there is none. */
+  /**
+   * The first message on a literal subject from `from` to its last one, `to`; 0 if there is none.
+   */
   firstOf(subject: TextBytes, from: number, to: number): number;
   /** The last message on a literal subject from `from` to `to`; 0 if there is none. */
   lastOf(subject: TextBytes, from: number, to: number): number;
@@ -42,7 +45,10 @@ export interface IndexObserver {
   invalidated(): void;
 }
 
-/** `first` and `last` are bounds for the subject's sequences, which need no read. Returning false ends the walk. */
+/**
+ * `first` and `last` are bounds for the subject's sequences, which need no read. Returning false
+ * ends the walk.
+ */
 export type BoundsVisit = (
   messages: number,
   first: number,
@@ -58,10 +64,14 @@ const tags: readonly number[] = Object.values(messageTag);
 export class MessageIndex implements StoreIndex {
   readonly state: IndexState;
   /**
-   * A second index that is being built from the stored messages (file-integrity.ts). It is discarded when a change invalidates it.
+   * A second index that is being built from the stored messages (file-integrity.ts). It is
+   * discarded when a change invalidates it.
    */
   recount: MessageIndex | null = null;
-  /** Messages that became unreadable after they were counted. The subject totals and the byte count still include them. */
+  /**
+   * Messages that became unreadable after they were counted. The subject totals and the byte count
+   * still include them.
+   */
   readonly miscounted: SequenceSet = new SequenceSet();
   readonly times: TimeSpans = new TimeSpans();
   readonly shifts: ClockShifts = new ClockShifts();
@@ -74,7 +84,10 @@ export class MessageIndex implements StoreIndex {
   onRemoved: ((message: MessageView) => void) | null = null;
   unobservedChanges = 0;
   addedSubjects = 0;
-  /** The number of restored messages so far. A search that has passed their sequences must begin again. */
+  /**
+   * The number of restored messages so far. A search that has passed their sequences must begin
+   * again.
+   */
   restorations = 0;
   readonly #expiry: DeadlineQueue = new DeadlineQueue((sequence) => this.isPresent(sequence));
   /** The messages with each tag, in the order of `tags`. */
@@ -145,8 +158,9 @@ export class MessageIndex implements StoreIndex {
   // --- changes
 
   /**
-   * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns the previous sequence on its
-   * subject: 0 if there is none, or `unknownNeighbour`. For `taggedCount`, see `MessageRun`.
+   * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns
+   * the previous sequence on its subject: 0 if there is none, or `unknownNeighbour`. For
+   * `taggedCount`, see `MessageRun`.
    */
   added(
     message: MessageContent,
@@ -197,9 +211,9 @@ export class MessageIndex implements StoreIndex {
   }
 
   /**
-   * Removes the message in the view. `previous` and `next` are its neighbours on the same subject, or 0 for none; `previous` may
-   * already be removed. Returns true if the first message changed, in which case `setFirstTime` must be called before the state
-   * is read.
+   * Removes the message in the view. `previous` and `next` are its neighbours on the same subject,
+   * or 0 for none; `previous` may already be removed. Returns true if the first message changed, in
+   * which case `setFirstTime` must be called before the state is read.
    */
   removed(
     view: MessageView,
@@ -224,12 +238,17 @@ export class MessageIndex implements StoreIndex {
     return this.#leaveGap(sequence);
   }
 
-  /** Whether unfinished work follows each removed message, so that `uncountBelow` must not be used. */
+  /**
+   * Whether unfinished work follows each removed message, so that `uncountBelow` must not be used.
+   */
   get isObserved(): boolean {
     return (this.observer?.size ?? 0) > 0 || this.onRemoved !== null || this.recount !== null;
   }
 
-  /** Subtracts a subject's `count` messages below `below`. `removedBelow` must follow, after all subjects that have any. */
+  /**
+   * Subtracts a subject's `count` messages below `below`. `removedBelow` must follow, after all
+   * subjects that have any.
+   */
   uncountBelow(below: number, subject: TextBytes, count: number, cost: number): void {
     const subjects = this.#subjects;
     const entry = subjects.findBytes(subject);
@@ -263,8 +282,8 @@ export class MessageIndex implements StoreIndex {
   }
 
   /**
-   * Removes an unreadable message. Its subject and size are unknown, so the subject totals and the byte count stay unchanged. The
-   * result is as for `removed`.
+   * Removes an unreadable message. Its subject and size are unknown, so the subject totals and the
+   * byte count stay unchanged. The result is as for `removed`.
    */
   vanished(sequence: number): boolean {
     assert(this.isPresent(sequence), "the message reported as missing is not in the index");
@@ -401,7 +420,10 @@ export class MessageIndex implements StoreIndex {
     return entry === 0 ? 0 : this.#subjects.messages(entry);
   }
 
-  /** Returns the subject's first sequence if it has more than `max` messages, and otherwise 0. Does not allocate. */
+  /**
+   * Returns the subject's first sequence if it has more than `max` messages, and otherwise 0. Does
+   * not allocate.
+   */
   firstAbove(subject: TextBytes, max: number): number {
     const entry = this.#subjects.findBytes(subject);
     if (entry === 0 || this.#subjects.messages(entry) <= max) {
@@ -452,7 +474,10 @@ export class MessageIndex implements StoreIndex {
     return this.#subjects.lowerBound(filter.steps, from, maxNodes);
   }
 
-  /** Returns a lower bound for the literal subject's first message at or after `from`, or Infinity if there is none. */
+  /**
+   * Returns a lower bound for the literal subject's first message at or after `from`, or Infinity
+   * if there is none.
+   */
   firstPossible(subject: string, from: number): number {
     const subjects = this.#subjects;
     const entry = subjects.find(subject);
@@ -461,7 +486,10 @@ export class MessageIndex implements StoreIndex {
       : Math.max(subjects.first(entry), from);
   }
 
-  /** Counts the matching messages from `from` on, or returns null if that needs more than the root of the subject tree. */
+  /**
+   * Counts the matching messages from `from` on, or returns null if that needs more than the root
+   * of the subject tree.
+   */
   countAtOnce(filter: SubjectFilter, from: number): number | null {
     const { firstSequence, lastSequence, messages } = this.state;
     if (from > lastSequence || messages === 0) {
@@ -505,7 +533,10 @@ export class MessageIndex implements StoreIndex {
     return snapshotIndex(this.#parts);
   }
 
-  /** Loads a snapshot into a new index. Returns false, leaving it empty, if the bytes are invalid. The caller verifies checksums. */
+  /**
+   * Loads a snapshot into a new index. Returns false, leaving it empty, if the bytes are invalid.
+   * The caller verifies checksums.
+   */
   *load(source: ByteSource): Gradual<boolean> {
     const parts = this.#parts;
     if (!(yield* loadIndex(source, parts))) {
@@ -519,7 +550,10 @@ export class MessageIndex implements StoreIndex {
     return true;
   }
 
-  /** Frees the subjects and expiry times. Afterwards, the index can only tell which sequences are present. */
+  /**
+   * Frees the subjects and expiry times. Afterwards, the index can only tell which sequences are
+   * present.
+   */
   keepOnlySequences(): void {
     this.#subjects.clear();
     this.#expiry.clear();
@@ -545,8 +579,8 @@ export class MessageIndex implements StoreIndex {
   }
 
   /**
-   * Records a removal and returns true if the first message changed. Trimming the bitmap recounts it, so that is done only when
-   * needed.
+   * Records a removal and returns true if the first message changed. Trimming the bitmap recounts
+   * it, so that is done only when needed.
    */
   #leaveGap(sequence: number): boolean {
     const { state } = this;
@@ -598,7 +632,10 @@ export class MessageIndex implements StoreIndex {
     }
   }
 
-  /** Updates a subject's totals. Returns its previous last sequence, or `unknownNeighbour` if that was stale. */
+  /**
+   * Updates a subject's totals. Returns its previous last sequence, or `unknownNeighbour` if that
+   * was stale.
+   */
   #count(subject: TextBytes, sequence: number, count: number): number {
     const subjects = this.#subjects;
     const entry = subjects.insertBytes(subject);
@@ -667,7 +704,8 @@ export class MessageIndex implements StoreIndex {
   }
 
   /**
-   * Makes a subject's stale first and last sequences exact. They are lower and upper bounds, so the store searches between them.
+   * Makes a subject's stale first and last sequences exact. They are lower and upper bounds, so the
+   * store searches between them.
    */
   #settle(entry: number, subject: TextBytes): void {
     const subjects = this.#subjects;
@@ -677,7 +715,8 @@ export class MessageIndex implements StoreIndex {
     }
     let first = subjects.first(entry);
     let last = subjects.last(entry);
-    // The last comes first, because the store may find the first message by counting back from the last one.
+    // The last comes first, because the store may find the first message by counting back from the
+    // last one.
     last = isLastStale ? this.#store.lastOf(subject, first, last) || last : last;
     first = isFirstStale ? this.#store.firstOf(subject, first, last) || first : first;
     subjects.set(entry, subjects.messages(entry), first, last);
@@ -704,7 +743,10 @@ export class MessageIndex implements StoreIndex {
   }
 }
 
-/** Provides a subject's totals during an iteration. Stale first and last sequences are resolved only when they are accessed. */
+/**
+ * Provides a subject's totals during an iteration. Stale first and last sequences are resolved only
+ * when they are accessed.
+ */
 class VisitedTotals implements SubjectTotals {
   readonly #subjects: SubjectTree;
   readonly #settle: (entry: number, subject: string) => void;

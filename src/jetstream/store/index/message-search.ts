@@ -1,5 +1,6 @@
-// Searches a store's messages by subject, using the index and a source that reads single messages. It keeps no messages. A long
-// search alternates between a scan of the records and a walk of the subject tree, and so costs about as much as the cheaper one.
+// Searches a store's messages by subject, using the index and a source that reads single messages.
+// It keeps no messages. A long search alternates between a scan of the records and a walk of the
+// subject tree, and so costs about as much as the cheaper one.
 
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -29,11 +30,17 @@ import { sparseMatches } from "./sparse-matches.ts";
 import { firstLinked, followChain, messageBefore } from "./subject-chains.ts";
 
 const none: number = Number.POSITIVE_INFINITY;
-/** The number of messages that are scanned for one subject before its back links or the remote totals are used. */
+/**
+ * The number of messages that are scanned for one subject before its back links or the remote
+ * totals are used.
+ */
 const singleSubjectScanLimit = 16;
 /** The cost of the scan with which a single lookup begins, before it walks the subject tree. */
 const probeCost = 4;
-/** Limits the back links that are followed to find a subject's first message. With more messages, the store is scanned instead. */
+/**
+ * Limits the back links that are followed to find a subject's first message. With more messages,
+ * the store is scanned instead.
+ */
 const maxHops = 256;
 
 /** Bounds the scan that precedes a walk, which may well succeed after a longer gap. */
@@ -53,7 +60,10 @@ export class MessageSearch implements IndexedStore, StoreSearch {
   readonly #cached: MatchPositions = new MatchPositions();
   #cachedRestorations = 0;
   readonly #lastMatches: RecentResults<LastMatch> = new RecentResults();
-  /** For a filter whose matches are found before a walk of the subject tree ends, the cost to scan before another walk begins. */
+  /**
+   * For a filter whose matches are found before a walk of the subject tree ends, the cost to scan
+   * before another walk begins.
+   */
   readonly #walkDelays: WeakMap<SubjectFilter, number> = new WeakMap();
   readonly #view: MessageView = new MessageView();
   #counter: MatchCounter | null = null;
@@ -111,7 +121,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       : this.#seekBetween(filter, from, upTo, view);
   }
 
-  /** A scan might never catch up with the publishers, so their matches are noted as they are stored. */
+  /**
+   * A scan might never catch up with the publishers, so their matches are noted as they are stored.
+   */
   *#seekToEnd(filter: SubjectFilter, from: number, view: MessageView): Gradual<number> {
     const { index } = this.#source;
     const end = index.state.lastSequence;
@@ -188,7 +200,8 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     let { restorations } = index;
     let sequence = this.#lastPossible(filter, end);
     let bounding: Gradual<number> | null = null;
-    // The subject tree knows where the very last match is. For an earlier one, it often has no useful bound.
+    // The subject tree knows where the very last match is. For an earlier one, it often has no
+    // useful bound.
     const firstCost = end === index.state.lastSequence ? probeCost : firstStepCost;
     for (let cost = firstCost; ; cost = Math.min(Math.max(cost * 2, firstStepCost), maxStepCost)) {
       if (restorations !== index.restorations) {
@@ -274,7 +287,10 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return this.#counter.count(filter, from);
   }
 
-  /** Returns the literal subject's first sequence at or after `from`, or 0. It allocates only for a long search in a long history. */
+  /**
+   * Returns the literal subject's first sequence at or after `from`, or 0. It allocates only for a
+   * long search in a long history.
+   */
   nextOf(subject: TextBytes, from: number): number {
     const { index } = this.#source;
     const first = index.firstAbove(subject, 0);
@@ -388,7 +404,10 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return Math.max(0, this.#scanForwards(filter, start, upTo, firstStepCost, into));
   }
 
-  /** Returns the first match, Infinity if there is none, or the negated sequence to continue with once `maxCost` is spent. */
+  /**
+   * Returns the first match, Infinity if there is none, or the negated sequence to continue with
+   * once `maxCost` is spent.
+   */
   #scanForwards(
     filter: SubjectFilter,
     from: number,
@@ -411,7 +430,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
     return none;
   }
 
-  /** Returns a function that tells whether a message's record is cold, and starts its load if so. */
+  /**
+   * Returns a function that tells whether a message's record is cold, and starts its load if so.
+   */
   #coldTest(view: MessageView): (sequence: number) => boolean {
     return (sequence) =>
       view.coldMode !== "blocking" &&
@@ -460,11 +481,15 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       filter.key,
       isKnown ? Math.min(upTo, known.found) : upTo,
     );
-    // The index does not know a lost message's subject, and may still list it as the subject's last.
+    // The index does not know a lost message's subject, and may still list it as the subject's
+    // last.
     return filter.literal === null ? possible : Math.min(possible, index.lastOf(filter.literal));
   }
 
-  /** For a literal subject, returns its next position, after loading the positions from its back links if that is worthwhile. */
+  /**
+   * For a literal subject, returns its next position, after loading the positions from its back
+   * links if that is worthwhile.
+   */
   *#skipToSubject(
     { literal }: SubjectFilter,
     from: number,
@@ -495,7 +520,9 @@ export class MessageSearch implements IndexedStore, StoreSearch {
       : from;
   }
 
-  /** If the sequence is remote, skips to the next match in its object, or else to the end of that. */
+  /**
+   * If the sequence is remote, skips to the next match in its object, or else to the end of that.
+   */
   #skipObject(filter: SubjectFilter, from: number): number {
     const { index } = this.#source;
     const start = index.nextPresent(from);

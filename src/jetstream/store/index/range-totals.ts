@@ -1,5 +1,6 @@
-// Keeps the number of messages per subject for consecutive ranges of a long stream with few subjects, so that a count reads only the
-// records at its ends. A range is forgotten when a message inside it is removed.
+// Keeps the number of messages per subject for consecutive ranges of a long stream with few
+// subjects, so that a count reads only the records at its ends. A range is forgotten when a message
+// inside it is removed.
 
 import { textOfBytes, utf8Bytes } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
@@ -9,7 +10,10 @@ import type { StoreState } from "../message-store.ts";
 
 /** The most sequences of a range. A stream with fewer messages has no totals. */
 export const rangeSequences = 32_768;
-/** A stream with more subjects has no totals. This also limits the strings that are created for one range. */
+/**
+ * A stream with more subjects has no totals. This also limits the strings that are created for one
+ * range.
+ */
 const maxTotalledSubjects = 4096;
 /** The oldest ranges are forgotten beyond either of these. */
 const maxRanges = 4096;
@@ -32,7 +36,10 @@ export class RangeTotals {
   #ranges: TotalledRange[] = [];
   /** The last range, while it takes new messages. */
   #open: TotalledRange | null = null;
-  /** The subject of each message of the open range. A new message finds its subject through the previous one, without a string. */
+  /**
+   * The subject of each message of the open range. A new message finds its subject through the
+   * previous one, without a string.
+   */
   #numberAt: Uint16Array = noNumbers;
   #lookups = 0;
   /** The sequence from which the next range may begin. */
@@ -50,7 +57,9 @@ export class RangeTotals {
     return this.#ranges.length * this.subjects.length * 2 + this.#numberAt.byteLength;
   }
 
-  /** `previous` is the sequence before `first` on the same subject, or at most 0 if none is known. */
+  /**
+   * `previous` is the sequence before `first` on the same subject, or at most 0 if none is known.
+   */
   added(subject: TextBytes, first: number, count: number, previous: number): void {
     const last = first + count - 1;
     if (last >= this.#next) {
@@ -71,7 +80,10 @@ export class RangeTotals {
     open.last = last;
   }
 
-  /** Forgets the range with this sequence. Removing the stream's first message needs no call, because no count starts before that. */
+  /**
+   * Forgets the range with this sequence. Removing the stream's first message needs no call,
+   * because no count starts before that.
+   */
   invalidate(sequence: number): void {
     const at = this.#indexAfter(sequence) - 1;
     const range = at < 0 ? undefined : this.#ranges[at];
@@ -102,7 +114,10 @@ export class RangeTotals {
     }
   }
 
-  /** A subject without messages is written as an empty one, because its messages may have been erased. */
+  /**
+   * A subject without messages is written as an empty one, because its messages may have been
+   * erased.
+   */
   dump(hasMessages: (subject: string) => boolean): Uint8Array {
     const writer = new VarintWriter();
     writer.number(this.subjects.length);

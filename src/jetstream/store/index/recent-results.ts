@@ -1,8 +1,12 @@
-// Remembers the result of the last long search for recent filters, so that a similar one only examines the difference.
+// Remembers the result of the last long search for recent filters, so that a similar one only
+// examines the difference.
 
 import type { SubjectFilter } from "../subject-filter.ts";
 
-/** The number of filters whose result is kept. Each message of an atomic batch may need one until its commit. */
+/**
+ * The number of filters whose result is kept. Each message of an atomic batch may need one until
+ * its commit.
+ */
 const maxRememberedFilters = 1024;
 
 export class RecentResults<Result> {

@@ -1,4 +1,5 @@
-// Reads the records of a long scan in ascending order. It neither caches nor indexes their blocks, because each is read only once.
+// Reads the records of a long scan in ascending order. It neither caches nor indexes their blocks,
+// because each is read only once.
 
 import type { Block } from "../../../storage/block/block.ts";
 import { fieldOffset, recordKind } from "../../../storage/log/record.ts";
@@ -19,7 +20,9 @@ export class RecordPass {
     this.#borrowBlock = borrowBlock;
   }
 
-  /** Returns false if the message must be read in the usual way, for example because it is damaged. */
+  /**
+   * Returns false if the message must be read in the usual way, for example because it is damaged.
+   */
   describe(sequence: number, into: MessageView): boolean {
     if (this.#advanceTo(sequence, into)) {
       return true;

@@ -15,7 +15,8 @@ import type { MessageView } from "../message-view.ts";
 import { unknownNeighbour } from "./message-index.ts";
 
 /**
- * Fills a view from a verified record. Its lengths are below 2^31, and are read as signed so that the JIT keeps them as integers.
+ * Fills a view from a verified record. Its lengths are below 2^31, and are read as signed so that
+ * the JIT keeps them as integers.
  */
 export function fillView(into: MessageView, bytes: Uint8Array, view: DataView, at: number): void {
   const subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);
@@ -53,8 +54,8 @@ export function fillViewFromHead(into: MessageView, head: RecordHead): void {
 }
 
 /**
- * Returns the previous sequence on the subject when the record was written: 0 if none, `unknownNeighbour` if unknown or too far
- * away.
+ * Returns the previous sequence on the subject when the record was written: 0 if none,
+ * `unknownNeighbour` if unknown or too far away.
  */
 export function backPointer(view: DataView, at: number, sequence: number): number {
   return sequenceBack(sequence, view.getInt32(at + fieldOffset.back, true));

@@ -1,5 +1,6 @@
-// Keeps unfinished counts exact while messages are stored and removed, and scans the records for all of them in one pass. It
-// also reports the changes to searches and kept counts, so that a message is matched once for all of them.
+// Keeps unfinished counts exact while messages are stored and removed, and scans the records for
+// all of them in one pass. It also reports the changes to searches and kept counts, so that a
+// message is matched once for all of them.
 
 import { required } from "../../../base/assert.ts";
 import { compareText } from "../../../base/text.ts";
@@ -20,29 +21,50 @@ import { maxStepCost, recordCost } from "./search-costs.ts";
 const maxComparedFilters = 4;
 /** The number of subjects whose matching filters are cached. */
 const maxMatchedSubjects = 8192;
-/** A remote object has at most this many subjects, and one step compares twice as many with a filter. */
+/**
+ * A remote object has at most this many subjects, and one step compares twice as many with a
+ * filter.
+ */
 const maxObjectSubjects = 65_536;
 
-/** Gives repeated subjects the same string. It is created on first use, because only a pass for many filters needs it. */
+/**
+ * Gives repeated subjects the same string. It is created on first use, because only a pass for many
+ * filters needs it.
+ */
 let subjectTexts: TextCache | null = null;
 
-/** A count of the matching messages from `from` on. `value` is exact for the part that has been examined. */
+/**
+ * A count of the matching messages from `from` on. `value` is exact for the part that has been
+ * examined.
+ */
 export class RunningCount {
   readonly filter: SubjectFilter;
   readonly from: number;
   value = 0;
   /** A change could not be accounted for, so the count must begin again. */
   isStale = false;
-  /** While the subject tree is walked, the subjects up to this position are examined, and have `total` messages. */
+  /**
+   * While the subject tree is walked, the subjects up to this position are examined, and have
+   * `total` messages.
+   */
   walk: WalkPosition | null = null;
   total = 0;
-  /** Of the subject whose back links are being followed, only the messages from `chainFrom` on are examined. */
+  /**
+   * Of the subject whose back links are being followed, only the messages from `chainFrom` on are
+   * examined.
+   */
   chainSubject = "";
   chainFrom = 0;
-  /** The sequences from `next` up to `below` have yet to be scanned. Those before `from` are part of `value` until then. */
+  /**
+   * The sequences from `next` up to `below` have yet to be scanned. Those before `from` are part of
+   * `value` until then.
+   */
   next = 0;
   below = 0;
-  /** The first matches that a scan of the records from `from` on has found. Null unless it has read all of those. */
+  /**
+   * The first matches that a scan of the records from `from` on has found. Null unless it has read
+   * all of those.
+   */
   found: number[] | null = null;
 
   constructor(filter: SubjectFilter, from: number) {
@@ -89,7 +111,10 @@ export class RunningCounts implements IndexObserver {
   readonly #patterns: PatternTrie<Group> = new PatternTrie();
   readonly #matched: Map<string, readonly Group[]> = new Map();
   readonly #view: MessageView;
-  /** The pass moves towards the end of the store, and then returns to the lowest sequence that a count still needs. */
+  /**
+   * The pass moves towards the end of the store, and then returns to the lowest sequence that a
+   * count still needs.
+   */
   #position = 0;
 
   /** A step of a scan ends early if a read into `view` is cold. */
@@ -171,7 +196,10 @@ export class RunningCounts implements IndexObserver {
     this.#position = this.scan(present, from, lowest(ends.filter((end) => end > from)));
   }
 
-  /** Scans for one step, for counts that all continue at `from`. Returns the sequence at which it stopped. Throws UnreadableError. */
+  /**
+   * Scans for one step, for counts that all continue at `from`. Returns the sequence at which it
+   * stopped. Throws UnreadableError.
+   */
   scan(counts: readonly RunningCount[], from: number, below: number): number {
     const groups = [...new Set(counts.map(({ filter }) => this.#groupOf(filter)))];
     for (const group of groups) {

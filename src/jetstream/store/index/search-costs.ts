@@ -22,7 +22,10 @@ export function averageRecordCost({ bytes, messages }: StoreState): number {
   return 1 + Math.floor(bytes / Math.max(1, messages) / bytesPerUnit);
 }
 
-/** Returns the end of a range from `from` that contains at most `count` messages. Where the stream has gaps, the range is longer. */
+/**
+ * Returns the end of a range from `from` that contains at most `count` messages. Where the stream
+ * has gaps, the range is longer.
+ */
 export function endOfRange(
   { index }: MessageStore,
   from: number,

@@ -1,5 +1,5 @@
-// Lists the messages of a filter that matches a small part of a stream. It finds the subjects in the subject tree and follows their
-// back links, so it reads no record of another subject.
+// Lists the messages of a filter that matches a small part of a stream. It finds the subjects in
+// the subject tree and follows their back links, so it reads no record of another subject.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -14,15 +14,22 @@ import { followChain } from "./subject-chains.ts";
 
 /** The most matches that are listed for a purge. With more, the purge scans the stream. */
 const maxSparseMatches = 262_144;
-/** Each back link may wait for the disk. Beyond this many, a link must spare the scan of `messagesPerColdLink` messages. */
+/**
+ * Each back link may wait for the disk. Beyond this many, a link must spare the scan of
+ * `messagesPerColdLink` messages.
+ */
 const baseLinks = 16_384;
 const messagesPerColdLink = 1024;
-/** The walk may visit this many nodes, and two more for each matching subject, which is the most that a subject adds to the tree. */
+/**
+ * The walk may visit this many nodes, and two more for each matching subject, which is the most
+ * that a subject adds to the tree.
+ */
 const baseNodes = 32_768;
 
 /**
- * Returns the ascending sequences of the matches up to `upTo`, which must be stored already. Some may have been removed meanwhile.
- * Returns null if a scan would be cheaper, or if a chain of links is broken.
+ * Returns the ascending sequences of the matches up to `upTo`, which must be stored already. Some
+ * may have been removed meanwhile. Returns null if a scan would be cheaper, or if a chain of links
+ * is broken.
  */
 export function* sparseMatches(
   source: MessageSource,
@@ -82,8 +89,9 @@ function* listOf(set: SequenceSet): Gradual<Float64Array> {
 }
 
 /**
- * Returns the subjects whose links must be followed. The tree itself locates a subject's only message, which is added to `found`.
- * Returns null if the subjects have too many messages, or if the walk takes too long.
+ * Returns the subjects whose links must be followed. The tree itself locates a subject's only
+ * message, which is added to `found`. Returns null if the subjects have too many messages, or if
+ * the walk takes too long.
  */
 function* sparseSubjects(
   index: MessageIndex,

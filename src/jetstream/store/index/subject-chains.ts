@@ -1,23 +1,32 @@
-// Follows the back links in stored records, each of which points to the previous message with the same subject. In a file, removed
-// messages still link the chain while their records exist. If the chain is broken, the caller has to scan.
+// Follows the back links in stored records, each of which points to the previous message with the
+// same subject. In a file, removed messages still link the chain while their records exist. If the
+// chain is broken, the caller has to scan.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import { linkCost, maxStepCost } from "./search-costs.ts";
 
-/** The extra links that may be followed for removed messages, besides one for each present message. */
+/**
+ * The extra links that may be followed for removed messages, besides one for each present message.
+ */
 const maxRemovedLinks = 64;
 
 /** The result of `backLink` if the record is missing or has another subject. */
 export const noRecord: number = -2;
 
 export interface ChainSource {
-  /** Returns the previous sequence on the record's subject: 0 if there is none, `unknownNeighbour` or `noRecord`. */
+  /**
+   * Returns the previous sequence on the record's subject: 0 if there is none, `unknownNeighbour`
+   * or `noRecord`.
+   */
   backLink(subject: TextBytes, sequence: number): number;
   isPresent(sequence: number): boolean;
 }
 
-/** Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is broken. */
+/**
+ * Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is
+ * broken.
+ */
 export function messageBefore(
   source: ChainSource,
   subject: TextBytes,
@@ -34,7 +43,10 @@ export function messageBefore(
   return source.backLink(subject, sequence) === noRecord ? 0 : sequence;
 }
 
-/** Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `maxSteps`, or -1 at a cold record. */
+/**
+ * Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken
+ * or longer than `maxSteps`, or -1 at a cold record.
+ */
 export function firstLinked(
   source: ChainSource,
   subject: TextBytes,
@@ -59,8 +71,9 @@ export function firstLinked(
 }
 
 /**
- * Visits a subject's messages from `last` down to `from`; `messages` is their number in the store. Returns false if the chain is
- * broken or too long, and the visited messages are then incomplete. It pauses for as long as `isCold` is true of the next record.
+ * Visits a subject's messages from `last` down to `from`; `messages` is their number in the store.
+ * Returns false if the chain is broken or too long, and the visited messages are then incomplete.
+ * It pauses for as long as `isCold` is true of the next record.
  */
 export function* followChain(
   source: ChainSource,

@@ -1,4 +1,5 @@
-// Finds a store's messages by timestamp, with a binary search in each span of ascending timestamps (time-spans.ts).
+// Finds a store's messages by timestamp, with a binary search in each span of ascending timestamps
+// (time-spans.ts).
 
 import { MessageView } from "../message-view.ts";
 import type { SearchedSpan } from "../time-spans.ts";

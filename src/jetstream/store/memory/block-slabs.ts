@@ -1,5 +1,6 @@
-// Allocates the full-size block buffers of one memory store. The first few are allocated individually. A larger store takes them
-// from slabs backed by huge pages, because a page fault for every 4 KiB costs more than writing the data.
+// Allocates the full-size block buffers of one memory store. The first few are allocated
+// individually. A larger store takes them from slabs backed by huge pages, because a page fault for
+// every 4 KiB costs more than writing the data.
 
 import type { Memory } from "../../../ports/memory.ts";
 
@@ -10,7 +11,10 @@ export const fullBlockBytes: number = 512 * 1024;
 const slabBytes = 16 * 1024 * 1024;
 /** A store of up to 4 MiB needs no slab. */
 const maxBlocksWithoutSlab = 8;
-/** Huge pages make a store grow by 2 MiB at a time, with which many stores below 32 MiB would overshoot the memory budget. */
+/**
+ * Huge pages make a store grow by 2 MiB at a time, with which many stores below 32 MiB would
+ * overshoot the memory budget.
+ */
 const maxBlocksWithoutHugePages = 64;
 
 export class BlockSlabs {
@@ -51,7 +55,10 @@ export class BlockSlabs {
     }
   }
 
-  /** Called at the end of the turn. Releases the pages of returned buffers, even if the rest of their slab is in use. */
+  /**
+   * Called at the end of the turn. Releases the pages of returned buffers, even if the rest of
+   * their slab is in use.
+   */
   settle(): void {
     if (this.#left.length > 0) {
       for (const { buffer, byteOffset, byteLength } of this.#left) {

@@ -1,12 +1,13 @@
-// Stores messages with nearby sequences as consecutive records in one buffer, and finds them by sequence. It defines the record
-// layout; the store decides which messages exist and maintains the links between those of a subject.
+// Stores messages with nearby sequences as consecutive records in one buffer, and finds them by
+// sequence. It defines the record layout; the store decides which messages exist and maintains the
+// links between those of a subject.
 //
 // record  previous | next | time low | time high, restNanos << 21, expires << 31 | body length |
 //         lengths of subject and headers, 16 bits each | [expiry low | high] |
 //         subject, headers, body
 //
-// The fields are 32-bit words. `previous` and `next` are the distances to the neighbouring messages with the same subject.
-// assembly/consumer/stored-record.ts also reads this layout.
+// The fields are 32-bit words. `previous` and `next` are the distances to the neighbouring messages
+// with the same subject. assembly/consumer/stored-record.ts also reads this layout.
 
 import { assert } from "../../../base/assert.ts";
 import type { CopyBytes } from "../../../base/bytes.ts";
@@ -42,7 +43,8 @@ export class MemoryBlock {
   #deadWords = 0;
   #live = 0;
   /**
-   * The word offset of each record. A dense block has one slot per sequence from `first` on, and a sparse block one per record.
+   * The word offset of each record. A dense block has one slot per sequence from `first` on, and a
+   * sparse block one per record.
    */
   #offsets: Uint32Array;
   /** In a sparse block, each record's sequence minus `first`. Null in a dense block. */
@@ -100,8 +102,8 @@ export class MemoryBlock {
   }
 
   /**
-   * Appends a message, for which there must be space. `previous` is the previous sequence on its subject: 0 if none, -1 if
-   * unknown. `next` is the distance to the next one, or 0 if unknown.
+   * Appends a message, for which there must be space. `previous` is the previous sequence on its
+   * subject: 0 if none, -1 if unknown. `next` is the distance to the next one, or 0 if unknown.
    */
   append(
     message: MessageContent,
@@ -178,7 +180,10 @@ export class MemoryBlock {
     into.bodyLength = words[at + 4] ?? 0;
   }
 
-  /** The distance to the previous message with the same subject: 0 if there is none, `farAway` if unknown. */
+  /**
+   * The distance to the previous message with the same subject: 0 if there is none, `farAway` if
+   * unknown.
+   */
   previousAt(at: number): number {
     return this.#words[at] ?? 0;
   }
@@ -208,7 +213,10 @@ export class MemoryBlock {
     this.#live--;
   }
 
-  /** True if the remaining records are contiguous at the end. A block that is emptied from the front needs no compaction. */
+  /**
+   * True if the remaining records are contiguous at the end. A block that is emptied from the front
+   * needs no compaction.
+   */
   isTail(firstPresent: number): boolean {
     return this.#distances === null && this.#live === this.end - firstPresent;
   }
@@ -325,7 +333,10 @@ export class MemoryBlock {
     }
   }
 
-  /** Doubles the buffer until it has `min` bytes or reaches `max`. Returns whether it has `min` bytes. */
+  /**
+   * Doubles the buffer until it has `min` bytes or reaches `max`. Returns whether it has `min`
+   * bytes.
+   */
   #grow(min: number, max: number): boolean {
     let length = this.#bytes.length;
     while (length < min && length < max) {

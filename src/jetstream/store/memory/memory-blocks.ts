@@ -1,5 +1,6 @@
-// Manages the blocks of a memory store in sequence order: allocates them as messages arrive, and compacts or releases them as
-// messages are removed. It locates records; the store does the filtering and accounting.
+// Manages the blocks of a memory store in sequence order: allocates them as messages arrive, and
+// compacts or releases them as messages are removed. It locates records; the store does the
+// filtering and accounting.
 
 import { assert } from "../../../base/assert.ts";
 import type { CopyBytes } from "../../../base/bytes.ts";
@@ -94,7 +95,10 @@ export class MemoryBlocks {
     this.#slabs.settle();
   }
 
-  /** A full block that is being emptied from the front will soon be dropped, and needs no compaction. */
+  /**
+   * A full block that is being emptied from the front will soon be dropped, and needs no
+   * compaction.
+   */
   #isEmptiedFromHead(index: number, block: MemoryBlock, firstPresent: number): boolean {
     return index === 0 && this.#blocks.length > 1 && block.isTail(firstPresent);
   }
@@ -135,7 +139,9 @@ export class MemoryBlocks {
     }
   }
 
-  /** Copies a block's live records to a new block, merging it with a neighbour if both are small. */
+  /**
+   * Copies a block's live records to a new block, merging it with a neighbour if both are small.
+   */
   #compact(index: number): void {
     const block = this.#blocks[index];
     if (block === undefined) {
@@ -152,7 +158,8 @@ export class MemoryBlocks {
   }
 
   /**
-   * Whether this block and the next one fit into one small block. The last block is excluded, because it is still being written.
+   * Whether this block and the next one fit into one small block. The last block is excluded,
+   * because it is still being written.
    */
   #isJoinable(index: number): boolean {
     const block = this.#blocks[index];

@@ -1,5 +1,6 @@
-// Stores a stream's messages in memory. Changes count as durable at the end of the turn, when the store's creator calls `settle`.
-// There is no object per message: records are packed in blocks, and those of one subject are linked to each other.
+// Stores a stream's messages in memory. Changes count as durable at the end of the turn, when the
+// store's creator calls `settle`. There is no object per message: records are packed in blocks, and
+// those of one subject are linked to each other.
 
 import { type CopyBytes, copyBytes } from "../../../base/bytes.ts";
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
@@ -35,7 +36,10 @@ export interface MemoryStoreOptions {
   readonly onWritten: (store: MemoryStore) => void;
 }
 
-/** Limits the back links followed from a subject's last message to find the next one. A waiting consumer is rarely far behind. */
+/**
+ * Limits the back links followed from a subject's last message to find the next one. A waiting
+ * consumer is rarely far behind.
+ */
 const stepsBack = 16;
 
 export class MemoryStore implements MessageStore {
@@ -298,7 +302,10 @@ export class MemoryStore implements MessageStore {
     after?.setPrevious(after.find(next), distance);
   }
 
-  /** Returns the subject's first message at or after `from`: 0 if there is none, or `unknownNeighbour` if a scan is needed. */
+  /**
+   * Returns the subject's first message at or after `from`: 0 if there is none, or
+   * `unknownNeighbour` if a scan is needed.
+   */
   nextLinked(subject: string, from: number): number {
     const { index } = this;
     const into = this.#own;
@@ -321,7 +328,10 @@ export class MemoryStore implements MessageStore {
     return first >= from ? first : this.#backFrom(key, last, from);
   }
 
-  /** Follows the links from a subject's last message back to its first one at or after `from`, for at most `stepsBack` steps. */
+  /**
+   * Follows the links from a subject's last message back to its first one at or after `from`, for
+   * at most `stepsBack` steps.
+   */
   #backFrom(subject: TextBytes, last: number, from: number): number {
     let sequence = last;
     for (let left = stepsBack; left > 0; left--) {

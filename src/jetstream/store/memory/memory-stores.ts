@@ -1,5 +1,6 @@
-// Implements `Stores` in memory, for a server's memory streams, for embedding without a disk, and for tests. Like a disk, it
-// keeps assets with file storage when their stores are closed and reopened; those with memory storage are discarded.
+// Implements `Stores` in memory, for a server's memory streams, for embedding without a disk, and
+// for tests. Like a disk, it keeps assets with file storage when their stores are closed and
+// reopened; those with memory storage are discarded.
 
 import { type CopyBytes, copyBytes } from "../../../base/bytes.ts";
 import { Histogram } from "../../../base/histogram.ts";
@@ -254,8 +255,8 @@ interface MemoryJournalOptions {
 }
 
 /**
- * Implements a state journal in memory. It can keep its contents, so that reopening it recovers them; otherwise it only counts
- * tickets.
+ * Implements a state journal in memory. It can keep its contents, so that reopening it recovers
+ * them; otherwise it only counts tickets.
  */
 export class MemoryJournal implements StateJournal {
   readonly isDamaged = false;

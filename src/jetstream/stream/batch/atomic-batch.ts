@@ -1,5 +1,6 @@
-// Implements atomic batches (ADR-50). Messages are staged until the last one arrives, then validated in order and stored all or
-// none. Staging is in memory only, so an uncommitted batch leaves no trace.
+// Implements atomic batches (ADR-50). Messages are staged until the last one arrives, then
+// validated in order and stored all or none. Staging is in memory only, so an uncommitted batch
+// leaves no trace.
 
 import { utf8Length } from "../../../base/text.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
@@ -221,7 +222,10 @@ export class AtomicBatches {
   }
 }
 
-/** Whether the message has an expected sequence that depends on earlier messages of the same batch, which is not allowed. */
+/**
+ * Whether the message has an expected sequence that depends on earlier messages of the same batch,
+ * which is not allowed.
+ */
 function expectsOfBatch(draft: MessageDraft, view: BatchView, isRight: boolean): boolean {
   const { headers } = draft;
   if (headers.hasValue(natsHeader.expectedLastSubjectSequence)) {
@@ -230,7 +234,8 @@ function expectsOfBatch(draft: MessageDraft, view: BatchView, isRight: boolean):
       return true;
     }
   }
-  // Only the first message may expect a stream sequence. A wrong expectation keeps its own error, which includes the sequence.
+  // Only the first message may expect a stream sequence. A wrong expectation keeps its own error,
+  // which includes the sequence.
   return isRight && view.drafts.length > 0 && headers.hasValue(natsHeader.expectedLastSequence);
 }
 

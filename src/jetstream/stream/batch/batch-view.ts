@@ -1,5 +1,5 @@
-// Provides a view of a stream that includes the uncommitted messages of a batch. The admission rules use it while the batch is
-// validated message by message.
+// Provides a view of a stream that includes the uncommitted messages of a batch. The admission
+// rules use it while the batch is validated message by message.
 
 import { matches } from "../../../subjects/overlap.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";

@@ -1,5 +1,5 @@
-// Dispatches publishes to the two kinds of batch (ADR-50). An atomic batch is identified by its headers and a fast batch by its
-// reply subject.
+// Dispatches publishes to the two kinds of batch (ADR-50). An atomic batch is identified by its
+// headers and a fast batch by its reply subject.
 
 import { textAt } from "../../../base/text.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
@@ -29,7 +29,10 @@ export class Batches {
     this.#totals = totals;
   }
 
-  /** Returns true if the message belongs to a batch, which then replies to it, or false if it is an ordinary message. */
+  /**
+   * Returns true if the message belongs to a batch, which then replies to it, or false if it is an
+   * ordinary message.
+   */
   take(draft: MessageDraft): boolean {
     const reply = draft.hasReply ? publisherReply(draft) : "";
     if (isFastBatchReply(reply)) {
@@ -46,8 +49,8 @@ export class Batches {
   }
 
   /**
-   * Followers only track fast batches. An atomic batch enters the log only when complete, and an incomplete one must be
-   * restarted after a crash.
+   * Followers only track fast batches. An atomic batch enters the log only when complete, and an
+   * incomplete one must be restarted after a crash.
    */
   followed(entry: StreamEntry): void {
     if (entry.kind === "append" && entry.hasReply) {

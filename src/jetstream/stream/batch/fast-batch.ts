@@ -1,5 +1,6 @@
-// Implements fast batches (ADR-50). The publisher sends messages without waiting and receives periodic flow acknowledgements. It
-// chooses whether a gap ends the batch or is only reported. Each message is stored individually, without staging.
+// Implements fast batches (ADR-50). The publisher sends messages without waiting and receives
+// periodic flow acknowledgements. It chooses whether a gap ends the batch or is only reported. Each
+// message is stored individually, without staging.
 
 import { textAt, utf8Length } from "../../../base/text.ts";
 import { withoutHeader } from "../../../protocol/headers.ts";
@@ -24,7 +25,10 @@ import {
   streamRefusal,
 } from "./open-batches.ts";
 
-/** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
+/**
+ * The largest interval between flow acknowledgements, in messages. It is divided among the open
+ * fast batches of a stream.
+ */
 const flowShared = 500;
 
 export interface FastBatchState {
@@ -54,7 +58,10 @@ export class FastBatches {
     this.#batches = new OpenBatches(core, totals, "fast", (id) => this.#batches.remove(id));
   }
 
-  /** `reply` is the publisher's original reply subject. The draft has the one that a service import may have replaced it with. */
+  /**
+   * `reply` is the publisher's original reply subject. The draft has the one that a service import
+   * may have replaced it with.
+   */
   take(draft: MessageDraft, reply: string): void {
     const refusal = streamRefusal(draft, this.#core.config) ?? this.#join(draft, reply);
     if (refusal !== null) {
@@ -70,7 +77,8 @@ export class FastBatches {
     if (publish === null) {
       return;
     }
-    // The limits on open batches are not checked here, because the leader has already enforced them.
+    // The limits on open batches are not checked here, because the leader has already enforced
+    // them.
     const batch = this.#batches.byId.get(publish.id) ?? this.#open(publish);
     if (publish.sequence <= batch.last) {
       return;
@@ -85,7 +93,10 @@ export class FastBatches {
     }
   }
 
-  /** Called when this server becomes the leader. Tells the publisher of each open batch how far it is stored. */
+  /**
+   * Called when this server becomes the leader. Tells the publisher of each open batch how far it
+   * is stored.
+   */
   start(): void {
     for (const batch of this.#batches.byId.values()) {
       if (batch.publisher !== null) {
@@ -106,7 +117,10 @@ export class FastBatches {
     return [...this.#batches.byId.values()];
   }
 
-  /** Continues a batch exactly where the former leader left it. The log does not show duplicates and rejected messages. */
+  /**
+   * Continues a batch exactly where the former leader left it. The log does not show duplicates and
+   * rejected messages.
+   */
   adopt(state: FastBatchState): void {
     this.#batches.remove(state.id);
     this.#batches.add(state.id, { ...state, publisher: null });
@@ -219,7 +233,10 @@ export class FastBatches {
     }
   }
 
-  /** Handles a message that was not stored. If `error` is null, it is a duplicate of sequence `duplicateOf`. */
+  /**
+   * Handles a message that was not stored. If `error` is null, it is a duplicate of sequence
+   * `duplicateOf`.
+   */
   #refused(
     draft: MessageDraft,
     batch: FastBatch,
@@ -270,7 +287,10 @@ export class FastBatches {
     this.#core.publishing.reply(draft, batchAck(this.#core, id, sequence, batch.last, isDuplicate));
   }
 
-  /** Sends a flow acknowledgement if one is due, with the adjusted interval until the next. Returns whether it sent one. */
+  /**
+   * Sends a flow acknowledgement if one is due, with the adjusted interval until the next. Returns
+   * whether it sent one.
+   */
   #sendFlowAck(draft: MessageDraft, batch: FastBatch): boolean {
     if (batch.last < batch.ackedSequence + batch.flow) {
       return false;

@@ -1,5 +1,6 @@
-// Keeps a stream's open batches of one kind, and defines the limits and replies that atomic and fast batches share. All batches
-// have the same idle timeout, so they expire in order of their last activity and one timer is enough.
+// Keeps a stream's open batches of one kind, and defines the limits and replies that atomic and
+// fast batches share. All batches have the same idle timeout, so they expire in order of their last
+// activity and one timer is enough.
 
 import { utf8Bytes } from "../../../base/text.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -107,7 +108,9 @@ export function streamRefusal(draft: MessageDraft, config: StreamConfig): ApiErr
     : null;
 }
 
-/** Acknowledges a batch of `count` messages, of which the last has the stream sequence `sequence`. */
+/**
+ * Acknowledges a batch of `count` messages, of which the last has the stream sequence `sequence`.
+ */
 export function batchAck(
   { name, settings }: StreamCore,
   batchId: string,
@@ -122,7 +125,10 @@ export function batchAck(
   );
 }
 
-/** Confirms the received messages up to batch sequence `sequence`. The next confirmation follows after `messages` more. */
+/**
+ * Confirms the received messages up to batch sequence `sequence`. The next confirmation follows
+ * after `messages` more.
+ */
 export function flowAck(sequence: number, messages: number): Uint8Array {
   return utf8Bytes(`{"type":"ack","seq":${sequence},"msgs":${messages}}`);
 }

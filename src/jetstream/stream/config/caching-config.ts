@@ -1,4 +1,5 @@
-// Reads and validates the stream metadata that lets replicas acknowledge a message before they have synced it.
+// Reads and validates the stream metadata that lets replicas acknowledge a message before they have
+// synced it.
 
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import type { ApiError } from "../../api-error.ts";
@@ -22,7 +23,10 @@ export function usesCaching(config: StreamConfig, isDefault: boolean): boolean {
   return isChosen && conflictOf(config) === null;
 }
 
-/** Whether a replica that is opened with this configuration keeps its messages and its Raft log only in memory. */
+/**
+ * Whether a replica that is opened with this configuration keeps its messages and its Raft log only
+ * in memory.
+ */
 export function isVolatileReplica(config: StreamConfig, isDefault: boolean): boolean {
   return config.storage === "memory" && config.replicas > 1 && usesCaching(config, isDefault);
 }

@@ -11,7 +11,8 @@ const allowStaleKey: string = extensionKeys.stream.allowStale;
 
 /**
  * - "linearizable": a get reflects every write that was acknowledged before it began.
- * - "recent": a direct get reflects the writes acknowledged through the same server, and is at most a few seconds old.
+ * - "recent": a direct get reflects the writes acknowledged through the same server, and is at most
+ *   a few seconds old.
  * - "stale": a replica responds to direct gets from what it has, with or without a leader.
  */
 export type ReadMode = "linearizable" | "recent" | "stale";
@@ -23,7 +24,10 @@ export function readModeOf({ metadata }: Pick<StreamConfig, "metadata">): ReadMo
   return metadata?.[allowStaleKey] === "true" ? "stale" : "recent";
 }
 
-/** Tells a mirror the origin's read mode: in the response that creates its consumer, and in a heartbeat when the mode changes. */
+/**
+ * Tells a mirror the origin's read mode: in the response that creates its consumer, and in a
+ * heartbeat when the mode changes.
+ */
 export const readsHeader = "Midge-Reads";
 
 export function readModeRefusal({ metadata, mirror }: StreamConfig): ApiError | null {

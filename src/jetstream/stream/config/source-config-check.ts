@@ -1,5 +1,5 @@
-// Validates the mirror and sources of a stream configuration: incompatible options, overlapping filters and prefixes, and cycles
-// between the streams of the account.
+// Validates the mirror and sources of a stream configuration: incompatible options, overlapping
+// filters and prefixes, and cycles between the streams of the account.
 
 import { goQuote } from "../../../formats/go-quote.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
@@ -91,7 +91,10 @@ function mirrorExcludes(config: OpenConfig): ApiError | null {
   ]);
 }
 
-/** The origin need not exist. If it does, the mirror is checked against it and inherits its direct get setting. */
+/**
+ * The origin need not exist. If it does, the mirror is checked against it and inherits its direct
+ * get setting.
+ */
 function visibleMirrorRefusal(
   config: OpenConfig,
   mirror: StreamSourceConfig,
@@ -162,7 +165,9 @@ function identityOf(source: StreamSourceConfig): string {
   return JSON.stringify([source.name, source.external?.api, source.consumer?.name, takes]);
 }
 
-/** An existing consumer is used as it is, so the source may not set a start position or a filter. */
+/**
+ * An existing consumer is used as it is, so the source may not set a start position or a filter.
+ */
 function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiError | null {
   const { consumer } = source;
   if (consumer === null) {
@@ -177,7 +182,10 @@ function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiE
   return isUsable ? null : errors.consumer;
 }
 
-/** With `isStrict`, the filters may not overlap at all. Otherwise only a filter that is a subset of another is rejected. */
+/**
+ * With `isStrict`, the filters may not overlap at all. Otherwise only a filter that is a subset of
+ * another is rejected.
+ */
 function transformsRefusal(
   transforms: readonly SubjectTransformConfig[],
   errors: OriginErrors,
@@ -252,11 +260,14 @@ function isLiteral(subject: string): boolean {
   return isValidSubject(subject) && !hasWildcard(subject);
 }
 
-/** Whether the stream's messages could return to it through mirrors and sources in the same account. */
+/**
+ * Whether the stream's messages could return to it through mirrors and sources in the same account.
+ */
 function feedsItself(config: StreamConfig, { configOf }: StreamCheckContext): boolean {
   const toVisit: StreamConfig[] = [config];
   const visited = new Set<string>();
-  // The list grows during the loop. A stream can be in it more than once if several streams source from it.
+  // The list grows during the loop. A stream can be in it more than once if several streams source
+  // from it.
   for (const current of toVisit) {
     if (!addNew(visited, current.name)) {
       continue;

@@ -13,7 +13,10 @@ export interface StreamCheckContext {
   readonly maxBytesRequired: boolean;
   /** Whether a stream may have more than one replica. */
   readonly isClustered?: boolean;
-  /** Returns the highest `max_bytes` allowed for this storage type. A value of 0 or less means no limit. */
+  /**
+   * Returns the highest `max_bytes` allowed for this storage type. A value of 0 or less means no
+   * limit.
+   */
   maxStreamBytes(storage: StreamConfig["storage"]): number;
   /** Returns the configuration of another stream in the account, or null if it does not exist. */
   configOf(stream: string): StreamConfig | null;
@@ -72,7 +75,8 @@ export function badSubject(subject: string): string {
 }
 
 /**
- * Returns the error in a subject mapping, or null if it is valid. An empty destination is valid and leaves subjects unchanged.
+ * Returns the error in a subject mapping, or null if it is valid. An empty destination is valid and
+ * leaves subjects unchanged.
  */
 export function mappingError(source: string, destination: string): string | null {
   const parsed = destination === "" ? null : SubjectTransform.parseMapping(source, destination);

@@ -1,5 +1,5 @@
-// Validates a stream configuration and fills in its defaults. Client tools match the error texts. The result depends only on the
-// configuration and the check context.
+// Validates a stream configuration and fills in its defaults. Client tools match the error texts.
+// The result depends only on the configuration and the check context.
 
 import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
@@ -163,7 +163,10 @@ function windowRefusal(config: OpenConfig, context: StreamCheckContext): ApiErro
   ]);
 }
 
-/** The default duplicate window is two minutes, reduced to the server's limit or to `max_age` if either is lower. */
+/**
+ * The default duplicate window is two minutes, reduced to the server's limit or to `max_age` if
+ * either is lower.
+ */
 function defaultWindowRefusal(
   config: OpenConfig,
   { isPedantic, duplicateWindowLimitNanos: limit }: StreamCheckContext,
@@ -214,7 +217,10 @@ function discardRefusal(config: OpenConfig): ApiError | null {
   ]);
 }
 
-/** Subject delete markers expire and roll up their subject, so they require message TTLs and rollups. */
+/**
+ * Subject delete markers expire and roll up their subject, so they require message TTLs and
+ * rollups.
+ */
 function markerRefusal(config: OpenConfig, { isPedantic }: StreamCheckContext): ApiError | null {
   const ttl = config.subjectDeleteMarkerTtlNanos;
   if (ttl <= 0n) {
@@ -290,8 +296,8 @@ function placementRefusal(config: OpenConfig): ApiError | null {
 }
 
 /**
- * Validates an update of a stream's configuration. It returns the configuration to store or the reason for rejecting it. The
- * caller checks the account and server limits.
+ * Validates an update of a stream's configuration. It returns the configuration to store or the
+ * reason for rejecting it. The caller checks the account and server limits.
  */
 export function checkStreamUpdate(
   former: StreamConfig,
@@ -302,7 +308,8 @@ export function checkStreamUpdate(
   if (!checked.ok) {
     return checked;
   }
-  // A new replica starts its store at this sequence, so raising it would make that replica drop the messages below it.
+  // A new replica starts its store at this sequence, so raising it would make that replica drop the
+  // messages below it.
   const firstSequence = Math.min(former.firstSequence, checked.value.firstSequence);
   const config = { ...checked.value, firstSequence };
   const refusal = changeRefusal(former, config, context.isClustered === true);
@@ -321,7 +328,8 @@ function changeRefusal(
   const disables = (key: keyof StreamConfig): boolean => former[key] === true && changes(key);
   const cannot = (what: string): ApiError => invalid(`stream configuration update can not ${what}`);
   const isOfQueue = former.retention === "workqueue" || config.retention === "workqueue";
-  // Removing the mirror setting promotes the stream to an ordinary one, but a mirror cannot be changed or added.
+  // Removing the mirror setting promotes the stream to an ordinary one, but a mirror cannot be
+  // changed or added.
   const changesMirror = config.mirror !== null && !sameOrigin(config.mirror, former.mirror);
   return firstBroken([
     [changes("name"), invalid("stream configuration name must match original")],

@@ -1,5 +1,6 @@
-// Converts a stream configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
-// fields match nats-server. Only types are validated, and missing fields decode to zero values.
+// Converts a stream configuration to and from the JSON used in requests, responses and on disk.
+// Field names, order and omitted fields match nats-server. Only types are validated, and missing
+// fields decode to zero values.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
@@ -186,7 +187,9 @@ export function encodeStreamDescription({ config, createdNanos }: StreamDescript
   return utf8Bytes(goJson(description));
 }
 
-/** An unknown field makes the whole configuration invalid, because this server could not honour it. */
+/**
+ * An unknown field makes the whole configuration invalid, because this server could not honour it.
+ */
 export function decodeStreamDescription(bytes: Uint8Array): Result<StreamDescription, string> {
   const decoded = decodeRequest(utf8Text(bytes), descriptionKind, { isStrict: true });
   if (!decoded.ok) {

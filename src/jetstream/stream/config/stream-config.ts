@@ -1,4 +1,5 @@
-// Defines the configuration of a stream. Durations are 63-bit nanosecond values as received, and counts are numbers.
+// Defines the configuration of a stream. Durations are 63-bit nanosecond values as received, and
+// counts are numbers.
 
 export type Storage = "file" | "memory";
 export type Retention = "limits" | "interest" | "workqueue";
@@ -16,7 +17,10 @@ export interface RepublishConfig {
   readonly headersOnly: boolean;
 }
 
-/** A configuration with defaults filled in. A limit of -1 means unlimited. The JSON field names are in stream-config-json.ts. */
+/**
+ * A configuration with defaults filled in. A limit of -1 means unlimited. The JSON field names are
+ * in stream-config-json.ts.
+ */
 export interface StreamConfig {
   readonly name: string;
   readonly description: string;

@@ -103,7 +103,8 @@ function captureRefusal(config: OpenConfig): ApiError | null {
 }
 
 /**
- * A stream that sends acknowledgements must not overlap the API subjects, or it would reply to API requests. Events are allowed.
+ * A stream that sends acknowledgements must not overlap the API subjects, or it would reply to API
+ * requests. Events are allowed.
  */
 function reservedRefusal(subject: string): ApiError | null {
   const isOfApi = reservedByApi.some((namespace) => collide(subject, namespace));
@@ -115,7 +116,10 @@ function reservedRefusal(subject: string): ApiError | null {
     : null;
 }
 
-/** Whether the stream transforms its only subject and republishes ">" to ">". That implicitly means the transformed subjects. */
+/**
+ * Whether the stream transforms its only subject and republishes ">" to ">". That implicitly means
+ * the transformed subjects.
+ */
 function followsTransform({ republish, subjectTransform, subjects }: OpenConfig): boolean {
   return (
     republish?.dest === everything &&

@@ -13,25 +13,36 @@ const bytesKey: string = extensionKeys.stream.tierLocalBytes;
 const ageKey: string = extensionKeys.stream.tierLocalAge;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
 
-/** How much of a stream stays on the local disk. One of the limits may be 0, which means no limit. */
+/**
+ * How much of a stream stays on the local disk. One of the limits may be 0, which means no limit.
+ */
 export interface TierConfig {
   readonly maxLocalBytes: number;
   readonly maxLocalAgeMicros: number;
 }
 
-/** Returns null if the stream is not tiered. That includes invalid settings, which a server that ignored these keys may have stored. */
+/**
+ * Returns null if the stream is not tiered. That includes invalid settings, which a server that
+ * ignored these keys may have stored.
+ */
 export function tierConfigOf(config: StreamConfig): TierConfig | null {
   const read = readTierConfig(config);
   return typeof read === "string" ? null : read;
 }
 
-/** The most that a stream with `max_bytes` is meant to keep on each of its servers; 0 for a stream without `max_bytes`. */
+/**
+ * The most that a stream with `max_bytes` is meant to keep on each of its servers; 0 for a stream
+ * without `max_bytes`.
+ */
 export function maxLocalBytesOf(config: StreamConfig): number {
   const { maxBytes } = config;
   return maxBytes > 0 ? Math.min(maxBytes, tierConfigOf(config)?.maxLocalBytes || maxBytes) : 0;
 }
 
-/** The bytes that each replica reserves. A stream that is tiered by age alone has no known local size, and reserves nothing. */
+/**
+ * The bytes that each replica reserves. A stream that is tiered by age alone has no known local
+ * size, and reserves nothing.
+ */
 export function reservedBytesOf(config: StreamConfig): number {
   return tierConfigOf(config)?.maxLocalBytes === 0 ? 0 : maxLocalBytesOf(config);
 }
@@ -40,7 +51,9 @@ export function disablesTier(former: StreamConfig, wanted: StreamConfig): boolea
   return tierConfigOf(former) !== null && tierConfigOf(wanted) === null;
 }
 
-/** Checks an update that `disablesTier` against the number of objects that the stream's leader has. */
+/**
+ * Checks an update that `disablesTier` against the number of objects that the stream's leader has.
+ */
 export function disablingRefusal(objects: number): ApiError | null {
   return objects === 0
     ? null
@@ -54,7 +67,10 @@ export function tierRefusal(config: StreamConfig): ApiError | null {
   return reason === null ? null : invalid(reason);
 }
 
-/** Returns why a stored configuration's settings have no effect, or null. Only a server that ignores the keys stores invalid ones. */
+/**
+ * Returns why a stored configuration's settings have no effect, or null. Only a server that ignores
+ * the keys stores invalid ones.
+ */
 export function ignoredTierReason(config: StreamConfig): string | null {
   const read = readTierConfig(config);
   return typeof read === "string" ? read : null;

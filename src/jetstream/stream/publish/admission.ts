@@ -1,6 +1,7 @@
-// Runs the admission rules for a run of messages in order. Each rule rejects the first message, or returns how many leading messages
-// it is certain to admit; the others start the next run. The rules change nothing but the draft. Messages from a mirror, a source or
-// the server itself skip the rules that apply only to clients.
+// Runs the admission rules for a run of messages in order. Each rule rejects the first message, or
+// returns how many leading messages it is certain to admit; the others start the next run. The
+// rules change nothing but the draft. Messages from a mirror, a source or the server itself skip
+// the rules that apply only to clients.
 
 import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
@@ -47,14 +48,17 @@ export interface AdmittingStream extends SchedulingStream {
   isWanted(subject: TextBytes): boolean;
 }
 
-// All streams share these, because a run of several messages is proposed before the next one is admitted.
+// All streams share these, because a run of several messages is proposed before the next one is
+// admitted.
 const hash: IdHash = new IdHash();
 const runIds: RunIds = new RunIds(maxRunMessages);
 
 /** Keeps the result of `admit` in its own fields, which are valid until the next call. */
 export class Admission {
   error: ApiError | null = null;
-  /** The sequence of the earlier message with the same ID, or 0 if the message is not a duplicate. */
+  /**
+   * The sequence of the earlier message with the same ID, or 0 if the message is not a duplicate.
+   */
   duplicateOf = 0;
   transform: SubjectTransform | null = null;
   readonly #stream: AdmittingStream;
@@ -64,8 +68,9 @@ export class Admission {
   }
 
   /**
-   * Shortens the draft to the admitted messages, or to the first if it is rejected or a duplicate, and records the rules' decisions
-   * in it. The draft must have its untransformed subject set and its headers parsed.
+   * Shortens the draft to the admitted messages, or to the first if it is rejected or a duplicate,
+   * and records the rules' decisions in it. The draft must have its untransformed subject set and
+   * its headers parsed.
    */
   admit(draft: MessageDraft, view: StreamView): this {
     this.error = null;
@@ -88,7 +93,10 @@ export class Admission {
     return this;
   }
 
-  /** Logs an unexpected exception from reading or validating a publish, and returns the error for the publisher. */
+  /**
+   * Logs an unexpected exception from reading or validating a publish, and returns the error for
+   * the publisher.
+   */
   contain(error: unknown): ApiError {
     const { log, config } = this.#stream;
     log.error(`JetStream publish to stream '${config.name}': ${containedError(error)}`);
@@ -140,8 +148,8 @@ export class Admission {
     if (draft.headers.count === 0 || draft.headers.hasOnly(natsHeader.messageId)) {
       return this.#duplicateRule(draft, view);
     }
-    // Duplicates are checked before expected sequences, so that a retried publish is reported as a duplicate and not as a
-    // conflict.
+    // Duplicates are checked before expected sequences, so that a retried publish is reported as a
+    // duplicate and not as a conflict.
     const admitted =
       incrementRefusal(draft, config) ??
       expectedStreamRefusal(draft, config.name) ??
@@ -162,7 +170,10 @@ export class Admission {
     );
   }
 
-  /** Admits the messages before the first one whose ID is in the duplicate window or earlier in the run. */
+  /**
+   * Admits the messages before the first one whose ID is in the duplicate window or earlier in the
+   * run.
+   */
   #duplicateRule(draft: MessageDraft, view: StreamView): Admitted {
     if (!draft.hasId || this.#stream.config.mirror !== null) {
       return draft.total;
@@ -185,7 +196,10 @@ export class Admission {
     return count;
   }
 
-  /** Counters and schedules depend on the previous message of a subject. They can enlarge a message, so its size is checked again. */
+  /**
+   * Counters and schedules depend on the previous message of a subject. They can enlarge a message,
+   * so its size is checked again.
+   */
   #rewritingRule(draft: MessageDraft, view: StreamView): Admitted {
     const { config, store, settings } = this.#stream;
     if (!config.allowCounter && !config.allowSchedules) {
@@ -198,7 +212,10 @@ export class Admission {
     return broken ?? sizeRule(draft, config);
   }
 
-  /** A message that no consumer wants only takes a sequence, so the remaining rules do not apply to it. */
+  /**
+   * A message that no consumer wants only takes a sequence, so the remaining rules do not apply to
+   * it.
+   */
   #interestRule(draft: MessageDraft): Admitted {
     if (this.#stream.config.retention === "interest") {
       for (const group = draft.groups(); group.next(); ) {
@@ -212,7 +229,10 @@ export class Admission {
   }
 }
 
-/** Reads the headers that only matter to a message that is stored: its TTL, and those that recovery finds by a tag. */
+/**
+ * Reads the headers that only matter to a message that is stored: its TTL, and those that recovery
+ * finds by a tag.
+ */
 function storageHeaderRule(draft: MessageDraft, config: StreamConfig): Admitted {
   if (draft.headers.count === 0) {
     return draft.total;

@@ -1,6 +1,6 @@
-// Implements counter streams (ADR-49). A publish carries an increment, and the stream stores the new total, which may be of any
-// size. For a sourced message, the origin's total is stored next to the local one, and the increment is the change in the
-// origin's total.
+// Implements counter streams (ADR-49). A publish carries an increment, and the stream stores the
+// new total, which may be of any size. For a sourced message, the origin's total is stored next to
+// the local one, and the increment is the change in the origin's total.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { compareText, utf8Bytes } from "../../../base/text.ts";
@@ -54,7 +54,10 @@ export function incrementRefusal(draft: MessageDraft, config: StreamConfig): Api
     : null;
 }
 
-/** Sets the body and `counterValue` to the new total. Runs after the header rules and before the final size checks. */
+/**
+ * Sets the body and `counterValue` to the new total. Runs after the header rules and before the
+ * final size checks.
+ */
 export function addToCounter(
   draft: MessageDraft,
   view: StreamView,
@@ -83,7 +86,10 @@ export function addToCounter(
     : null;
 }
 
-/** Returns the amount to add. For a sourced message, that is the change in the origin's total, and the new total is recorded. */
+/**
+ * Returns the amount to add. For a sourced message, that is the change in the origin's total, and
+ * the new total is recorded.
+ */
 function stepOf(draft: MessageDraft, increment: bigint, sources: CounterSources): bigint | null {
   const source = draft.headers.text(natsHeader.streamSource);
   if (source === "") {
@@ -108,7 +114,8 @@ function incrementOf(draft: MessageDraft): bigint | null {
 }
 
 /**
- * Parses a body such as `{"val":"17"}`. A missing or non-numeric value counts as 0. Returns null if the body has another form.
+ * Parses a body such as `{"val":"17"}`. A missing or non-numeric value counts as 0. Returns null if
+ * the body has another form.
  */
 export function totalOf(body: Uint8Array): bigint | null {
   const text = utf8Text(body);

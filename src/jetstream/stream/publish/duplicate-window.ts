@@ -1,18 +1,23 @@
-// Maps the message IDs in the duplicate window to their sequences. It keeps a 96-bit hash of each ID in typed arrays, which the
-// garbage collector does not scan. The caller decides when an entry is too old.
+// Maps the message IDs in the duplicate window to their sequences. It keeps a 96-bit hash of each
+// ID in typed arrays, which the garbage collector does not scan. The caller decides when an entry
+// is too old.
 //
 //   entries   Numbered 1, 2, 3 ... in order of arrival, in pages that are added and dropped whole.
 //   index     Each bucket points to its newest entry, and each entry to the next older one. A chain
 //             ends at the first expired entry, so expiry does not touch the index.
 //
-// When the index has become too small or too large, another one is built next to it, a few entries per insertion. The fields that a lookup
-// reads are adjacent, because in a large window every separate access is a CPU cache miss.
+// When the index has become too small or too large, another one is built next to it, a few entries
+// per insertion. The fields that a lookup reads are adjacent, because in a large window every
+// separate access is a CPU cache miss.
 
 import { assert } from "../../../base/assert.ts";
 import type { ByteSnapshot } from "../../../base/byte-snapshot.ts";
 import { IdHash } from "./id-hash.ts";
 
-/** The size of an ID as `write` encodes it: three hash words (u32), then the sequence and the time in microseconds (f64). */
+/**
+ * The size of an ID as `write` encodes it: three hash words (u32), then the sequence and the time
+ * in microseconds (f64).
+ */
 export const writtenIdBytes = 28;
 
 /** Links have 31 bits. A window of this size needs 72 GiB of memory. */
@@ -24,16 +29,25 @@ const firstCapacity = 32;
 const pageBits = 12;
 const pageEntries = 1 << pageBits;
 const positionMask = pageEntries - 1;
-/** Memory is freed when less than 1/`sparseShare` of it is in use. Up to `maxRebuiltIds` are then copied in one turn. */
+/**
+ * Memory is freed when less than 1/`sparseShare` of it is in use. Up to `maxRebuiltIds` are then
+ * copied in one turn.
+ */
 const sparseShare = 8;
 const maxRebuiltIds = 32_768;
 const entryBytes = 36;
-/** An entry has three hash words and two links to the next older entry: one for the current index and one for the next. */
+/**
+ * An entry has three hash words and two links to the next older entry: one for the current index
+ * and one for the next.
+ */
 const wordsPerEntry = 5;
 const linkWord = 3;
 /** The number of entries added to the new index with each insertion. */
 const rehashBatchSize = 4;
-/** A link contains the low 31 bits of an entry's number. The top bit is set to distinguish it from an empty link. */
+/**
+ * A link contains the low 31 bits of an entry's number. The top bit is set to distinguish it from
+ * an empty link.
+ */
 const numberMask = 0x7fffffff;
 const present: number = ~numberMask;
 
@@ -139,7 +153,10 @@ export class DuplicateWindow {
   /** The time of the entry that `find` last returned. */
   foundMicros = 0;
 
-  /** Returns the latest sequence stored with this ID, or 0 if it is unknown. The caller checks `foundMicros` for expiry. */
+  /**
+   * Returns the latest sequence stored with this ID, or 0 if it is unknown. The caller checks
+   * `foundMicros` for expiry.
+   */
   find(id: string): number {
     if (this.size === 0) {
       return 0;
@@ -208,7 +225,9 @@ export class DuplicateWindow {
     }
   }
 
-  /** Returns the entry number for a sequence, or 0 if the message had no ID or has left the window. */
+  /**
+   * Returns the entry number for a sequence, or 0 if the message had no ID or has left the window.
+   */
   entryOf(sequence: number): number {
     this.#sort();
     if (this.size === 0 || sequence < this.sequenceOf(this.#oldest)) {
@@ -218,7 +237,10 @@ export class DuplicateWindow {
     return entry < this.#next && this.sequenceOf(entry) === sequence ? entry : 0;
   }
 
-  /** Returns the first entry at or after this sequence, or one past the newest entry if there is none. */
+  /**
+   * Returns the first entry at or after this sequence, or one past the newest entry if there is
+   * none.
+   */
   entryFrom(sequence: number): number {
     this.#sort();
     let low = this.#oldest;
@@ -238,7 +260,10 @@ export class DuplicateWindow {
     this.#pageOf(entry).write(this.#positionOf(entry), into, at);
   }
 
-  /** Serializes the IDs in sequence order, as `write` does. Entries never change, so nothing is copied in advance. */
+  /**
+   * Serializes the IDs in sequence order, as `write` does. Entries never change, so nothing is
+   * copied in advance.
+   */
   snapshot(): ByteSnapshot {
     this.#sort();
     const pages = [...this.#pages];
@@ -263,7 +288,10 @@ export class DuplicateWindow {
     return { byteLength: this.size * writtenIdBytes, parts, [Symbol.dispose]: () => undefined };
   }
 
-  /** Drops the leading entries that are older than `since` and below the sequence `below`, and frees memory if few remain. */
+  /**
+   * Drops the leading entries that are older than `since` and below the sequence `below`, and frees
+   * memory if few remain.
+   */
   forgetBefore(since: number, below: number = Number.POSITIVE_INFINITY): void {
     while (this.oldestSequence < below && this.#timeOf(this.#oldest) < since) {
       this.#oldest += 1;
@@ -306,7 +334,9 @@ export class DuplicateWindow {
     }
   }
 
-  /** Copies the entries, in sequence order, into as little memory as possible. This renumbers them. */
+  /**
+   * Copies the entries, in sequence order, into as little memory as possible. This renumbers them.
+   */
   #rebuild(): void {
     const [pages, first] = [this.#pages, this.#oldest - this.#base];
     const numberAt = (offset: number, field: number): number =>
@@ -326,7 +356,9 @@ export class DuplicateWindow {
     this.#isSorted = true;
   }
 
-  /** Resolves a link to an entry number. Returns 0 if the link is empty or its entry has expired. */
+  /**
+   * Resolves a link to an entry number. Returns 0 if the link is empty or its entry has expired.
+   */
   #linkedEntry(link: number): number {
     if (link === 0) {
       return 0;

@@ -1,4 +1,5 @@
-// Parses the reply subject of a fast batch publish: <prefix>.<id>.<flow>.<ok|fail>.<sequence>.<operation>.$FI
+// Parses the reply subject of a fast batch publish:
+// <prefix>.<id>.<flow>.<ok|fail>.<sequence>.<operation>.$FI
 
 const suffix = ".$FI";
 const suffixBytes: readonly number[] = [0x2e, 0x24, 0x46, 0x49];

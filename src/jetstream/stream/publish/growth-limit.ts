@@ -1,4 +1,5 @@
-// Stops a large stream from growing before it exhausts the server's memory budget, which would make all streams reject messages.
+// Stops a large stream from growing before it exhausts the server's memory budget, which would make
+// all streams reject messages.
 
 import type { MemoryBudget } from "../../../base/memory-budget.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -8,7 +9,10 @@ import type { DuplicateWindow } from "./duplicate-window.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader } from "./nats-headers.ts";
 
-/** A stream whose messages replace older ones varies in size. The smaller of these fractions does not count as growth. */
+/**
+ * A stream whose messages replace older ones varies in size. The smaller of these fractions does
+ * not count as growth.
+ */
 const toleratedShare = { ofReserve: 1 / 8, ofSize: 1 / 64 } as const;
 
 export interface GrowingStream {
@@ -20,7 +24,10 @@ export interface GrowingStream {
 
 export class GrowthLimit {
   readonly #stream: GrowingStream;
-  /** The size of the stream's indexes and duplicate window. It is costly to compute, so it is as old as the budget's measurement. */
+  /**
+   * The size of the stream's indexes and duplicate window. It is costly to compute, so it is as old
+   * as the budget's measurement.
+   */
   #indexBytes = 0;
   #measurement = -1;
   #maxBytes = Number.POSITIVE_INFINITY;
@@ -29,12 +36,16 @@ export class GrowthLimit {
     this.#stream = stream;
   }
 
-  /** Without write caching, a replicated stream has its messages in files, even with memory storage. */
+  /**
+   * Without write caching, a replicated stream has its messages in files, even with memory storage.
+   */
   get #isInMemory(): boolean {
     return this.#stream.store.checkpoints === undefined;
   }
 
-  /** Whether the stream has grown since the free memory fell below what it must leave for others. */
+  /**
+   * Whether the stream has grown since the free memory fell below what it must leave for others.
+   */
   get isExceeded(): boolean {
     const { memory } = this.#stream.settings;
     if (!memory.isTight) {
@@ -57,7 +68,10 @@ export class GrowthLimit {
     return this.#indexBytes + messageBytes > this.#maxBytes;
   }
 
-  /** Whether the first message replaces one whose body takes as much memory. A full bucket must still take updates, deletes and purges. */
+  /**
+   * Whether the first message replaces one whose body takes as much memory. A full bucket must
+   * still take updates, deletes and purges.
+   */
   isExempt(draft: MessageDraft): boolean {
     const { config, store } = this.#stream;
     const messages = store.index.messagesOf(draft.subjectBytes);

@@ -1,9 +1,11 @@
-// Hashes message IDs to 96 bits, as three integers, in one pass. The objects are reused, so callers copy the values to keep them.
+// Hashes message IDs to 96 bits, as three integers, in one pass. The objects are reused, so callers
+// copy the values to keep them.
 
 import { fnvOffsetBasis, fnvPrime } from "../../../base/fnv.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 
-// The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
+// The constants are signed because the engine treats values above 31 bits as floating point, which
+// is slow.
 const primeTwo: number = 0x85ebca6b | 0;
 const primeThree: number = 0xc2b2ae35 | 0;
 const seedTwo: number = 0x9e3779b9 | 0;
@@ -51,7 +53,9 @@ const positionsPerId = 4;
 export class RunIds {
   #count = 0;
   readonly #words: Int32Array;
-  /** An open-addressing hash table of ID numbers, which start at 1. An empty position contains 0. */
+  /**
+   * An open-addressing hash table of ID numbers, which start at 1. An empty position contains 0.
+   */
   readonly #table: Int32Array;
 
   /** `capacity` is the most IDs that may be added, and a power of two. */

@@ -1,4 +1,5 @@
-// Reads message IDs that DuplicateWindow has encoded, in sequence order and without an object for each.
+// Reads message IDs that DuplicateWindow has encoded, in sequence order and without an object for
+// each.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
@@ -49,7 +50,9 @@ export class IdList {
     );
   }
 
-  /** Adds the current ID to the window unless its timestamp is before `sinceMicros`, and advances. */
+  /**
+   * Adds the current ID to the window unless its timestamp is before `sinceMicros`, and advances.
+   */
   moveTo(window: DuplicateWindow, sinceMicros = 0): void {
     const { timeMicros } = this;
     if (timeMicros >= sinceMicros) {
@@ -75,7 +78,9 @@ export class IdList {
     return this.#sequenceOf(low) === sequence;
   }
 
-  /** Returns a list that also has these IDs, and continues after those that this list has passed. */
+  /**
+   * Returns a list that also has these IDs, and continues after those that this list has passed.
+   */
   with(more: readonly Uint8Array[]): IdList {
     if (more.length === 0) {
       return this;

@@ -1,5 +1,6 @@
-// Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at a message
-// and the plain ones that directly follow it, without copying them, and passes the draft to Publishing.
+// Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points
+// the stream's draft at a message and the plain ones that directly follow it, without copying them,
+// and passes the draft to Publishing.
 
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
@@ -15,7 +16,10 @@ import { maxHeaderBytes } from "./rules/headers.ts";
 
 const versionLength = 8;
 const carriageReturn = 0x0d;
-/** Replaces the value of Nats-Trace-Dest. It is not a valid subject, so delivering the stored message starts no trace. */
+/**
+ * Replaces the value of Nats-Trace-Dest. It is not a valid subject, so delivering the stored
+ * message starts no trace.
+ */
 const traceDisabled = "trace disabled";
 /** Larger messages cost so much individually that a run gains nothing. */
 const maxRunMessageBytes = maxHeaderBytes;
@@ -24,13 +28,19 @@ export class Ingest implements Subscriber {
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #publishing: Publishing;
   readonly #subscriptions: Map<string, Disposable> = new Map();
-  /** The length of the next run. It follows what the rules admit, so that a stream that admits few does not collect many in vain. */
+  /**
+   * The length of the next run. It follows what the rules admit, so that a stream that admits few
+   * does not collect many in vain.
+   */
   #runLength: number = maxRunMessages;
   /** Whether the stream is running on this server. */
   isListening = false;
   /** Called when the stream has started, stopped or been reconfigured. */
   onChanged: (() => void) | null = null;
-  /** Whether a link still carries messages from before this leadership. They were meant for another leader, and may be repeated. */
+  /**
+   * Whether a link still carries messages from before this leadership. They were meant for another
+   * leader, and may be repeated.
+   */
   isStale: ((origin: PassingMessage["origin"]) => boolean) | null = null;
 
   constructor(publishing: Publishing) {
@@ -41,7 +51,10 @@ export class Ingest implements Subscriber {
     return this.#publishing.holding;
   }
 
-  /** Subscribes to exactly these subjects and drops any other subscriptions. Null means that the stream has stopped. */
+  /**
+   * Subscribes to exactly these subjects and drops any other subscriptions. Null means that the
+   * stream has stopped.
+   */
   listenTo(accountClient: AccountClient, subjects: readonly string[] | null): void {
     const wanted = new Set(subjects);
     for (const [subject, subscription] of this.#subscriptions) {
@@ -62,7 +75,10 @@ export class Ingest implements Subscriber {
     this.onChanged?.();
   }
 
-  /** Switches to local-only subscriptions. Messages in transit are still accepted, but other servers stop sending new ones. */
+  /**
+   * Switches to local-only subscriptions. Messages in transit are still accepted, but other servers
+   * stop sending new ones.
+   */
   listenHere(accountClient: AccountClient): void {
     this.#renew((subject, subscriber) => accountClient.subscribeHere(subject, subscriber));
   }
@@ -79,7 +95,10 @@ export class Ingest implements Subscriber {
     }
   }
 
-  /** No stream stores auth callout traffic, which contains passwords. Only patterns that could match it pay for the check. */
+  /**
+   * No stream stores auth callout traffic, which contains passwords. Only patterns that could match
+   * it pay for the check.
+   */
   #subscriberFor(pattern: string): Subscriber {
     const overlapping = calloutSubjects.filter((reserved) => collide(reserved, pattern));
     if (overlapping.length === 0) {
@@ -104,7 +123,10 @@ export class Ingest implements Subscriber {
     this.#publish(message, this.#runLength);
   }
 
-  /** Publishes the message and up to `maxMessages - 1` after it. The router delivers those that are not taken in a later call. */
+  /**
+   * Publishes the message and up to `maxMessages - 1` after it. The router delivers those that are
+   * not taken in a later call.
+   */
   #publish(message: PassingMessage, maxMessages: number): void {
     if (this.isStale?.(message.origin)) {
       return;
@@ -181,7 +203,10 @@ function extendRun(draft: MessageDraft, message: PassingMessage, total: number):
   }
 }
 
-/** Parses the headers, removes the status and the servers' own headers, which must not be stored, and disables tracing. */
+/**
+ * Parses the headers, removes the status and the servers' own headers, which must not be stored,
+ * and disables tracing.
+ */
 function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, length: number): void {
   if (bytes[start + versionLength] === carriageReturn) {
     draft.setHeaders(bytes, start, length);
@@ -206,8 +231,8 @@ function readHeaders(draft: MessageDraft, bytes: Uint8Array, start: number, leng
 }
 
 /**
- * Extracts the original reply subject of a fast batch from Nats-Request-Info, because a service import replaces the reply
- * subject.
+ * Extracts the original reply subject of a fast batch from Nats-Request-Info, because a service
+ * import replaces the reply subject.
  */
 function fastReplyIn(info: string): string {
   const parsed = info.includes(".$FI") ? parseJsonObject(info) : null;

@@ -1,15 +1,24 @@
-// Provides message timestamps in microseconds, cheaply enough to call for each message. It reads the wall clock every few
-// milliseconds and interpolates with the monotonic clock in between.
+// Provides message timestamps in microseconds, cheaply enough to call for each message. It reads
+// the wall clock every few milliseconds and interpolates with the monotonic clock in between.
 
 import { bigNanosPerMicro, microsPerMilli } from "../../../base/time-units.ts";
 import type { Clock } from "../../../ports/clock.ts";
 
-/** The interval between wall clock readings. A jump of the wall clock is noticed up to this much later. */
+/**
+ * The interval between wall clock readings. A jump of the wall clock is noticed up to this much
+ * later.
+ */
 const calibrationMillis = 20;
-/** A smaller change of the wall clock is slewing, not a step. If it goes back, timestamps stop advancing until it catches up. */
+/**
+ * A smaller change of the wall clock is slewing, not a step. If it goes back, timestamps stop
+ * advancing until it catches up.
+ */
 const slewMicros = 1_000_000;
 
-/** The wall clock has moved by `stepMicros` relative to the monotonic clock, and now reads `nowMicros`. */
+/**
+ * The wall clock has moved by `stepMicros` relative to the monotonic clock, and now reads
+ * `nowMicros`.
+ */
 export type OnStep = (nowMicros: number, stepMicros: number) => void;
 
 export class MessageClock {
@@ -29,8 +38,9 @@ export class MessageClock {
   }
 
   /**
-   * Reserves the timestamps of `count` messages and returns the first. A round is a set of messages that arrived together. The clock is read for the first of
-   * them, and each later one is stamped one microsecond after the previous. For round 0 the clock is always read.
+   * Reserves the timestamps of `count` messages and returns the first. A round is a set of messages
+   * that arrived together. The clock is read for the first of them, and each later one is stamped
+   * one microsecond after the previous. For round 0 the clock is always read.
    */
   stamp(round: number, count = 1): number {
     const first = round !== 0 && round === this.#round ? this.#lastMicros + 1 : this.nowMicros();

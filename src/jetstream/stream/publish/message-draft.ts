@@ -1,6 +1,7 @@
-// Represents a run of messages that are not stored yet, from the admission rules to the store. A single publish is a run of one.
-// A draft is mutable and points into the buffers that its messages arrived in, a client's or the Raft log's, so a message needs no
-// copy, string or object. Each stream reuses one draft for its publishes; code that stages messages creates its own.
+// Represents a run of messages that are not stored yet, from the admission rules to the store. A
+// single publish is a run of one. A draft is mutable and points into the buffers that its messages
+// arrived in, a client's or the Raft log's, so a message needs no copy, string or object. Each
+// stream reuses one draft for its publishes; code that stages messages creates its own.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageContent } from "../../../storage/log/record.ts";
@@ -10,13 +11,19 @@ import { isFastBatchReplyAt } from "./fast-batch-reply.ts";
 import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";
 
-/** The sender of a stream import, and every sender in the reports of a leader before release 1.5. It matches no publish. */
+/**
+ * The sender of a stream import, and every sender in the reports of a leader before release 1.5. It
+ * matches no publish.
+ */
 export const unknownSender = 0;
 
 /** A run is not extended beyond this many messages. */
 export const maxRunMessages = 256;
 
-/** Each message after the first has a row of offsets and lengths. The messages of a group have the same subject offset. */
+/**
+ * Each message after the first has a row of offsets and lengths. The messages of a group have the
+ * same subject offset.
+ */
 const column = {
   subject: 0,
   subjectLength: 1,
@@ -32,14 +39,17 @@ const minRows = 4;
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const noRows: Int32Array = new Int32Array(0);
-/** The rows of an earlier run. All streams share them, because few runs are in use at the same time. */
+/**
+ * The rows of an earlier run. All streams share them, because few runs are in use at the same time.
+ */
 let spareRows: Int32Array = noRows;
 
 export type Rollup = "" | "sub" | "all";
 
 /**
- * The fields describe the first message. Each further one has the next sequence and is one microsecond later, is in the same
- * buffers, and has headers or an ID if the first one does. A message with another recognized header is always a run of one.
+ * The fields describe the first message. Each further one has the next sequence and is one
+ * microsecond later, is in the same buffers, and has headers or an ID if the first one does. A
+ * message with another recognized header is always a run of one.
  */
 export class MessageDraft {
   readonly kind = "append" as const;
@@ -57,11 +67,18 @@ export class MessageDraft {
   replyBytes: Uint8Array = noBytes;
   replyStart = 0;
   replyLength = 0;
-  /** The original reply subject of a fast batch that came through a service import. Otherwise "". */
+  /**
+   * The original reply subject of a fast batch that came through a service import. Otherwise "".
+   */
   publisherReply = "";
-  /** The publisher is a client or leaf node of this server. It is set only for a replicated stream. */
+  /**
+   * The publisher is a client or leaf node of this server. It is set only for a replicated stream.
+   */
   hasEnteredHere = false;
-  /** Identifies the server that brought the run into this cluster. It is set only for a replicated stream. */
+  /**
+   * Identifies the server that brought the run into this cluster. It is set only for a replicated
+   * stream.
+   */
   sender: number = unknownSender;
   headerBytes: Uint8Array = noBytes;
   headerStart = 0;
@@ -69,7 +86,10 @@ export class MessageDraft {
   bodyBytes: Uint8Array = noBytes;
   bodyStart = 0;
   bodyLength = 0;
-  /** True for a message from a mirror, a source or the server itself. It may use headers that clients may not. */
+  /**
+   * True for a message from a mirror, a source or the server itself. It may use headers that
+   * clients may not.
+   */
   isFromOrigin = false;
   /** The headers that the server recognizes. `add` does not parse them. */
   readonly headers: NatsHeaders = new NatsHeaders();
@@ -89,9 +109,14 @@ export class MessageDraft {
   replaces = false;
   /** A bit set of `messageTag` values. */
   tags = 0;
-  /** The stream has interest retention and no consumer matches, so the message gets a sequence but is not stored. */
+  /**
+   * The stream has interest retention and no consumer matches, so the message gets a sequence but
+   * is not stored.
+   */
   isUnwanted = false;
-  /** The new total of a counter as decimal text, or "" if the message is not a counter increment. */
+  /**
+   * The new total of a counter as decimal text, or "" if the message is not a counter increment.
+   */
   counterValue = "";
 
   #rows: Int32Array = noRows;
@@ -176,7 +201,10 @@ export class MessageDraft {
     return this.id.length > 0;
   }
 
-  /** Whether subjects, headers, bodies and IDs describe the messages completely, so that a `changes` entry can carry them. */
+  /**
+   * Whether subjects, headers, bodies and IDs describe the messages completely, so that a `changes`
+   * entry can carry them.
+   */
   get isPlain(): boolean {
     return (
       this.rollup === "" &&
@@ -199,7 +227,10 @@ export class MessageDraft {
     this.bodyBytes = bytes;
   }
 
-  /** Adds a message. It joins the group of the previous one if `subject` is the same offset. `idOffset` counts from `header`. */
+  /**
+   * Adds a message. It joins the group of the previous one if `subject` is the same offset.
+   * `idOffset` counts from `header`.
+   */
   add(
     subject: number,
     subjectLength: number,
@@ -290,7 +321,10 @@ export class MessageDraft {
     return messageCost(kind, this.subjectBytes.length, this.headerLength, this.bodyLength);
   }
 
-  /** The number of leading messages that cost at most `bytes` together. The first message counts even if it costs more. */
+  /**
+   * The number of leading messages that cost at most `bytes` together. The first message counts
+   * even if it costs more.
+   */
   countWithin(kind: CostKind, bytes: number): number {
     let count = this.total;
     for (let cost = this.cost(kind); cost > bytes && count > 1; ) {
@@ -339,7 +373,9 @@ export class MessageDraft {
     into.copy(this.id.bytes, this.idStartOf(last), this.idLengthOf(last));
   }
 
-  /** Returns a cursor before the first group. A draft has only one, so iterations cannot be nested. */
+  /**
+   * Returns a cursor before the first group. A draft has only one, so iterations cannot be nested.
+   */
   groups(): SubjectGroup {
     const message = this.#message;
     message.restNanos = this.restNanos;
@@ -376,7 +412,10 @@ export class MessageDraft {
   }
 }
 
-/** A cursor over the groups of a draft. A group is adjacent messages on one subject, which a store appends in one call. */
+/**
+ * A cursor over the groups of a draft. A group is adjacent messages on one subject, which a store
+ * appends in one call.
+ */
 export class SubjectGroup implements MessageRun {
   readonly subject: TextBytes = new TextBytes();
   /** The index of the group's first message in the draft. */
@@ -402,7 +441,10 @@ export class SubjectGroup implements MessageRun {
     return this;
   }
 
-  /** Advances to the next group, and returns false if there is none. The message at index `boundary` always starts a group. */
+  /**
+   * Advances to the next group, and returns false if there is none. The message at index `boundary`
+   * always starts a group.
+   */
   next(boundary = 0): boolean {
     const draft = this.#draft;
     const first = this.first + this.count;

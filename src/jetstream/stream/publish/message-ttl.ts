@@ -1,4 +1,5 @@
-// Parses and validates the per-message TTL header Nats-TTL (ADR-43), and computes when a message expires.
+// Parses and validates the per-message TTL header Nats-TTL (ADR-43), and computes when a message
+// expires.
 
 import { bigNanosPerSecond, microsPerSecond } from "../../../base/time-units.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
@@ -28,7 +29,10 @@ export function parseTtl(text: string): number | null {
   return nanos === null || nanos < bigNanosPerSecond ? null : Number(nanos / bigNanosPerSecond);
 }
 
-/** Rejects a TTL on a stream that does not allow one. This runs before most other rules, and ignores an invalid TTL. */
+/**
+ * Rejects a TTL on a stream that does not allow one. This runs before most other rules, and ignores
+ * an invalid TTL.
+ */
 export function ttlDisabledRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   if (config.allowMessageTtl || draft.isFromOrigin || !draft.headers.has(natsHeader.ttl)) {
     return null;
@@ -38,8 +42,8 @@ export function ttlDisabledRefusal(draft: MessageDraft, config: StreamConfig): A
 }
 
 /**
- * Parses the TTL into the draft. A TTL shorter than the subject delete marker TTL is raised to it, because otherwise the marker
- * of an earlier message could be missed.
+ * Parses the TTL into the draft. A TTL shorter than the subject delete marker TTL is raised to it,
+ * because otherwise the marker of an earlier message could be missed.
  */
 export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   if (!draft.headers.has(natsHeader.ttl)) {

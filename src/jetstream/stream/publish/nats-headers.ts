@@ -1,5 +1,5 @@
-// Locates the values of the headers that the server recognizes, in one pass over a header block. Keys are case-sensitive, and the
-// first occurrence of a key wins. Callers interpret the values.
+// Locates the values of the headers that the server recognizes, in one pass over a header block.
+// Keys are case-sensitive, and the first occurrence of a key wins. Callers interpret the values.
 
 import type { Brand } from "../../../base/brand.ts";
 import { textAt, utf8Bytes } from "../../../base/text.ts";
@@ -90,7 +90,10 @@ export class NatsHeaders {
     }
   }
 
-  /** Parses a header block and replaces the previous result. The block may start with any status line. */
+  /**
+   * Parses a header block and replaces the previous result. The block may start with any status
+   * line.
+   */
   read(bytes: Uint8Array, start: number, length: number): void {
     this.clear();
     this.#bytes = bytes;
@@ -132,7 +135,10 @@ export class NatsHeaders {
     return start === absent ? null : this.#bytes.subarray(start, this.#ends[header]);
   }
 
-  /** Returns the value as an unsigned integer, -1 if it is not one, or null if the header is empty or absent. */
+  /**
+   * Returns the value as an unsigned integer, -1 if it is not one, or null if the header is empty
+   * or absent.
+   */
   number(header: NatsHeader): number | null {
     const start = this.#starts[header] ?? absent;
     const end = this.#ends[header] ?? 0;
@@ -161,7 +167,10 @@ export class NatsHeaders {
   }
 }
 
-/** Parses decimal digits. Returns -1 for any other character or for a value above the largest safe integer. */
+/**
+ * Parses decimal digits. Returns -1 for any other character or for a value above the largest safe
+ * integer.
+ */
 export function digitsIn(bytes: Uint8Array, start: number, end: number): number {
   let value = 0;
   for (let at = start; at < end; at++) {

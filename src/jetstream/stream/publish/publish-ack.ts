@@ -1,5 +1,6 @@
-// Queues a stream's acknowledgements, errors, replies and republished messages in order. Each waits until its ticket is durable,
-// and all that are ready are sent together. The account client keeps the queue; this file builds the messages.
+// Queues a stream's acknowledgements, errors, replies and republished messages in order. Each waits
+// until its ticket is durable, and all that are ready are sent together. The account client keeps
+// the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
@@ -51,7 +52,10 @@ export class AckQueue implements Disposable {
     this.#answers.addNumber(ticket, sequence, to, toStart, toLength);
   }
 
-  /** Queues an acknowledgement for each row that has a reply subject. The rows have consecutive sequences. */
+  /**
+   * Queues an acknowledgement for each row that has a reply subject. The rows have consecutive
+   * sequences.
+   */
   acknowledgeRows(
     ticket: number,
     firstSequence: number,
@@ -68,14 +72,20 @@ export class AckQueue implements Disposable {
     this.sendAcknowledgement(ticket, to, body);
   }
 
-  /** `isTentative`: the reason may depend on entries that are not committed, so it is withheld if they fail. */
+  /**
+   * `isTentative`: the reason may depend on entries that are not committed, so it is withheld if
+   * they fail.
+   */
   refuse(ticket: number, to: Uint8Array, error: ApiError, isTentative = false): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
     const fate = isTentative ? answerFate.promise : answerFate.refusal;
     this.#answers.add(ticket, fate, to, headers, this.#refusalBody(error));
   }
 
-  /** The entry server of a repeated publish drops responses that begin with the error, because they may be from the failed leader. */
+  /**
+   * The entry server of a repeated publish drops responses that begin with the error, because they
+   * may be from the failed leader.
+   */
   refuseRepeated(ticket: number, to: Uint8Array, error: ApiError): void {
     this.acknowledgeWith(ticket, 0, to, `,"error":${errorJson(error)}`);
   }
@@ -87,8 +97,8 @@ export class AckQueue implements Disposable {
   }
 
   /**
-   * Refuses a publish because the stream stops here. After "no responders", some clients retry on their own, so there is no response
-   * if a successor may have received the message too.
+   * Refuses a publish because the stream stops here. After "no responders", some clients retry on
+   * their own, so there is no response if a successor may have received the message too.
    */
   refuseUnavailable(to: Uint8Array, mayBeStored: boolean): void {
     if (mayBeStored ? isMqttStream(this.#name) : reportsOutageAsError(this.#name)) {
@@ -117,15 +127,19 @@ export class AckQueue implements Disposable {
     }
   }
 
-  /** Turns the queued acknowledgements into errors after the store has failed, and also those that are queued later. */
+  /**
+   * Turns the queued acknowledgements into errors after the store has failed, and also those that
+   * are queued later.
+   */
   fail(reason: string): void {
     this.#failure = this.#refusalBody(apiErrors.streamStoreFailed(reason));
     this.#answers.fail(this.#failure);
   }
 
   /**
-   * The leadership has ended, so the queue starts again. Returns the messages that were queued. With `republishes`, they are sent only if
-   * this server leads again, because another leader may already have republished later messages.
+   * The leadership has ended, so the queue starts again. Returns the messages that were queued.
+   * With `republishes`, they are sent only if this server leads again, because another leader may
+   * already have republished later messages.
    */
   abandon(republishes: boolean): KeptReplies {
     const answers = this.#answers;
@@ -170,9 +184,10 @@ export class AckQueue implements Disposable {
 }
 
 /**
- * Whether the stream's publishers get error 10008 where nats-server sends "no responders" or nothing. Applications must not get it,
- * because the .NET client's publish call returns normally for an error. Object stores need it: after "no responders", the Go client
- * sends a buffer again that the upload has reused. The MQTT streams are written by servers, which then retry at once.
+ * Whether the stream's publishers get error 10008 where nats-server sends "no responders" or
+ * nothing. Applications must not get it, because the .NET client's publish call returns normally
+ * for an error. Object stores need it: after "no responders", the Go client sends a buffer again
+ * that the upload has reused. The MQTT streams are written by servers, which then retry at once.
  */
 export function reportsOutageAsError(stream: string): boolean {
   return stream.startsWith("OBJ_") || isMqttStream(stream);

@@ -1,5 +1,6 @@
-// Implements the path of a publish through a stream: check the buffering limits, divert batch messages, run the admission rules,
-// commit, and reply. Replies wait in the AckQueue until the message is durable.
+// Implements the path of a publish through a stream: check the buffering limits, divert batch
+// messages, run the admission rules, commit, and reply. Replies wait in the AckQueue until the
+// message is durable.
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
@@ -60,7 +61,10 @@ export interface PublishingDeps {
   readonly expiry: Expiry;
 }
 
-/** Publishers are suspended above this many uncommitted bytes, which is half of what a Raft leader accepts. */
+/**
+ * Publishers are suspended above this many uncommitted bytes, which is half of what a Raft leader
+ * accepts.
+ */
 const maxBytesBeforeSuspend = 32 * 1024 * 1024;
 
 /** Publishers are also suspended while this many bytes wait for a search or a load. */
@@ -71,9 +75,15 @@ export class Publishing implements Backlog {
   readonly waiting: WaitingPublishes;
   /** Set in a replicated stream. */
   receipts: Receipts | null = null;
-  /** Delays a rejection while this server may have been replaced, because the successor may accept its own copy of the publish. */
+  /**
+   * Delays a rejection while this server may have been replaced, because the successor may accept
+   * its own copy of the publish.
+   */
   pause: { readonly isUnconfirmed: boolean; whenConfirmed(reject: () => void): void } | null = null;
-  /** A slow leader may still be transferring its leadership when its successor already stores the same publishes. */
+  /**
+   * A slow leader may still be transferring its leadership when its successor already stores the
+   * same publishes.
+   */
   isHandedOver: () => boolean = () => false;
   #republisher: Republisher | null = null;
   readonly #stream: PublishedStream;
@@ -103,7 +113,10 @@ export class Publishing implements Backlog {
     return holdOf(nameOf(this.#stream));
   }
 
-  /** Whether the bytes that wait for the disk or the replicas are halfway to the limit at which publishes are rejected. */
+  /**
+   * Whether the bytes that wait for the disk or the replicas are halfway to the limit at which
+   * publishes are rejected.
+   */
   get isHigh(): boolean {
     const { failure, settings, committer } = this.#stream;
     const isHigh =
@@ -150,7 +163,10 @@ export class Publishing implements Backlog {
     return { stream: config.name, subject: kept, hasNoInterest };
   }
 
-  /** Call this for the first message of each run. `Receipts.addRows` checks the reply subjects of the others. */
+  /**
+   * Call this for the first message of each run. `Receipts.addRows` checks the reply subjects of
+   * the others.
+   */
   checkRepeatable(message: PassingMessage, draft: MessageDraft): void {
     if (this.receipts !== null) {
       identifySender(this.receipts, this.#stream.accountClient, message, draft);
@@ -158,8 +174,9 @@ export class Publishing implements Backlog {
   }
 
   /**
-   * Handles the leading messages of a run that have the same outcome, and shortens the draft to them. That is only the first message
-   * unless it is admitted. `rows` has the reply subjects from `firstRow` on; a run of one can do without.
+   * Handles the leading messages of a run that have the same outcome, and shortens the draft to
+   * them. That is only the first message unless it is admitted. `rows` has the reply subjects from
+   * `firstRow` on; a run of one can do without.
    */
   publish(draft: MessageDraft, rows: ReplyRows | null = null, firstRow = 0): void {
     if (this.isHigh) {
@@ -170,7 +187,10 @@ export class Publishing implements Backlog {
     }
   }
 
-  /** Shortens the draft to the messages that the buffering limits allow. Returns false if it has rejected the first one. */
+  /**
+   * Shortens the draft to the messages that the buffering limits allow. Returns false if it has
+   * rejected the first one.
+   */
   #isBuffered(draft: MessageDraft): boolean {
     const buffered = this.#bufferRule(draft);
     // Republishing looks up the previous message of each subject before the next one is stored.
@@ -211,7 +231,10 @@ export class Publishing implements Backlog {
     this.#releaseIdle();
   }
 
-  /** Returns true for a repeated publish that must not be stored. The value that a counter had is not known any more. */
+  /**
+   * Returns true for a repeated publish that must not be stored. The value that a counter had is
+   * not known any more.
+   */
   #isSettledRepeat(draft: MessageDraft): boolean {
     const { accountClient, config, name } = this.#stream;
     const sequence = resolveRepeated(draft, this.receipts, accountClient.serverId);
@@ -223,7 +246,10 @@ export class Publishing implements Backlog {
     return sequence !== 0;
   }
 
-  /** Assigns the sequence and timestamp of admitted messages, unless they are preset, and proposes them. Sends no reply. */
+  /**
+   * Assigns the sequence and timestamp of admitted messages, unless they are preset, and proposes
+   * them. Sends no reply.
+   */
   commit(draft: MessageDraft): void {
     this.#stamp(draft, this.#stream.view.lastSequence + 1);
     this.#propose(draft);
@@ -242,7 +268,10 @@ export class Publishing implements Backlog {
     }
   }
 
-  /** A message that is not stored still rolls up others, as in nats-server. Replicas expect that as a separate entry. */
+  /**
+   * A message that is not stored still rolls up others, as in nats-server. Replicas expect that as
+   * a separate entry.
+   */
   #followUp(draft: MessageDraft): void {
     if (!draft.isUnwanted) {
       this.#expiry.stored(draft);
@@ -270,14 +299,19 @@ export class Publishing implements Backlog {
     }
   }
 
-  /** Like `storeFromOrigin`, for a message that its origin can send again when the server has memory for it. */
+  /**
+   * Like `storeFromOrigin`, for a message that its origin can send again when the server has memory
+   * for it.
+   */
   storeCopy(draft: MessageDraft): ApiError | null {
     return this.#isOverBudget || this.#growth.isExceeded
       ? apiErrors.streamStoreFailed("the memory budget is used up")
       : this.storeFromOrigin(draft);
   }
 
-  /** Stores a message from a mirror, a source or the server itself. Duplicates are dropped silently. */
+  /**
+   * Stores a message from a mirror, a source or the server itself. Duplicates are dropped silently.
+   */
   storeFromOrigin(draft: MessageDraft): ApiError | null {
     const { failure, view } = this.#stream;
     if (failure !== null) {
@@ -291,7 +325,10 @@ export class Publishing implements Backlog {
     return error;
   }
 
-  /** Queues a reply after all earlier acknowledgements. It is sent once everything stored so far is durable. */
+  /**
+   * Queues a reply after all earlier acknowledgements. It is sent once everything stored so far is
+   * durable.
+   */
   reply(draft: MessageDraft, body: Uint8Array): void {
     if (this.#wantsReply(draft)) {
       this.#queue.sendAcknowledgement(this.#stream.committer.proposed, replyOf(draft), body);
@@ -320,7 +357,10 @@ export class Publishing implements Backlog {
     this.#releaseIdle();
   }
 
-  /** Returns how many leading messages may wait for the disk now. None may if the store has failed or leadership is being transferred. */
+  /**
+   * Returns how many leading messages may wait for the disk now. None may if the store has failed
+   * or leadership is being transferred.
+   */
   #bufferRule(draft: MessageDraft): number {
     const { failure, settings, committer, config } = this.#stream;
     const { waitingMessages, waitingBytes } = this.#visibility;

@@ -1,14 +1,18 @@
-// Keeps the message ids of the duplicate window in a journal when their messages are removed. After a restart, the other ids come
-// from the store's checkpoint or from the messages. Changes are written at the end of the turn and synced within a second.
+// Keeps the message ids of the duplicate window in a journal when their messages are removed. After
+// a restart, the other ids come from the store's checkpoint or from the messages. Changes are
+// written at the end of the turn and synced within a second.
 //
-// A replica needs more, because a power cut can keep the removal of a message and lose its id. Before the Raft log drops entries,
-// the replica writes a checkpoint with all ids that those entries added. From then on every id is in a checkpoint or in the log.
+// A replica needs more, because a power cut can keep the removal of a message and lose its id.
+// Before the Raft log drops entries, the replica writes a checkpoint with all ids that those
+// entries added. From then on every id is in a checkpoint or in the log.
 //
-// A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A checkpoint ends with a marker: an
-// id with sequence 0 whose time is the Raft index. Earlier releases skip it as an expired id.
+// A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A
+// checkpoint ends with a marker: an id with sequence 0 whose time is the Raft index. Earlier
+// releases skip it as an expired id.
 //
-// A tiered stream also keeps the ids of its uploaded messages here before it deletes their local copies. A change with version byte 2
-// contains the sequence (f64) and the full id of what was then the last message.
+// A tiered stream also keeps the ids of its uploaded messages here before it deletes their local
+// copies. A change with version byte 2 contains the sequence (f64) and the full id of what was then
+// the last message.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { textAt, utf8Bytes } from "../../../base/text.ts";
@@ -20,7 +24,10 @@ import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
 import { IdList } from "./id-list.ts";
 
 const version = 1;
-/** A rewritten journal keeps this many of the newest IDs even if the store's checkpoint has them, because that file is disposable. */
+/**
+ * A rewritten journal keeps this many of the newest IDs even if the store's checkpoint has them,
+ * because that file is disposable.
+ */
 const minKeptIds = 65_536;
 /** The same number for the IDs of uploaded messages, which are counted separately. */
 const minUploadedIds: number = 2 ** 21;
@@ -28,9 +35,15 @@ const lastIdVersion = 2;
 const lastIdAt = 9;
 /** A larger buffer for the changes of a turn is not kept. */
 const keptChangeBytes = 1 << 20;
-/** The journal is rewritten when it has this many more ids than one and a half times those that it must keep. */
+/**
+ * The journal is rewritten when it has this many more ids than one and a half times those that it
+ * must keep.
+ */
 const maxExpiredIds = 2048;
-/** The same margin once the window is empty, when a rewrite costs little and no later one may follow. */
+/**
+ * The same margin once the window is empty, when a rewrite costs little and no later one may
+ * follow.
+ */
 const maxIdleIds = 256;
 const syncAfterMillis = 1000;
 const firstIds = 16;
@@ -57,7 +70,10 @@ export class RemovedIds {
   #isBehind = false;
   /** The ids of all lower sequences are in the journal or in the store's checkpoint. */
   #journaledBelow = 0;
-  /** The store's checkpoint has the ids of all lower sequences, and the one that is being written has those below `#saving`. */
+  /**
+   * The store's checkpoint has the ids of all lower sequences, and the one that is being written
+   * has those below `#saving`.
+   */
   #savedBelow = 0;
   #saving: { below: number } = { below: 0 };
   #snapshotBytes = 0;
@@ -66,7 +82,10 @@ export class RemovedIds {
   readonly #timer = new Timer();
   /** The ids of all lower sequences are in a checkpoint. */
   #checkpointedBelow = 0;
-  /** The ids of lower sequences are kept because their messages may have no local copy. 0 unless the stream is tiered. */
+  /**
+   * The ids of lower sequences are kept because their messages may have no local copy. 0 unless the
+   * stream is tiered.
+   */
   #uploadedBelow = 0;
   /** The ids of lower sequences were written by `keepUploaded` since the start. */
   #keptBelow = 0;
@@ -90,7 +109,8 @@ export class RemovedIds {
     const lastId = records.findLast((one) => one[0] === lastIdVersion && one.length >= lastIdAt);
     this.#lastId = lastId?.slice() ?? null;
     const found = new IdList(records.map(idBytesOf));
-    // A checkpoint contains only the ids added since the one before, so any unreadable record invalidates it.
+    // A checkpoint contains only the ids added since the one before, so any unreadable record
+    // invalidates it.
     this.#isStale = this.#journal?.isDamaged === true;
     const hasMarker = found.sequence === markerSequence;
     this.checkpointIndex = hasMarker && !this.#isStale ? found.timeMicros : 0;
@@ -100,7 +120,10 @@ export class RemovedIds {
     return found;
   }
 
-  /** Reports that a checkpoint of the store has captured the ids up to this sequence. The result is called when that is durable. */
+  /**
+   * Reports that a checkpoint of the store has captured the ids up to this sequence. The result is
+   * called when that is durable.
+   */
   saving(lastSequence: number): () => void {
     const saving = { below: lastSequence + 1 };
     this.#saving = saving;
@@ -109,7 +132,10 @@ export class RemovedIds {
     };
   }
 
-  /** Reports an id that was added after the store had passed its sequence, so that the checkpoints up to now lack it. */
+  /**
+   * Reports an id that was added after the store had passed its sequence, so that the checkpoints
+   * up to now lack it.
+   */
   unsaved(sequence: number): void {
     this.#checkpointedBelow = Math.min(this.#checkpointedBelow, sequence);
     this.#journaledBelow = Math.min(this.#journaledBelow, sequence);
@@ -117,14 +143,20 @@ export class RemovedIds {
     this.#saving.below = Math.min(this.#saving.below, sequence);
   }
 
-  /** Records ids that a snapshot from another replica has added to the window, as `idsFrom` encodes them. */
+  /**
+   * Records ids that a snapshot from another replica has added to the window, as `idsFrom` encodes
+   * them.
+   */
   learned(change: Uint8Array, firstSequence: number): void {
     this.unsaved(firstSequence);
     this.#append(change);
     this.#settleSoon();
   }
 
-  /** False if `removed` has nothing to do, because there are no IDs or a replica's checkpoints keep them. */
+  /**
+   * False if `removed` has nothing to do, because there are no IDs or a replica's checkpoints keep
+   * them.
+   */
   get recordsEach(): boolean {
     return this.#checkpointedBelow === 0 && this.#duplicates.size > 0;
   }
@@ -157,7 +189,9 @@ export class RemovedIds {
     }
   }
 
-  /** Schedules a rewrite of the journal, which is incomplete or has ids that are no longer valid. */
+  /**
+   * Schedules a rewrite of the journal, which is incomplete or has ids that are no longer valid.
+   */
   rewrite(): void {
     if (this.#duplicates.size > 0 || this.#journal !== null) {
       this.#isStale = true;
@@ -173,8 +207,9 @@ export class RemovedIds {
   }
 
   /**
-   * Makes the ids of all sequences up to `lastSequence` durable. `onDone` is called at once if there is nothing new. It is also
-   * called if the journal fails: the missing checkpoint then shows at the next start. These ids are written even while writes are suspended.
+   * Makes the ids of all sequences up to `lastSequence` durable. `onDone` is called at once if
+   * there is nothing new. It is also called if the journal fails: the missing checkpoint then shows
+   * at the next start. These ids are written even while writes are suspended.
    */
   checkpoint(index: number, lastSequence: number, onDone: (checkpointIndex: number) => void): void {
     const ids = this.#idsToKeep(this.#checkpointedBelow, lastSequence + 1, minKeptIds);
@@ -192,7 +227,10 @@ export class RemovedIds {
     this.#whenDurable(() => onDone(checkpointIndex));
   }
 
-  /** Makes the ids up to `uploadedSequence` durable, and the id of the last message if that is uploaded. */
+  /**
+   * Makes the ids up to `uploadedSequence` durable, and the id of the last message if that is
+   * uploaded.
+   */
   keepUploaded(uploadedSequence: number, lastId: string, onDone: () => void): void {
     const below = uploadedSequence + 1;
     const ids = this.#idsToKeep(this.#keptBelow, below, minUploadedIds);
@@ -232,7 +270,10 @@ export class RemovedIds {
     this.#release(journal);
   }
 
-  /** See `MessageStore.suspendWrites`. The stored id of a lost message would make its retry a duplicate. */
+  /**
+   * See `MessageStore.suspendWrites`. The stored id of a lost message would make its retry a
+   * duplicate.
+   */
   suspendWrites(): void {
     this.#isSuspended = true;
   }
@@ -328,7 +369,10 @@ export class RemovedIds {
     return ids > (uploaded.count + local.count) * 1.5 + maxExpiredIds;
   }
 
-  /** Selects the entries in a range of sequences that the store's checkpoint lacks, and at least the newest `min`. */
+  /**
+   * Selects the entries in a range of sequences that the store's checkpoint lacks, and at least the
+   * newest `min`.
+   */
   #entriesToKeep(from: number, below: number, min: number): { first: number; count: number } {
     const duplicates = this.#duplicates;
     const end = duplicates.entryFrom(below);
@@ -353,7 +397,10 @@ export class RemovedIds {
   }
 }
 
-/** Encodes the first `max` IDs in a range of sequences, and returns them with the sequence at which to continue. */
+/**
+ * Encodes the first `max` IDs in a range of sequences, and returns them with the sequence at which
+ * to continue.
+ */
 export function idsFrom(
   duplicates: DuplicateWindow,
   from: number,
@@ -381,7 +428,10 @@ function idsView(count: number): DataView<ArrayBuffer> {
   return view;
 }
 
-/** Returns the IDs in a snapshot or change without the version byte, or no bytes if it contains something else. */
+/**
+ * Returns the IDs in a snapshot or change without the version byte, or no bytes if it contains
+ * something else.
+ */
 export function idBytesOf(record: Uint8Array): Uint8Array {
   return record.subarray(1, record[0] === version ? record.length : 1);
 }

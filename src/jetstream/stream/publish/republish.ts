@@ -1,5 +1,5 @@
-// Republishes stored messages on another subject (ADR-28), with headers that give their position in the stream. Subscribers can
-// detect gaps with Nats-Last-Sequence.
+// Republishes stored messages on another subject (ADR-28), with headers that give their position in
+// the stream. Subscribers can detect gaps with Nats-Last-Sequence.
 
 import { utf8Bytes } from "../../../base/text.ts";
 import type { Log } from "../../../ports/log.ts";
@@ -14,7 +14,10 @@ import type { AckQueue } from "./publish-ack.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const space = /[\t\n\f\r ]/;
-/** A destination that starts like this cannot start with a reserved subject, a wildcard or a mapping function. */
+/**
+ * A destination that starts like this cannot start with a reserved subject, a wildcard or a mapping
+ * function.
+ */
 const plainBeginning = /^[A-Za-z0-9]/;
 
 export interface RepublishingStream {
@@ -40,7 +43,10 @@ export class Republisher {
     this.#mayBeReserved = !plainBeginning.test(config.dest);
   }
 
-  /** Returns the subject to republish on, or null if there is none. Called before the message is stored. */
+  /**
+   * Returns the subject to republish on, or null if there is none. Called before the message is
+   * stored.
+   */
   destinationOf(subject: string): string | null {
     const destination = this.#transform?.apply(subject) ?? null;
     const isUsable =
@@ -63,7 +69,10 @@ export class Republisher {
     }
   }
 
-  /** `lastOfSubject` is the previous sequence on this subject, or 0 if there is none. If it is unknown, its header is omitted. */
+  /**
+   * `lastOfSubject` is the previous sequence on this subject, or 0 if there is none. If it is
+   * unknown, its header is omitted.
+   */
   send(
     queue: AckQueue,
     ticket: number,

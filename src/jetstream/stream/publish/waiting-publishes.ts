@@ -1,6 +1,7 @@
-// Delays a publish whose expected sequence refers to a wildcard, while the last match is searched in steps, and a publish that
-// replaces cold messages, while they are loaded. Later publishes wait too, which keeps their order. The store remembers what it has
-// found or loaded, so the publish then proceeds at once.
+// Delays a publish whose expected sequence refers to a wildcard, while the last match is searched
+// in steps, and a publish that replaces cold messages, while they are loaded. Later publishes wait
+// too, which keeps their order. The store remembers what it has found or loaded, so the publish
+// then proceeds at once.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
@@ -13,7 +14,10 @@ import type { Scans } from "../scans.ts";
 import { MessageDraft } from "./message-draft.ts";
 import { natsHeader } from "./nats-headers.ts";
 
-/** A search that ends within this many steps, as for `orders.42.*`, delays no publish. The first steps are short. */
+/**
+ * A search that ends within this many steps, as for `orders.42.*`, delays no publish. The first
+ * steps are short.
+ */
 const immediateSteps = 3;
 /** The estimated memory of a waiting publish besides its bytes. */
 const overheadBytes = 256;
@@ -57,7 +61,10 @@ export class WaitingPublishes {
   maxPerSubject = 0;
   /** True from a cold record until no publish waits. */
   isLoading = false;
-  /** Whether publishers should be suspended. Otherwise a fast one could keep the queue from ever emptying. */
+  /**
+   * Whether publishers should be suspended. Otherwise a fast one could keep the queue from ever
+   * emptying.
+   */
   isHigh = false;
   readonly #deps: WaitingPublishesDeps;
   #queue: Waiting[] = [];
@@ -74,7 +81,10 @@ export class WaitingPublishes {
     return this.#queue.length + this.#front.length;
   }
 
-  /** Returns true if the draft's first message has to wait. It is then copied, and the draft is shortened to it. */
+  /**
+   * Returns true if the draft's first message has to wait. It is then copied, and the draft is
+   * shortened to it.
+   */
   take(draft: MessageDraft): boolean {
     if (this.bytes === 0 && this.#isQuick(draft) && !this.#replacesCold(draft)) {
       return false;
@@ -106,8 +116,8 @@ export class WaitingPublishes {
   }
 
   /**
-   * Keeps a request from overtaking the publishes that wait for the disk, and makes it wait for its own `loads`. `proceed` receives
-   * false if the stream stops first.
+   * Keeps a request from overtaking the publishes that wait for the disk, and makes it wait for its
+   * own `loads`. `proceed` receives false if the stream stops first.
    */
   afterLoads(
     byteLength: number,
@@ -181,7 +191,10 @@ export class WaitingPublishes {
     return false;
   }
 
-  /** The number of messages on the subject from which a publish removes some. It is not positive if the publish never does. */
+  /**
+   * The number of messages on the subject from which a publish removes some. It is not positive if
+   * the publish never does.
+   */
   #minReplaced({ headers }: MessageDraft): number {
     return headers.has(natsHeader.rollup) ? 1 : this.maxPerSubject;
   }
@@ -261,7 +274,10 @@ function isReady(waiting: Waiting | undefined): boolean {
   return waiting !== undefined && (waiting.loads?.count ?? 0) === 0;
 }
 
-/** Returns false if the search has ended. After a read error, the admission rule meets the same error and reports it. */
+/**
+ * Returns false if the search has ended. After a read error, the admission rule meets the same
+ * error and reports it.
+ */
 function advance(search: Gradual<number>): boolean {
   const step = attemptRead(() => search.next());
   return step !== "unavailable" && step.done !== true;

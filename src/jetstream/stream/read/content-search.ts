@@ -1,4 +1,5 @@
-// Searches a stream's messages by their content, in short steps and for a limited time. The caller continues with a new search.
+// Searches a stream's messages by their content, in short steps and for a limited time. The caller
+// continues with a new search.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -12,7 +13,10 @@ import { locateNext } from "./located-get.ts";
 
 const maxSearchMillis = 250;
 const maxMatches = 100;
-/** The work of one step, in bytes examined. Finding a message counts too, and costs more with a subject filter. */
+/**
+ * The work of one step, in bytes examined. Finding a message counts too, and costs more with a
+ * subject filter.
+ */
 const stepBytes: number = 64 * 1024;
 const bytesPerMessage = 512;
 const bytesPerFilteredMessage = 8192;

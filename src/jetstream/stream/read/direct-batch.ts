@@ -1,5 +1,6 @@
-// Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
-// pauses while the client's connection has too much buffered output, and while a message is being loaded or downloaded.
+// Serves direct gets for multiple messages: a batch from a start position, or the last messages of
+// several subjects. A response pauses while the client's connection has too much buffered output,
+// and while a message is being loaded or downloaded.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { countBelow } from "../../../base/lists.ts";
@@ -39,7 +40,10 @@ interface BlockedRead {
   readonly upcoming: () => readonly number[];
 }
 
-/** Sends a response. It yields null wherever it may pause, and a blocked read or a scan, for whose result it waits. */
+/**
+ * Sends a response. It yields null wherever it may pause, and a blocked read or a scan, for whose
+ * result it waits.
+ */
 type Steps<Result = void> = Generator<
   BlockedRead | AwaitedScan<unknown> | null,
   Result,
@@ -78,7 +82,10 @@ export function serveMany(
 class BatchResponse {
   readonly message: MessageView = new MessageView("ahead");
   readonly sender: BatchSender;
-  /** The messages that were next when the response first waited. They are sent even if they are removed meanwhile. */
+  /**
+   * The messages that were next when the response first waited. They are sent even if they are
+   * removed meanwhile.
+   */
   pinned: readonly number[] = [];
   readonly #responder: DirectResponder;
   readonly #origin: GetOrigin;
@@ -340,7 +347,10 @@ function readRemoved(
   );
 }
 
-/** Returns null if the next match can be read at once. Otherwise the steps return a sequence from which it is near. */
+/**
+ * Returns null if the next match can be read at once. Otherwise the steps return a sequence from
+ * which it is near.
+ */
 function waitBeforeRead(
   store: MessageStore,
   filter: SubjectFilter,
@@ -418,8 +428,8 @@ function ceilingOf(store: MessageStore, request: DirectGetRequest): number | nul
 }
 
 /**
- * Finds the first message stored at or after a given time, with nanosecond precision. Returns the last sequence + 1 if there is
- * no such message.
+ * Finds the first message stored at or after a given time, with nanosecond precision. Returns the
+ * last sequence + 1 if there is no such message.
  */
 function sequenceAtNanos(store: MessageStore, nanos: bigint): number {
   const micros = nanos / bigNanosPerMicro;

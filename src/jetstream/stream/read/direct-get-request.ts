@@ -1,4 +1,5 @@
-// Decodes and validates direct get requests (ADR-31). An error is returned as the text of a status line.
+// Decodes and validates direct get requests (ADR-31). An error is returned as the text of a status
+// line.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { isContainedError } from "../../../base/input-guard.ts";
@@ -69,7 +70,10 @@ export function readRequest(body: Uint8Array, log: Log): DirectGetRequest | stri
   return isContradictory(request) ? badRequest : request;
 }
 
-/** Decodes a request that has the subject appended to the API subject. Its body may not select messages in any other way. */
+/**
+ * Decodes a request that has the subject appended to the API subject. Its body may not select
+ * messages in any other way.
+ */
 export function readLastRequest(
   body: Uint8Array,
   subject: string,

@@ -1,4 +1,5 @@
-// Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
+// Serves direct gets (ADR-31), which return one raw message or a batch without going through the
+// JetStream API.
 
 import { required } from "../../../base/assert.ts";
 import { maxStoredReplies, type ReplyTo } from "../../../base/stored-reply.ts";
@@ -38,7 +39,10 @@ import type { GetOrigin } from "./waiting-gets.ts";
 const requiredLevel = "412 Required Api Level";
 /** A replica that cannot serve a request responds as if it were absent. */
 const noResponders = "503";
-/** The requests of one turn wait together, in groups that are small against the limits of the read gate. */
+/**
+ * The requests of one turn wait together, in groups that are small against the limits of the read
+ * gate.
+ */
 const maxRequestsPerWait = 1024;
 const maxBytesPerWait = 1024 * 1024;
 
@@ -94,7 +98,10 @@ export class DirectGet {
     this.serveOwnName(this.#isOwnWanted);
   }
 
-  /** Without advertised interest, other servers send no more requests, and those that are on their way are still served. */
+  /**
+   * Without advertised interest, other servers send no more requests, and those that are on their
+   * way are still served.
+   */
   advertise(isAdvertised: boolean): void {
     if (isAdvertised !== this.#isAdvertised) {
       this.#isAdvertised = isAdvertised;
@@ -104,7 +111,9 @@ export class DirectGet {
     }
   }
 
-  /** On a follower of a mirror, serves requests under the origin's name. An empty name stops that. */
+  /**
+   * On a follower of a mirror, serves requests under the origin's name. An empty name stops that.
+   */
   serveOrigin(name: string): void {
     if (name !== (this.#origin?.name ?? "")) {
       this.#origin?.service[Symbol.dispose]();
@@ -168,8 +177,8 @@ export class DirectGet {
   }
 
   /**
-   * Serves a request immediately, or once the read gate allows it. `lastOfStart` is the offset of the subject appended to the API
-   * subject, or 0 if the request is entirely in the body.
+   * Serves a request immediately, or once the read gate allows it. `lastOfStart` is the offset of
+   * the subject appended to the API subject, or 0 if the request is entirely in the body.
    */
   #take(passing: PassingMessage, lastOfStart: number): void {
     const { readGate, waitingGets, publishing, isReplicated } = this.#stream;
@@ -238,7 +247,10 @@ export class DirectGet {
     return true;
   }
 
-  /** On an unreplicated stream, a get sees all earlier publishes, including those that wait for the disk. */
+  /**
+   * On an unreplicated stream, a get sees all earlier publishes, including those that wait for the
+   * disk.
+   */
   #serveAfterWrites(passing: DirectRequest, lastOf: string | null): void {
     const { readGate, publishing } = this.#stream;
     const buffered = new BufferedRequests();
@@ -270,7 +282,10 @@ export class DirectGet {
     }
   }
 
-  /** A replica that has stopped meanwhile sends the request to another one. A mirror does not know for which stream it was. */
+  /**
+   * A replica that has stopped meanwhile sends the request to another one. A mirror does not know
+   * for which stream it was.
+   */
   #passOn(request: DirectRequest, lastOf: string | null): void {
     const { bytes, replyStart, replyLength, headerStart, headerLength, body } = request;
     const { accountClient, name } = this.#stream;
@@ -346,7 +361,10 @@ export class DirectGet {
     );
   }
 
-  /** Queueing a scan costs more than most searches, so a very short one runs at once. Returns whether it has responded. */
+  /**
+   * Queueing a scan costs more than most searches, so a very short one runs at once. Returns
+   * whether it has responded.
+   */
   #serveNearby(to: ReplyTo, origin: GetOrigin, request: DirectGetRequest, from: number): boolean {
     const { store, waitingGets } = this.#stream;
     const pattern = request.next_by_subj;
@@ -380,7 +398,10 @@ export class DirectGet {
     }
   }
 
-  /** Chooses the message now, and sends it once it has been loaded and the connection's earlier gets have been served. */
+  /**
+   * Chooses the message now, and sends it once it has been loaded and the connection's earlier gets
+   * have been served.
+   */
   #serveInOrder(to: ReplyTo, origin: GetOrigin, wanted: DirectGetRequest | string): void {
     const kept = keptReply(to);
     const view = new MessageView();
@@ -498,8 +519,8 @@ function subjectAfter(passing: PassingMessage, offset: number): string {
 }
 
 /**
- * Subscribes a mirror to the direct gets of its origin, except while the origin has linearizable reads, which a mirror cannot
- * give.
+ * Subscribes a mirror to the direct gets of its origin, except while the origin has linearizable
+ * reads, which a mirror cannot give.
  */
 class OriginService implements Disposable {
   readonly #isAllowed: () => boolean;
@@ -514,7 +535,10 @@ class OriginService implements Disposable {
     this.check();
   }
 
-  /** Subscribes or unsubscribes according to the origin's current configuration. Returns whether requests may be served. */
+  /**
+   * Subscribes or unsubscribes according to the origin's current configuration. Returns whether
+   * requests may be served.
+   */
   check(): boolean {
     if (this.#isAllowed()) {
       this.#subscriptions ??= this.#subscribe();
@@ -535,7 +559,10 @@ class OriginService implements Disposable {
   }
 }
 
-/** Copies the direct gets of one turn into one buffer, so that they can wait for the same read index. */
+/**
+ * Copies the direct gets of one turn into one buffer, so that they can wait for the same read
+ * index.
+ */
 class BufferedRequests {
   #bytes: Uint8Array = new Uint8Array(initialBytes);
   #length = 0;

@@ -1,4 +1,5 @@
-// Sends the messages and statuses that respond to direct gets. A message that is not durable yet is delayed until it is.
+// Sends the messages and statuses that respond to direct gets. A message that is not durable yet is
+// delayed until it is.
 
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { ReplyTo } from "../../../base/stored-reply.ts";
@@ -14,7 +15,10 @@ type Body = Pick<MessageView, "bytes" | "bodyStart" | "bodyLength">;
 export const noHeaders: Uint8Array = new Uint8Array(0);
 const noBody: Body = { bytes: noHeaders, bodyStart: 0, bodyLength: 0 };
 
-/** Not 503 for a message that cannot be read now: clients take that status to mean that there are no responders. */
+/**
+ * Not 503 for a message that cannot be read now: clients take that status to mean that there are no
+ * responders.
+ */
 export const missingStatus = {
   absent: "404 Message Not Found",
   unavailable: "500 Message Can Not Be Read Now",
@@ -90,8 +94,8 @@ export class DirectResponder {
   }
 
   /**
-   * Call it directly after a read into `message` was "unavailable". It calls `attempt` after each download until that returns true,
-   * or else `onFailed` with the status to send.
+   * Call it directly after a read into `message` was "unavailable". It calls `attempt` after each
+   * download until that returns true, or else `onFailed` with the status to send.
    */
   awaitDownload(
     message: MessageView,
@@ -138,7 +142,9 @@ export class DirectResponder {
   }
 }
 
-/** Copies the reply subject, for a response that is sent after the request's bytes have been reused. */
+/**
+ * Copies the reply subject, for a response that is sent after the request's bytes have been reused.
+ */
 export function keptReply(to: ReplyTo): ReplyTo {
   return { bytes: replyOf(to).slice(), replyStart: 0, replyLength: to.replyLength };
 }

@@ -17,8 +17,9 @@ export interface LastMessages {
 }
 
 /**
- * Returns null if there are too many. Without a `ceiling`, the result describes the stream at the last step, so that a subject
- * whose message is replaced meanwhile is not missed. Throws UnreadableError.
+ * Returns null if there are too many. Without a `ceiling`, the result describes the stream at the
+ * last step, so that a subject whose message is replaced meanwhile is not missed. Throws
+ * UnreadableError.
  */
 export function* findLastMessages(
   store: MessageStore,
@@ -65,7 +66,10 @@ export function* findLastMessages(
   return found.size > maxLastMessages ? null : { sequences, upTo };
 }
 
-/** Returns null unless one step finds all subjects. Nothing can change during that step, so their names are not needed. */
+/**
+ * Returns null unless one step finds all subjects. Nothing can change during that step, so their
+ * names are not needed.
+ */
 function lastsAtOnce(
   { index, state }: MessageStore,
   patterns: readonly string[],

@@ -22,7 +22,10 @@ export function needsSearch({ last_by_subj: last, next_by_subj: next }: Filtered
 
 const key: TextBytes = new TextBytes();
 
-/** Returns the message on disk that a get asks for if the index alone identifies it, and otherwise 0. */
+/**
+ * Returns the message on disk that a get asks for if the index alone identifies it, and otherwise
+ * 0.
+ */
 export function indexedSequence(store: MessageStore, get: FilteredGet, from: number): number {
   if (store.tier === undefined || isAwaited(store, 0)) {
     return 0;
@@ -66,7 +69,9 @@ export function matchesAll({ index, state }: MessageStore, filter: SubjectFilter
   return filter.isAll || index.countAtOnce(filter, 0) === state.messages;
 }
 
-/** Returns the first match if a short search finds it without waiting for the disk, and otherwise 0. */
+/**
+ * Returns the first match if a short search finds it without waiting for the disk, and otherwise 0.
+ */
 export function locateAtOnce(
   store: MessageStore,
   pattern: string,
@@ -81,7 +86,10 @@ export function locateAtOnce(
     : found;
 }
 
-/** Returns the sequence from which to read the next match. An "iteration" expects it to be near. Throws UnreadableError. */
+/**
+ * Returns the sequence from which to read the next match. An "iteration" expects it to be near.
+ * Throws UnreadableError.
+ */
 export function* locateNext(
   store: MessageStore,
   filter: SubjectFilter,
@@ -105,7 +113,10 @@ export function* locateNext(
   return next;
 }
 
-/** Searches for the last match up to `upTo`, which the store then remembers, or returns where the next one is from `from` on. */
+/**
+ * Searches for the last match up to `upTo`, which the store then remembers, or returns where the
+ * next one is from `from` on.
+ */
 export function* locate(
   store: MessageStore,
   { last_by_subj: last, next_by_subj: next }: FilteredGet,

@@ -1,5 +1,5 @@
-// Declares how a stream that may be out of date delays gets, and implements that for an unreplicated stream. A replica uses
-// replica/reads/replica-reads.ts.
+// Declares how a stream that may be out of date delays gets, and implements that for an
+// unreplicated stream. A replica uses replica/reads/replica-reads.ts.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -16,7 +16,10 @@ export interface WaitingSize {
 export interface ReadGate {
   /** Whether a direct get that arrives now must wait. */
   mustWait(): boolean;
-  /** Calls back once, with true if the requests may be served from the local store, and with false if they must fail. */
+  /**
+   * Calls back once, with true if the requests may be served from the local store, and with false
+   * if they must fail.
+   */
   wait(size: WaitingSize, onDone: (mayServe: boolean) => void): void;
   /** Says whether the replica is to be removed from its group. */
   setLeaving?(isLeaving: boolean): void;
@@ -36,7 +39,10 @@ export interface ReadStream {
 export interface Assignments {
   /** False from the server's start until it has caught up with the meta group. */
   readonly isCurrent: boolean;
-  /** Calls back once, with true if the stream has not been deleted or replaced. `group` is null for an unreplicated stream. */
+  /**
+   * Calls back once, with true if the stream has not been deleted or replaced. `group` is null for
+   * an unreplicated stream.
+   */
   confirm(
     stream: ReadStream,
     group: ReplicaGroup | null,
@@ -45,7 +51,10 @@ export interface Assignments {
   ): void;
 }
 
-/** The only copy of a stream is always up to date, unless the cluster has replaced it or its disk is full. */
+/**
+ * The only copy of a stream is always up to date, unless the cluster has replaced it or its disk is
+ * full.
+ */
 export function unreplicatedGate(stream: ReadStream & { readonly store: MessageStore }): ReadGate {
   return {
     mustWait: () =>

@@ -1,5 +1,6 @@
-// Queues the gets of a stream that wait for the disk. Each connection has its own queue, which its later gets join, so that it
-// receives the responses in order and delays no other connection. The messages of several gets are loaded at once.
+// Queues the gets of a stream that wait for the disk. Each connection has its own queue, which its
+// later gets join, so that it receives the responses in order and delays no other connection. The
+// messages of several gets are loaded at once.
 
 import { required } from "../../../base/assert.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -14,16 +15,25 @@ import { MessageView } from "../../store/message-view.ts";
 const maxLoadingGets = 16;
 /** With this many waiting gets on a stream, a connection is not read any further. */
 const maxGetsBeforeStall = 2048;
-/** With this many waiting gets in a stream, each further one has an earlier one served by a blocking read. */
+/**
+ * With this many waiting gets in a stream, each further one has an earlier one served by a blocking
+ * read.
+ */
 const maxWaitingGets = 16_384;
 
-/** The slot of the connection that a direct get arrived on. The gets of the JetStream API share one queue. */
+/**
+ * The slot of the connection that a direct get arrived on. The gets of the JetStream API share one
+ * queue.
+ */
 export type GetOrigin = PassingMessage["origin"] | "api";
 
 export interface WaitingGet {
   /** The message to load in advance, or 0. */
   readonly sequence: number;
-  /** Responds, or returns false directly after a cold read. It must not return false unless `mayWait` is set. */
+  /**
+   * Responds, or returns false directly after a cold read. It must not return false unless
+   * `mayWait` is set.
+   */
   attempt(mayWait: boolean): boolean;
 }
 
@@ -70,7 +80,10 @@ export class WaitingGets {
     }
   }
 
-  /** `respond` receives the message even if it is removed meanwhile, or null if it cannot be read or the sequence is 0. */
+  /**
+   * `respond` receives the message even if it is removed meanwhile, or null if it cannot be read or
+   * the sequence is 0.
+   */
   addMessage(
     origin: GetOrigin,
     sequence: number,
@@ -95,7 +108,10 @@ export class WaitingGets {
     this.add(origin, { sequence, attempt });
   }
 
-  /** Returns false if a search for this time needs no load. Otherwise `respond` is called in its turn, after those loads. */
+  /**
+   * Returns false if a search for this time needs no load. Otherwise `respond` is called in its
+   * turn, after those loads.
+   */
   awaitsTime(origin: GetOrigin, nanos: bigint | null, respond: () => void): boolean {
     const { store } = this.#stream;
     const attempt = (mayWait: boolean): boolean => {
@@ -143,7 +159,9 @@ export class WaitingGets {
     return origin === "api" ? -1 : (this.#stream.accountClient.connectionIdAt?.(origin) ?? 0);
   }
 
-  /** Serves gets until the queue is empty, or has to wait for the disk, the client or the next turn. */
+  /**
+   * Serves gets until the queue is empty, or has to wait for the disk, the client or the next turn.
+   */
   #serve(key: number, queue: GetQueue): void {
     const { store, accountClient, timers } = this.#stream;
     const { requests } = timers.scheduler;

@@ -1,5 +1,5 @@
-// Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses a ScheduleZone for local
-// time.
+// Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses
+// a ScheduleZone for local time.
 
 import { daysOfMonth } from "../../../formats/go-time.ts";
 import { type LocalTime, type ScheduleZone, weekdayOf } from "./schedule-zone.ts";
@@ -66,7 +66,10 @@ export function parseCron(text: string): Cron | null {
   return { second, minute, hour, dayOfMonth, month, weekday };
 }
 
-/** Returns the first matching second after `after` (Unix time), or null if there is none within `yearsAhead`. */
+/**
+ * Returns the first matching second after `after` (Unix time), or null if there is none within
+ * `yearsAhead`.
+ */
 export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): number | null {
   if ([cron.second, cron.minute, cron.hour].some((field) => field.values.size === 0)) {
     return null;
@@ -96,7 +99,10 @@ export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): n
   return null;
 }
 
-/** If the day of the month or the weekday is a wildcard, both must match. Otherwise either is enough. */
+/**
+ * If the day of the month or the weekday is a wildcard, both must match. Otherwise either is
+ * enough.
+ */
 function namesDay(cron: Cron, year: number, month: number, day: number): boolean {
   const fitsMonth = cron.dayOfMonth.values.has(day);
   const fitsWeek = cron.weekday.values.has(weekdayOf(year, month, day));
@@ -105,7 +111,9 @@ function namesDay(cron: Cron, year: number, month: number, day: number): boolean
     : fitsMonth || fitsWeek;
 }
 
-/** Returns the first instant of a day. That is not 0:00 if daylight saving time starts at midnight. */
+/**
+ * Returns the first instant of a day. That is not 0:00 if daylight saving time starts at midnight.
+ */
 function startOfDay(year: number, month: number, day: number, zone: ScheduleZone): number {
   let at = zone.instantOf(year, month, day);
   while (zone.localTime(at).day !== day) {
@@ -159,7 +167,10 @@ interface RangePart {
   readonly isOpen: boolean;
 }
 
-/** Parses `*`, `7` or `mon-fri`, each with an optional `/step`. `7/step` extends to the field's maximum. */
+/**
+ * Parses `*`, `7` or `mon-fri`, each with an optional `/step`. `7/step` extends to the field's
+ * maximum.
+ */
 function parseRange(text: string, range: FieldRange): RangePart | null {
   const [span = "", stepText, ...moreSteps] = text.split("/");
   const [low = "", high, ...moreBounds] = span.split("-");

@@ -1,5 +1,6 @@
-// Lists a stream's schedules after a restart without reading a message: from the store's checkpoint, and from the tags of later
-// messages. A listed schedule is unverified until the table reads its message, which it does when the saved time has come.
+// Lists a stream's schedules after a restart without reading a message: from the store's
+// checkpoint, and from the tags of later messages. A listed schedule is unverified until the table
+// reads its message, which it does when the saved time has come.
 
 import type { ByteSource } from "../../../base/byte-snapshot.ts";
 import type { Gradual } from "../../../base/gradual.ts";
@@ -7,7 +8,10 @@ import { type MessageStore, messageTag } from "../../store/message-store.ts";
 import { checkpointSection } from "../../store/store-checkpoints.ts";
 import { ScheduleTimes, scheduleEntryBytes } from "./schedule-times.ts";
 
-/** The due time of an unverified schedule is negative: this value, or its saved time if that was still ahead at the restart. */
+/**
+ * The due time of an unverified schedule is negative: this value, or its saved time if that was
+ * still ahead at the restart.
+ */
 export const unknownDue = -1;
 const stepEntries = 4096;
 

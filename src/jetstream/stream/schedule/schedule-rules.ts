@@ -1,5 +1,6 @@
-// Validates the headers of a publish that creates or ends a message schedule (ADR-51). A schedule is a message stored on its own
-// subject that publishes at set times; schedule-table.ts fires it. The checks change nothing but the draft.
+// Validates the headers of a publish that creates or ends a message schedule (ADR-51). A schedule
+// is a message stored on its own subject that publishes at set times; schedule-table.ts fires it.
+// The checks change nothing but the draft.
 
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
@@ -28,7 +29,10 @@ export function isSpec(reading: ScheduleReading): reading is ScheduleSpec {
   return typeof reading === "object" && "kind" in reading;
 }
 
-/** The last schedule that was parsed. Admission and the schedule table read the same message, and publishers often repeat a text. */
+/**
+ * The last schedule that was parsed. Admission and the schedule table read the same message, and
+ * publishers often repeat a text.
+ */
 const lastParsed: { text: string; zone: ScheduleZone | null; spec: ScheduleSpec | null } = {
   text: "",
   zone: null,
@@ -62,7 +66,10 @@ export interface SchedulingStream {
   readonly clock: Clock;
 }
 
-/** Validates the schedule headers, and sets the draft's `tags`, rollup header and `purgesSchedule` as needed. */
+/**
+ * Validates the schedule headers, and sets the draft's `tags`, rollup header and `purgesSchedule`
+ * as needed.
+ */
 export function scheduleRefusal(
   draft: MessageDraft,
   view: StreamView,
@@ -144,7 +151,10 @@ function optionsRefusal({ headers, subject }: MessageDraft, config: StreamConfig
     : apiErrors.messageSchedulesRollupInvalid;
 }
 
-/** Validates Nats-Scheduler and Nats-Schedule-Next from a client, which may only use them to end a schedule. */
+/**
+ * Validates Nats-Scheduler and Nats-Schedule-Next from a client, which may only use them to end a
+ * schedule.
+ */
 function endRefusal(
   { headers, subject }: MessageDraft,
   view: StreamView,

@@ -1,4 +1,5 @@
-// Parses the Nats-Schedule header and computes when a schedule fires next. The caller passes in the time.
+// Parses the Nats-Schedule header and computes when a schedule fires next. The caller passes in the
+// time.
 
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { goTime, parseGoDuration, parseGoTime } from "../../../formats/go-time.ts";
@@ -15,7 +16,10 @@ export type ScheduleSpec =
   | { readonly kind: "every"; readonly intervalNanos: bigint }
   | { readonly kind: "cron"; readonly cron: Cron; readonly zone: ScheduleZone };
 
-/** Returns null if the text is not a valid schedule. `zone` is null if none was given; @at and @every do not allow one. */
+/**
+ * Returns null if the text is not a valid schedule. `zone` is null if none was given; @at and
+ * @every do not allow one.
+ */
 export function parseSchedule(text: string, zone: ScheduleZone | null): ScheduleSpec | null {
   if (text.startsWith("@at ")) {
     const nanos = zone === null ? parseGoTime(tidied(text.slice(4))) : null;
@@ -32,8 +36,8 @@ export function parseSchedule(text: string, zone: ScheduleZone | null): Schedule
 }
 
 /**
- * Returns the next firing time of a schedule that last fired or was stored at `lastNanos`, or null if there is none. Firings
- * missed before `nowNanos` are skipped.
+ * Returns the next firing time of a schedule that last fired or was stored at `lastNanos`, or null
+ * if there is none. Firings missed before `nowNanos` are skipped.
  */
 export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigint): bigint | null {
   if (spec.kind === "at") {
@@ -57,7 +61,9 @@ export function plausibleFiring(spec: ScheduleSpec, dueNanos: bigint, nowNanos: 
   return hasFired ? dueNanos : next;
 }
 
-/** Formats a firing time as RFC 3339 in the schedule's time zone, for the Nats-Schedule-Next header. */
+/**
+ * Formats a firing time as RFC 3339 in the schedule's time zone, for the Nats-Schedule-Next header.
+ */
 export function firingText(spec: ScheduleSpec, nanos: bigint): string {
   const zone = spec.kind === "cron" ? spec.zone : ScheduleZone.utc;
   const offsetSeconds = zone.offsetAt(Number(nanos / bigNanosPerSecond));

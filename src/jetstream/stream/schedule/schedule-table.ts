@@ -1,5 +1,6 @@
-// Tracks when each schedule of a stream is due (ADR-51) and then publishes a copy of the schedule's message, or of the last
-// message on its source subject. The stream is the only persistent record of schedules; this table indexes them by time.
+// Tracks when each schedule of a stream is due (ADR-51) and then publishes a copy of the schedule's
+// message, or of the last message on its source subject. The stream is the only persistent record
+// of schedules; this table indexes them by time.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
@@ -18,7 +19,9 @@ import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, plausibleFiring, type ScheduleSpec } from "./schedule-spec.ts";
 import type { ScheduleTimes } from "./schedule-times.ts";
 
-/** The most schedules fired at once, which takes a few milliseconds. The rest follow immediately. */
+/**
+ * The most schedules fired at once, which takes a few milliseconds. The rest follow immediately.
+ */
 const fireBatchSize = 100;
 /** Verifying a recovered schedule counts as this fraction of a firing. */
 const verifyShare = 1 / 8;
@@ -41,7 +44,10 @@ export class ScheduleTable {
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #key: TextBytes = new TextBytes();
-  /** The sequence from which schedules remain to be checked after a purge, or 0 if no check is running. */
+  /**
+   * The sequence from which schedules remain to be checked after a purge, or 0 if no check is
+   * running.
+   */
   #sought = 0;
   readonly #timer = new Timer();
   #wakesAtMicros = Number.POSITIVE_INFINITY;
@@ -91,7 +97,10 @@ export class ScheduleTable {
     this.times.remove(sequence);
   }
 
-  /** Drops purged schedules, only to bound the size of the table. Any that remain are detected when they become due. */
+  /**
+   * Drops purged schedules, only to bound the size of the table. Any that remain are detected when
+   * they become due.
+   */
   purged(): void {
     if (this.#sought === 0) {
       this.#sought = 1;
@@ -121,7 +130,10 @@ export class ScheduleTable {
     this.#sought = 0;
   }
 
-  /** A schedule rolls up its subject, so it is the subject's first message. Returns 0 if there is none or the disk fails. */
+  /**
+   * A schedule rolls up its subject, so it is the subject's first message. Returns 0 if there is
+   * none or the disk fails.
+   */
   #scheduleOn(subject: string): number {
     const first = attemptRead(() => this.#core.store.firstAbove(this.#key.set(subject), 0));
     return first === "unavailable" ? 0 : first;
@@ -144,7 +156,9 @@ export class ScheduleTable {
     this.#sleep();
   }
 
-  /** Returns the due time of a recovered schedule, or null if it has ended. Throws UnreadableError. */
+  /**
+   * Returns the due time of a recovered schedule, or null if it has ended. Throws UnreadableError.
+   */
   #verified(sequence: number, due: number, now: bigint): number | null {
     if (!this.#readCurrent(sequence)) {
       return null;
@@ -187,7 +201,10 @@ export class ScheduleTable {
     }
   }
 
-  /** Returns the next firing time from the last message on the target of the schedule that was just read, if it published that. */
+  /**
+   * Returns the next firing time from the last message on the target of the schedule that was just
+   * read, if it published that.
+   */
   #publishedNext(sequence: number, subject: string): bigint | null {
     const headers = this.#headers;
     const last = this.#core.store.subjectTotals(headers.text(natsHeader.scheduleTarget))?.last ?? 0;
@@ -248,7 +265,8 @@ export class ScheduleTable {
       if (due === null) {
         break;
       }
-      // Storing a firing advances the schedule. After any failure, this delay keeps it from firing in a tight loop.
+      // Storing a firing advances the schedule. After any failure, this delay keeps it from firing
+      // in a tight loop.
       this.#await(sequence, due, nowMicros + retryMicros);
       attemptRead(() =>
         due < 0 ? this.#verify(sequence, due, now) : this.#fire(sequence, due, now),
@@ -287,7 +305,10 @@ export class ScheduleTable {
     }
   }
 
-  /** Builds the message to publish for the schedule that was just read. Returns null if the schedule is no longer valid. */
+  /**
+   * Builds the message to publish for the schedule that was just read. Returns null if the schedule
+   * is no longer valid.
+   */
   #drafted(subject: string, dueMicros: number, now: bigint): MessageDraft | null {
     const headers = this.#headers;
     const spec = readSchedule(headers);
@@ -319,7 +340,9 @@ export class ScheduleTable {
     return draft;
   }
 
-  /** Like `#read`, but returns false if a later message on its subject has replaced the schedule. */
+  /**
+   * Like `#read`, but returns false if a later message on its subject has replaced the schedule.
+   */
   #readCurrent(sequence: number): boolean {
     if (!this.#read(sequence)) {
       return false;
@@ -358,7 +381,9 @@ export class ScheduleTable {
   }
 }
 
-/** Returns the value of Nats-Schedule-Next, or null if a repeating schedule has no further firing. */
+/**
+ * Returns the value of Nats-Schedule-Next, or null if a repeating schedule has no further firing.
+ */
 function nextText(spec: ScheduleSpec, lastNanos: bigint, now: bigint): string | null {
   if (spec.kind === "at") {
     return endsSchedule;

@@ -1,5 +1,6 @@
-// Maps the sequences of a stream's schedules to the times at which they are due. The entries are in pages of typed arrays, in
-// sequence order, at 24 bytes each. Each page knows its earliest time, so no heap is needed.
+// Maps the sequences of a stream's schedules to the times at which they are due. The entries are in
+// pages of typed arrays, in sequence order, at 24 bytes each. Each page knows its earliest time, so
+// no heap is needed.
 
 import type { ByteSnapshot } from "../../../base/byte-snapshot.ts";
 
@@ -108,7 +109,9 @@ export class ScheduleTimes {
     return this.#earliestPage()?.earliest ?? never;
   }
 
-  /** `sequence` must be above all others. The times are opaque, except that attempts are ordered. */
+  /**
+   * `sequence` must be above all others. The times are opaque, except that attempts are ordered.
+   */
   add(sequence: number, attemptMicros: number, dueMicros: number): void {
     let page = this.#pages.at(-1);
     if (page === undefined || page.end === pageEntries * entryNumbers) {
@@ -151,7 +154,10 @@ export class ScheduleTimes {
     return (at < (page?.end ?? 0) ? page?.numbers[at] : this.#pages[index + 1]?.numbers[0]) ?? 0;
   }
 
-  /** Returns the sequence with the earliest attempt, the lowest of several, or 0 if no attempt is at or before this time. */
+  /**
+   * Returns the sequence with the earliest attempt, the lowest of several, or 0 if no attempt is at
+   * or before this time.
+   */
   firstAttempt(untilMicros: number): number {
     const page = this.#earliestPage();
     if (page === undefined || page.earliest > untilMicros) {
@@ -211,7 +217,10 @@ export class ScheduleTimes {
       : null;
   }
 
-  /** Joins two pages that together are at most half full, so that memory use follows the number of entries. */
+  /**
+   * Joins two pages that together are at most half full, so that memory use follows the number of
+   * entries.
+   */
   #mergeIntoPrevious(index: number): void {
     const [previous, page] = [this.#pages[index - 1], this.#pages[index]];
     if (previous === undefined || page === undefined) {

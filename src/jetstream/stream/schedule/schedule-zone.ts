@@ -1,4 +1,5 @@
-// Converts between instants and local time in a time zone, using the zone rules of the JavaScript engine. It reads no clock.
+// Converts between instants and local time in a time zone, using the zone rules of the JavaScript
+// engine. It reads no clock.
 
 import { civilDate, daysSinceEpoch } from "../../../formats/go-time.ts";
 
@@ -54,7 +55,10 @@ export class ScheduleZone {
     return this.#format === null ? civilTime(instant) : formattedTime(this.#format, instant);
   }
 
-  /** Returns the instant of a day's midnight. If the clock skips midnight, the result may be off by a few hours. */
+  /**
+   * Returns the instant of a day's midnight. If the clock skips midnight, the result may be off by
+   * a few hours.
+   */
   instantOf(year: number, month: number, day: number): number {
     const wall = daysSinceEpoch(year, month, day) * secondsPerDay;
     const guess = wall - this.offsetAt(wall);
@@ -91,7 +95,8 @@ function formatOf(name: string): Intl.DateTimeFormat | null {
       minute: "numeric",
       second: "numeric",
     });
-    // The engine ignores case, but other implementations look zones up as file names, so a name in the wrong case is rejected.
+    // The engine ignores case, but other implementations look zones up as file names, so a name in
+    // the wrong case is rejected.
     const resolved = format.resolvedOptions().timeZone;
     return resolved !== name && resolved.toLowerCase() === name.toLowerCase() ? null : format;
   } catch {

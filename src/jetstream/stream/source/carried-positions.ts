@@ -1,5 +1,5 @@
-// Converts the positions in a mirror or sources that a backup or a migration carries to the state of an `origins` journal. Both
-// come from a client, so they are validated here.
+// Converts the positions in a mirror or sources that a backup or a migration carries to the state
+// of an `origins` journal. Both come from a client, so they are validated here.
 
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
@@ -89,8 +89,9 @@ export function restoredOrigins(
 }
 
 /**
- * The time at which a restored source without any position starts, or 0 for its configured start. The stream may have removed
- * all messages of that source, so nats-server starts at the stream's last message under the same conditions.
+ * The time at which a restored source without any position starts, or 0 for its configured start.
+ * The stream may have removed all messages of that source, so nats-server starts at the stream's
+ * last message under the same conditions.
  */
 export function restoredStartMicros(
   { optStartSequence, optStartTimeNanos }: StreamSourceConfig,
@@ -106,7 +107,10 @@ export function restoredStartMicros(
   return firstSequence > 1 ? lastMicros : 0;
 }
 
-/** The positions from which the copy of a migration reads its sources when it opens. Null unless its metadata has them. */
+/**
+ * The positions from which the copy of a migration reads its sources when it opens. Null unless its
+ * metadata has them.
+ */
 export function migratedOrigins(
   { metadata }: StreamConfig,
   hashOf: HashOf,

@@ -1,5 +1,5 @@
-// Implements a mirror, which stores the messages of an origin stream with their original sequences and timestamps and reproduces
-// the origin's gaps. Nothing else is written to a mirror.
+// Implements a mirror, which stores the messages of an origin stream with their original sequences
+// and timestamps and reproduces the origin's gaps. Nothing else is written to a mirror.
 
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -63,7 +63,8 @@ export class Mirror implements OriginSink {
     if (current.mirror === null) {
       this.reader.abandon();
     } else if (isMigrationCopy(current.metadata)) {
-      // The command that feeds this mirror has started again, and writes may be paused until the mirror responds.
+      // The command that feeds this mirror has started again, and writes may be paused until the
+      // mirror responds.
       this.reader.linked();
     }
     if (current.mirror === null || !current.mirrorDirect) {
@@ -72,7 +73,8 @@ export class Mirror implements OriginSink {
   }
 
   /**
-   * The last origin sequence stored. It is 0 if sequences were only skipped, because a mirror may start far ahead of its origin.
+   * The last origin sequence stored. It is 0 if sequences were only skipped, because a mirror may
+   * start far ahead of its origin.
    */
   get position(): number {
     const { store, view } = this.#core;
@@ -84,7 +86,10 @@ export class Mirror implements OriginSink {
     return this.#position.identity;
   }
 
-  /** A mirror lags, so it must not respond for such an origin. The followers, and a later process, learn that from the position. */
+  /**
+   * A mirror lags, so it must not respond for such an origin. The followers, and a later process,
+   * learn that from the position.
+   */
   setLinearizable(isLinearizable: boolean): void {
     this.#isOriginLinearizable = isLinearizable;
     if (isLinearizable) {
@@ -123,7 +128,10 @@ export class Mirror implements OriginSink {
     return refusal;
   }
 
-  /** Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it has the same sequences. */
+  /**
+   * Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it
+   * has the same sequences.
+   */
   #serveDirect(pending: number): void {
     const isCopy =
       pending < maxLagToServe && this.#position.offset === 0 && !this.#isOriginLinearizable;
@@ -139,7 +147,10 @@ export class Mirror implements OriginSink {
   }
 }
 
-/** Returns the input for naming this stream's consumers on its origins. It is stable across restarts. */
+/**
+ * Returns the input for naming this stream's consumers on its origins. It is stable across
+ * restarts.
+ */
 export function natsReaderId(core: StreamCore, name: string = core.name): string {
   const { domain } = core.settings;
   const id = `${name} ${core.account}`;
@@ -152,8 +163,8 @@ export function readerId(core: StreamCore): string {
 }
 
 /**
- * Points the draft at a delivered message and removes the Nats-Expected-* and Nats-Batch-* headers, which applied only to the
- * origin.
+ * Points the draft at a delivered message and removes the Nats-Expected-* and Nats-Batch-* headers,
+ * which applied only to the origin.
  */
 export function fillFromOrigin(
   draft: MessageDraft,
@@ -209,7 +220,8 @@ export function positionIn(state: readonly unknown[]): StoredPosition {
 }
 
 /**
- * Whether a mirror's followers may serve direct gets for its origin: it has caught up at least once and has the same sequences.
+ * Whether a mirror's followers may serve direct gets for its origin: it has caught up at least once
+ * and has the same sequences.
  */
 export function isCopyIn(state: readonly unknown[]): boolean {
   const { isNear, offset } = positionIn(state);
@@ -217,15 +229,19 @@ export function isCopyIn(state: readonly unknown[]): boolean {
 }
 
 /**
- * Records which origin stream a mirror follows and the offset between their sequences. The offset is 0 until the origin is
- * recreated or rolled back. From then on, its messages are appended after those that the mirror already has.
+ * Records which origin stream a mirror follows and the offset between their sequences. The offset
+ * is 0 until the origin is recreated or rolled back. From then on, its messages are appended after
+ * those that the mirror already has.
  */
 class MirrorPosition {
   /** The identity of the origin stream, or "" if it is unknown. */
   identity = "";
   /** The local sequence of a message minus its sequence in the origin. */
   offset = 0;
-  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. Never for linearizable reads. */
+  /**
+   * Whether the mirror has nearly caught up at least once since it began to follow this origin.
+   * Never for linearizable reads.
+   */
   isNear = false;
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
@@ -236,7 +252,10 @@ class MirrorPosition {
     Object.assign(this, positionIn(journal.state));
   }
 
-  /** Records whether the mirror may serve direct gets for its origin, and replicates that to the followers. */
+  /**
+   * Records whether the mirror may serve direct gets for its origin, and replicates that to the
+   * followers.
+   */
   setNear(isNear: boolean): void {
     if (this.isNear !== isNear) {
       this.isNear = isNear;
@@ -252,8 +271,8 @@ class MirrorPosition {
   }
 
   /**
-   * The new offset is durable before `onDone` is called. Otherwise a restart in between would resume at the wrong origin
-   * sequence.
+   * The new offset is durable before `onDone` is called. Otherwise a restart in between would
+   * resume at the wrong origin sequence.
    */
   restart(offset: number, onDone: () => void): void {
     this.identity = "";

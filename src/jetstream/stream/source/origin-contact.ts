@@ -1,18 +1,24 @@
-// Decides when a mirror or source has waited too long for its origin. Time during which the origin's messages are queued on a
-// working link does not count.
+// Decides when a mirror or source has waited too long for its origin. Time during which the
+// origin's messages are queued on a working link does not count.
 
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { StreamCore } from "../stream-core.ts";
 
 /** The limit on the time that slow responses add to each timeout. */
 const maxExtraMillis = 600_000;
-/** The share of that time which remains after each check that finds the reader caught up or storing steadily. */
+/**
+ * The share of that time which remains after each check that finds the reader caught up or storing
+ * steadily.
+ */
 const keptShare = 0.8;
 
 export class OriginContact {
   /** Null if the origin has never been heard from. */
   lastSeenAt: number | null = null;
-  /** Allows for a thin line beyond this server's own link, which shows only in the time that responses take. */
+  /**
+   * Allows for a thin line beyond this server's own link, which shows only in the time that
+   * responses take.
+   */
   extraMillis = 0;
   readonly #core: Pick<StreamCore, "clock" | "accountClient">;
   /** The connection on which the origin's last message arrived. */
@@ -28,7 +34,10 @@ export class OriginContact {
     this.#link = message.origin;
   }
 
-  /** The times add up, so that a message which needs longer than the timeout arrives at a later attempt. */
+  /**
+   * The times add up, so that a message which needs longer than the timeout arrives at a later
+   * attempt.
+   */
   responded(response: PassingMessage, requestedAt: number): void {
     this.noteReceived(response);
     // Requests that were open together have waited in the same queue.

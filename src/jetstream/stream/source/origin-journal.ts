@@ -1,5 +1,6 @@
-// Persists a stream's positions in its mirror or sources as one JSON array that is replaced as a whole. A new state is written only
-// after the messages it accounts for are durable: otherwise a crash could skip messages of the origin.
+// Persists a stream's positions in its mirror or sources as one JSON array that is replaced as a
+// whole. A new state is written only after the messages it accounts for are durable: otherwise a
+// crash could skip messages of the origin.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { utf8Bytes } from "../../../base/text.ts";
@@ -25,7 +26,10 @@ export class OriginJournal {
   #state: readonly unknown[];
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
   readonly #stream: SourcingStream;
-  /** States that wait for their messages, oldest first, each with the callers of `whenDurable` that wait for it. */
+  /**
+   * States that wait for their messages, oldest first, each with the callers of `whenDurable` that
+   * wait for it.
+   */
   readonly #unwritten: { readonly state: readonly unknown[]; readonly waiting: (() => void)[] }[] =
     [];
 
@@ -35,8 +39,8 @@ export class OriginJournal {
     const found = journal.takeRecovered();
     this.#state = found === null ? [] : decodeOrigins(found.snapshot);
     journal.onDurable = (): void => this.#release(journal.durable);
-    // After a journal failure, release the waiting callers anyway. Losing a position in a crash is better than no longer
-    // following the origin.
+    // After a journal failure, release the waiting callers anyway. Losing a position in a crash is
+    // better than no longer following the origin.
     journal.onFailed = (): void => this.#release(Number.POSITIVE_INFINITY);
   }
 

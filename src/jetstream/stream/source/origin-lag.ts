@@ -1,4 +1,5 @@
-// Tracks how many messages a mirror or source still has to store, and for how long it has not been gaining on its origin.
+// Tracks how many messages a mirror or source still has to store, and for how long it has not been
+// gaining on its origin.
 
 export class OriginLag {
   messages = 0;
@@ -22,7 +23,10 @@ export class OriginLag {
     this.#hasStored = true;
   }
 
-  /** Call this regularly. The observation restarts when the lag is lower, or all messages that were missing at its start are stored. */
+  /**
+   * Call this regularly. The observation restarts when the lag is lower, or all messages that were
+   * missing at its start are stored.
+   */
   check(nowMillis: number): void {
     this.#busyChecks = this.#hasStored ? this.#busyChecks + 1 : 0;
     this.#hasStored = false;

@@ -1,11 +1,14 @@
-// Parses the delivery metadata in the reply subject of a delivered message, from bytes and without creating strings.
+// Parses the delivery metadata in the reply subject of a delivered message, from bytes and without
+// creating strings.
 
 import { isTextAt } from "../../../base/text.ts";
 import { digitsIn } from "../publish/nats-headers.ts";
 
 const dot = 0x2e;
 const prefix = [0x24, 0x4a, 0x53, 0x2e, 0x41, 0x43, 0x4b, 0x2e];
-/** $JS.ACK.<stream>.<consumer>.<deliveries>.<stream sequence>.<consumer sequence>.<time>.<pending> */
+/**
+ * $JS.ACK.<stream>.<consumer>.<deliveries>.<stream sequence>.<consumer sequence>.<time>.<pending>
+ */
 const tokenCount = 9;
 /** The long form has the domain and account hash after ACK, and may have more tokens at the end. */
 const longTokenCount = 11;
@@ -72,7 +75,10 @@ export class SourceDelivery {
     return digitsIn(this.#bytes, this.#starts[token] ?? 0, (this.#starts[token + 1] ?? 0) - 1);
   }
 
-  /** A nanosecond timestamp exceeds the safe integer range, so it is split into microseconds and a remainder. */
+  /**
+   * A nanosecond timestamp exceeds the safe integer range, so it is split into microseconds and a
+   * remainder.
+   */
   #readTime(token: number): void {
     const start = this.#starts[token] ?? 0;
     const end = (this.#starts[token + 1] ?? 0) - 1;

@@ -1,6 +1,7 @@
-// Defines the headers by which mirrors and sources track their origins: Nats-Stream-Source, including its older forms, which
-// records where a sourced message came from, and the identity of the origin stream. It also builds the index name, which
-// distinguishes sources of the same stream by their filters and destinations.
+// Defines the headers by which mirrors and sources track their origins: Nats-Stream-Source,
+// including its older forms, which records where a sourced message came from, and the identity of
+// the origin stream. It also builds the index name, which distinguishes sources of the same stream
+// by their filters and destinations.
 
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { goTime } from "../../../formats/go-time.ts";
@@ -29,11 +30,17 @@ export interface SourcePosition {
 
 /** In a request, the expected identity, or "" for any. In a response, the actual identity. */
 export const identityHeader = "Nats-Stream-Identity";
-/** In a request, the last sequence that the requester has taken. In an error response, the stream's last sequence. */
+/**
+ * In a request, the last sequence that the requester has taken. In an error response, the stream's
+ * last sequence.
+ */
 export const lastSequenceHeader = "Nats-Last-Stream";
 /** The ID of the server of a mirror or source. It asks a Midge origin to pace the consumer. */
 export const readerHeader = "Midge-Reader";
-/** In a flow control response: when the request arrived, in milliseconds on the reader's monotonic clock. */
+/**
+ * In a flow control response: when the request arrived, in milliseconds on the reader's monotonic
+ * clock.
+ */
 export const arrivalHeader = "Midge-Arrival";
 
 /**
@@ -109,8 +116,9 @@ function positionInAck(reply: string): SourcePosition | null {
 }
 
 /**
- * Derives a stream's identity from its creation time, to distinguish it from a later stream with the same name. Mirrors and
- * sources store it with their position, because a sequence is only meaningful for one identity.
+ * Derives a stream's identity from its creation time, to distinguish it from a later stream with
+ * the same name. Mirrors and sources store it with their position, because a sequence is only
+ * meaningful for one identity.
  */
 export function streamIdentity(createdNanos: bigint, hashOf: HashOf): string {
   return hashOf(goTime(createdNanos));

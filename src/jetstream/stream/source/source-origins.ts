@@ -1,5 +1,5 @@
-// Manages a stream's mirror or sources according to its configuration. They are created on first use, so a stream without origins
-// pays nothing.
+// Manages a stream's mirror or sources according to its configuration. They are created on first
+// use, so a stream without origins pays nothing.
 
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -45,7 +45,10 @@ export class Origins {
     return this.#sources?.readers.map((reader) => reader.status()) ?? [];
   }
 
-  /** On a follower, returns the name of the origin whose direct gets this replica may also serve, or "" if there is none. */
+  /**
+   * On a follower, returns the name of the origin whose direct gets this replica may also serve, or
+   * "" if there is none.
+   */
   servedOrigin(): string {
     const { mirror, mirrorDirect } = this.#core.config;
     const isCopy = mirror !== null && mirrorDirect && isCopyIn(this.#openJournal().state);
@@ -65,7 +68,10 @@ export class Origins {
     this.#startMissing(this.#core.config);
   }
 
-  /** Drops the mirror and the sources, because they will not reflect the entries that this server applies as a follower. */
+  /**
+   * Drops the mirror and the sources, because they will not reflect the entries that this server
+   * applies as a follower.
+   */
   stop(): void {
     this.#isStarted = false;
     this.#mirror?.stop();
@@ -80,7 +86,10 @@ export class Origins {
     this.#positions?.replaced(state);
   }
 
-  /** Called before `start` if a backup has no positions. `lastMicros` is the time of the backed-up stream's last message. */
+  /**
+   * Called before `start` if a backup has no positions. `lastMicros` is the time of the backed-up
+   * stream's last message.
+   */
   restoredWithoutPositions(lastMicros: number): void {
     const { config, store } = this.#core;
     const starts = new Map(
@@ -94,7 +103,10 @@ export class Origins {
     }
   }
 
-  /** Returns the state for an `origins` entry, based on the applied entries. Null if there is nothing to record. */
+  /**
+   * Returns the state for an `origins` entry, based on the applied entries. Null if there is
+   * nothing to record.
+   */
   state(): readonly unknown[] | null {
     const { mirror, sources, metadata } = this.#core.config;
     if (sources.length > 0) {
@@ -103,18 +115,25 @@ export class Origins {
     return mirror === null && !isMigrationCopy(metadata) ? null : this.#openJournal().state;
   }
 
-  /** The positions that the stored messages may not show, as the JSON of `BackedUpOrigins`. Undefined if there are none. */
+  /**
+   * The positions that the stored messages may not show, as the JSON of `BackedUpOrigins`.
+   * Undefined if there are none.
+   */
   backedUp(): object | undefined {
     if (this.#core.config.mirror !== null) {
       const { offset } = positionIn(this.#openJournal().state);
       return offset > 0 ? { mirror_offset: offset } : undefined;
     }
     const sources = this.#sources?.backedUp() ?? [];
-    // An empty list distinguishes sources that have delivered nothing from a backup that does not record positions.
+    // An empty list distinguishes sources that have delivered nothing from a backup that does not
+    // record positions.
     return sources.length > 0 || this.#core.config.sources.length > 0 ? { sources } : undefined;
   }
 
-  /** Like `state`, on the leader and in the journal's format. Also null while the positions are being recovered. */
+  /**
+   * Like `state`, on the leader and in the journal's format. Also null while the positions are
+   * being recovered.
+   */
   encoded(): Uint8Array | null {
     const isKnown = this.#core.config.sources.length === 0 || this.#openPositions().isRecovered;
     const state = isKnown ? this.state() : null;
@@ -122,8 +141,8 @@ export class Origins {
   }
 
   /**
-   * Proposes the positions in the sources, so that no replica has to read the headers of the messages stored so far. Returns false if
-   * they are not known yet.
+   * Proposes the positions in the sources, so that no replica has to read the headers of the
+   * messages stored so far. Returns false if they are not known yet.
    */
   checkpoint(): boolean {
     return this.#core.config.sources.length === 0 || this.#openPositions().checkpoint();
@@ -152,7 +171,10 @@ export class Origins {
     }
   }
 
-  /** Deletes the consumers on the origins. Otherwise a later stream with the same name would inherit their positions. */
+  /**
+   * Deletes the consumers on the origins. Otherwise a later stream with the same name would inherit
+   * their positions.
+   */
   abandon(): void {
     for (const reader of this.#readers) {
       reader.abandon();
@@ -172,7 +194,10 @@ export class Origins {
     this.#startMissing(current);
   }
 
-  /** The update that opens the copy removes the positions from its metadata, so they are recorded before. */
+  /**
+   * The update that opens the copy removes the positions from its metadata, so they are recorded
+   * before.
+   */
   #takeMigrated(config: StreamConfig): void {
     const state = config.sources.length === 0 ? migratedOrigins(config, this.#deps.hashOf) : null;
     if (state !== null) {

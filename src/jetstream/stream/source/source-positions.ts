@@ -1,6 +1,7 @@
-// Tracks the position of a stream in each of its sources, from which it continues after a restart or a change of leader. The
-// leader proposes the positions as an entry about once a second. Positions after the last such entry are read from the
-// `Nats-Stream-Source` headers of the stored messages. If acknowledgements remove those messages, the entry is proposed at once.
+// Tracks the position of a stream in each of its sources, from which it continues after a restart
+// or a change of leader. The leader proposes the positions as an entry about once a second.
+// Positions after the last such entry are read from the `Nats-Stream-Source` headers of the stored
+// messages. If acknowledgements remove those messages, the entry is proposed at once.
 
 import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -25,7 +26,10 @@ const writeAfterMillis = 1_000;
 const positionsPerMilli = 10;
 /** The most positions kept, including those of sources that were removed from the configuration. */
 const maxRemembered = 10_000;
-/** After a crash, this many of the newest headers are also searched for sources that were just removed from the configuration. */
+/**
+ * After a crash, this many of the newest headers are also searched for sources that were just
+ * removed from the configuration.
+ */
 const maxExtraHeaders = 10_000;
 
 type Positions = Map<string, Position>;
@@ -35,13 +39,22 @@ export interface Position {
   sequence: number;
   /** The identity of the origin stream, or "" if it is unknown. */
   identity: string;
-  /** From a restore until the origin responds: the wall time at which the backed-up stream last heard from it. Otherwise 0 or absent. */
+  /**
+   * From a restore until the origin responds: the wall time at which the backed-up stream last
+   * heard from it. Otherwise 0 or absent.
+   */
   seenMillis?: number;
-  /** After the restore of a backup without positions: the time from which the origin is read while `sequence` is 0. Otherwise 0 or absent. */
+  /**
+   * After the restore of a backup without positions: the time from which the origin is read while
+   * `sequence` is 0. Otherwise 0 or absent.
+   */
   startMicros?: number;
 }
 
-/** A search for the last header of each source. It may take many attempts, if the messages have to be downloaded. */
+/**
+ * A search for the last header of each source. It may take many attempts, if the messages have to
+ * be downloaded.
+ */
 interface HeaderSearch {
   /** The index names that are searched for, as JSON. */
   readonly wanted: string;
@@ -92,8 +105,8 @@ export class SourcePositions {
   }
 
   /**
-   * Recovers the positions of these sources. `streamOf` maps an index name to the name that older headers use. Returns false if a
-   * read failed; the next call continues from there.
+   * Recovers the positions of these sources. `streamOf` maps an index name to the name that older
+   * headers use. Returns false if a read failed; the next call continues from there.
    */
   recover(indexNames: readonly string[], streamOf: (indexName: string) => string): boolean {
     this.#journaledUpTo ??= this.#take(this.#journal.state);
@@ -126,7 +139,10 @@ export class SourcePositions {
     return isWhole;
   }
 
-  /** Gives a start time to those of these sources that no stored header names. The sources must not have been started. */
+  /**
+   * Gives a start time to those of these sources that no stored header names. The sources must not
+   * have been started.
+   */
   startUnknownAt(
     starts: ReadonlyMap<string, number>,
     streamOf: (indexName: string) => string,
@@ -204,13 +220,19 @@ export class SourcePositions {
     }
   }
 
-  /** Resets the position after the origin was recreated or rolled back. The change is durable before `onDone` is called. */
+  /**
+   * Resets the position after the origin was recreated or rolled back. The change is durable before
+   * `onDone` is called.
+   */
   restart(indexName: string, sequence: number, onDone: () => void): void {
     Object.assign(this.#touch(indexName), { sequence, identity: "", seenMillis: 0 });
     this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
-  /** Returns a source's position and moves it to the end of the map, which is kept in order of last change. */
+  /**
+   * Returns a source's position and moves it to the end of the map, which is kept in order of last
+   * change.
+   */
   #touch(indexName: string): Position {
     const positions = this.#ahead ?? this.#positions;
     const position = positions.get(indexName) ?? { sequence: 0, identity: "" };
@@ -261,7 +283,10 @@ export class SourcePositions {
     this.#isDirty = false;
   }
 
-  /** Saves the final positions. Called after the stream's store is closed, when its messages are durable or never will be. */
+  /**
+   * Saves the final positions. Called after the stream's store is closed, when its messages are
+   * durable or never will be.
+   */
   settle(): void {
     if (this.#isUnsaved) {
       this.#journal.replace(this.state);
@@ -285,7 +310,10 @@ export class SourcePositions {
     this.#isUnsaved = false;
   }
 
-  /** Loads the positions from a journal state. Returns the last sequence of this stream that the state accounts for. */
+  /**
+   * Loads the positions from a journal state. Returns the last sequence of this stream that the
+   * state accounts for.
+   */
   #take([upTo, positions]: readonly unknown[]): number {
     if (typeof upTo !== "number" || !Array.isArray(positions)) {
       return 0;
@@ -312,7 +340,10 @@ export class SourcePositions {
     return upTo;
   }
 
-  /** A tiered stream that gets its first source must not download all its messages in search of a header. */
+  /**
+   * A tiered stream that gets its first source must not download all its messages in search of a
+   * header.
+   */
   #unsourcedUpTo(after: number): number {
     const { tier, index } = this.#core.store;
     let upTo = tier?.archive ? tier.firstLocalSequence - 1 : 0;
@@ -325,7 +356,10 @@ export class SourcePositions {
     return upTo;
   }
 
-  /** Visits the source headers from the last message back to, but excluding, sequence `after`, until `visit` returns false. */
+  /**
+   * Visits the source headers from the last message back to, but excluding, sequence `after`, until
+   * `visit` returns false.
+   */
   #scan(search: HeaderSearch, after: number, visit: (header: SourcePosition) => boolean): void {
     const { store } = this.#core;
     const view = new MessageView();

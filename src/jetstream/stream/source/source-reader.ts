@@ -1,6 +1,6 @@
-// Reads one origin stream, which may be in another account or domain. It creates a consumer on the origin, passes the delivered
-// messages to its sink in order, and detects gaps from the consumer sequences. After a gap or a failure it recreates the consumer
-// after the last message taken.
+// Reads one origin stream, which may be in another account or domain. It creates a consumer on the
+// origin, passes the delivered messages to its sink in order, and detects gaps from the consumer
+// sequences. After a gap or a failure it recreates the consumer after the last message taken.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { newToken } from "../../../base/ids.ts";
@@ -34,25 +34,33 @@ import {
 } from "./source-request.ts";
 
 const maxTimeoutMillis = 30_000;
-/** A request is repeated after its timeout, but its response is accepted for this long, because it may be queued on a thin line. */
+/**
+ * A request is repeated after its timeout, but its response is accepted for this long, because it
+ * may be queued on a thin line.
+ */
 const maxResponseMillis = 600_000;
 const maxOpenRequests = 16;
-/** Stream info shows an error after this long without a response, or without being able to store a message. */
+/**
+ * Stream info shows an error after this long without a response, or without being able to store a
+ * message.
+ */
 const stalledMillis = 10_000;
 /**
- * The first request timeout, which doubles with each failure. It is short because requests go unanswered while the origin elects
- * a leader.
+ * The first request timeout, which doubles with each failure. It is short because requests go
+ * unanswered while the origin elects a leader.
  */
 const firstTimeoutMillis = 2_000;
 /** The timeout for resetting an existing consumer, which is quicker than creating one. */
 const resetTimeoutMillis = 5_000;
-/** The consumer is recreated if nothing arrives for this long. It sends a heartbeat every second. */
+/**
+ * The consumer is recreated if nothing arrives for this long. It sends a heartbeat every second.
+ */
 const silenceMillis = 4_000;
 /** The same limit for a consumer that the user created, whose heartbeat interval may differ. */
 const namedSilenceMillis = 10_000;
 /**
- * The same after a durable consumer has announced a large message, which a new request would make it send again. Such a consumer
- * resumes by itself after a break.
+ * The same after a durable consumer has announced a large message, which a new request would make
+ * it send again. Such a consumer resumes by itself after a break.
  */
 const announcedSilenceMillis = 120_000;
 const checkMillis = 1_000;
@@ -88,22 +96,34 @@ export interface OriginSink {
   readonly position: number;
   /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
   readonly identity: string;
-  /** Positive if `position` is from a backup: the wall time at which the backed-up stream last heard from the origin. */
+  /**
+   * Positive if `position` is from a backup: the wall time at which the backed-up stream last heard
+   * from the origin.
+   */
   readonly seenMillis?: number;
   /** If positive, this time replaces the configured start. */
   readonly startMicros?: number;
-  /** Called when the origin's consumer is ready. Returns the origin sequence after which messages are new. */
+  /**
+   * Called when the origin's consumer is ready. Returns the origin sequence after which messages
+   * are new.
+   */
   opened(consumer: OriginConsumer, identity: string): number;
   /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
   setLinearizable?(isLinearizable: boolean): void;
-  /** Called when the origin was recreated or has lost messages. Reading resumes after its sequence `position`. */
+  /**
+   * Called when the origin was recreated or has lost messages. Reading resumes after its sequence
+   * `position`.
+   */
   restart(position: number, onReady: () => void): void;
   /** `subject` is already transformed. If an error is returned, the message is requested again. */
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null;
 }
 
 const maxStalledHeartbeats = 3;
-/** Heartbeats that were queued after a large message arrive together, so they must also span this time. */
+/**
+ * Heartbeats that were queued after a large message arrive together, so they must also span this
+ * time.
+ */
 const minStalledMillis = 1500;
 
 /** The status of a mirror or source, as reported in stream info. */
@@ -112,7 +132,10 @@ export interface SourceStatus
   readonly lag: number;
   /** For how long messages have been missing without the lag becoming smaller. */
   readonly notGainingMillis?: number;
-  /** The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own last sequence shows it. */
+  /**
+   * The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own
+   * last sequence shows it.
+   */
   readonly sequence: number;
   /** The time since the origin was last heard from, or null if it never was. */
   readonly activeNanos: bigint | null;
@@ -128,7 +151,10 @@ export class SourceReader implements Subscriber {
   #subscription: Disposable | null = null;
   /** The unanswered requests, oldest first. */
   readonly #requests: Disposable[] = [];
-  /** The timeout of the last request, or the wait before the next. Null while the reader relies on its current consumer. */
+  /**
+   * The timeout of the last request, or the wait before the next. Null while the reader relies on
+   * its current consumer.
+   */
   #retry: Disposable | null = null;
   readonly #health = new Timer();
   /** The origin sequence of the last message taken. */
@@ -182,7 +208,10 @@ export class SourceReader implements Subscriber {
     this.#health.stop();
   }
 
-  /** Stops permanently and requests the deletion of the origin's consumer, without waiting for the response. */
+  /**
+   * Stops permanently and requests the deletion of the origin's consumer, without waiting for the
+   * response.
+   */
   abandon(): void {
     const { consumerName } = this.#sink;
     // A consumer created before a restart may still exist under the requested name.
@@ -202,7 +231,8 @@ export class SourceReader implements Subscriber {
   status(): SourceStatus {
     const { source } = this.#sink;
     const now = this.#core.clock.monotonicMillis();
-    // A migration takes the reported position, so it must include the messages that a restored source has skipped.
+    // A migration takes the reported position, so it must include the messages that a restored
+    // source has skipped.
     const position = this.#sink.startMicros ? this.#position : this.#sink.position;
     const { lastSeenAt } = this.#contact;
     const activeMillis = lastSeenAt === null ? null : now - lastSeenAt;
@@ -334,7 +364,10 @@ export class SourceReader implements Subscriber {
     }
   }
 
-  /** Whether the origin was recreated or rolled back, so that the known position no longer applies to it. */
+  /**
+   * Whether the origin was recreated or rolled back, so that the known position no longer applies
+   * to it.
+   */
   #isOther(response: OriginResponse, stream: OriginStream): boolean {
     const { identity, position } = this.#sink;
     if (response.kind === "refusal") {
@@ -357,8 +390,9 @@ export class SourceReader implements Subscriber {
   }
 
   /**
-   * An origin that was restored too has a new identity, like a recreated one. Only a restored origin has messages from before the
-   * last contact, and the position still applies to those. A consumer that starts at that time, and is never read, shows where they end.
+   * An origin that was restored too has a new identity, like a recreated one. Only a restored
+   * origin has messages from before the last contact, and the position still applies to those. A
+   * consumer that starts at that time, and is never read, shows where they end.
    */
   #findRestoredPosition(seenMillis: number, setsSourcing: boolean): void {
     const { source, kind, consumerName, position } = this.#sink;
@@ -433,7 +467,8 @@ export class SourceReader implements Subscriber {
     this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());
     const { consumerName, formerConsumerNames } = this.#sink;
     if (this.#isDurable && !this.#hasDeletedFormer) {
-      // Such a consumer is durable. Left behind, it would keep an interest stream from ever removing a message.
+      // Such a consumer is durable. Left behind, it would keep an interest stream from ever
+      // removing a message.
       this.#hasDeletedFormer = true;
       for (const name of formerConsumerNames.filter((one) => one !== consumerName)) {
         this.#deleteConsumer(name);
@@ -461,7 +496,10 @@ export class SourceReader implements Subscriber {
 
   // --- retries
 
-  /** Called when a link to another server is established. Retries almost immediately, regardless of the backoff. */
+  /**
+   * Called when a link to another server is established. Retries almost immediately, regardless of
+   * the backoff.
+   */
   linked(): void {
     if (this.#retry !== null) {
       this.#fails = 0;
@@ -479,7 +517,8 @@ export class SourceReader implements Subscriber {
     const maxMillis = this.#isDurable && this.#isAnnounced ? announcedSilenceMillis : usualMillis;
     const isReading = this.#subscription !== null && this.#retry === null;
     if (isReading && contact.isOverdue(contact.lastSeenAt ?? 0, maxMillis)) {
-      // The messages may be queued beyond this server's link. They then arrive before the response, which ends the search.
+      // The messages may be queued beyond this server's link. They then arrive before the response,
+      // which ends the search.
       if (this.#isDurable) {
         this.#reconnect();
       } else {
@@ -521,7 +560,8 @@ export class SourceReader implements Subscriber {
     this.#fails = 0;
     this.#retry?.[Symbol.dispose]();
     this.#retry = null;
-    // A later request gives a durable consumer another deliver subject, which only its response reveals.
+    // A later request gives a durable consumer another deliver subject, which only its response
+    // reveals.
     if (!this.#isDurable || this.#sink.source.consumer !== null) {
       this.#dropRequests(this.#requests.length);
     }
@@ -600,7 +640,8 @@ export class SourceReader implements Subscriber {
     this.#refusal = { error: refusal, sinceMillis };
     // The message has arrived, so the repeated requests say nothing about the line.
     this.#contact.extraMillis = 0;
-    // A store failure such as a full stream is temporary and unrelated to the origin, so it is not logged and adds no backoff.
+    // A store failure such as a full stream is temporary and unrelated to the origin, so it is not
+    // logged and adds no backoff.
     if (refusal.errCode !== apiErrors.streamStoreFailed("").errCode) {
       const { kind, source } = this.#sink;
       this.#refusals++;
@@ -660,8 +701,9 @@ export class SourceReader implements Subscriber {
   }
 
   /**
-   * Called if a flow control response does not reach the origin. A paced consumer would send nothing, where
-   * nats-server sends megabytes, so it is replaced by one that is not paced. Returns whether it is.
+   * Called if a flow control response does not reach the origin. A paced consumer would send
+   * nothing, where nats-server sends megabytes, so it is replaced by one that is not paced. Returns
+   * whether it is.
    */
   #givesUpPacing(request: string): boolean {
     if (request !== this.#firstFlowRequest) {
@@ -674,10 +716,13 @@ export class SourceReader implements Subscriber {
     return true;
   }
 
-  /** Responds only once the messages are durable, because the origin may delete the messages that the response confirms. */
+  /**
+   * Responds only once the messages are durable, because the origin may delete the messages that
+   * the response confirms.
+   */
   #respondToFlow(reply: string, arrivedMillis: number | null): void {
-    // Any publisher on the deliver subject can choose the reply subject, and the response bypasses permissions, so it is
-    // validated.
+    // Any publisher on the deliver subject can choose the reply subject, and the response bypasses
+    // permissions, so it is validated.
     if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
       return;
     }
@@ -733,8 +778,8 @@ function deliverSubject(source: StreamSourceConfig, kind: OriginKind, random: st
 }
 
 /**
- * Detects an origin whose heartbeats keep reporting the same unanswered flow control request. The responses are not reaching it,
- * usually because its account does not export `$JS.FC.>`.
+ * Detects an origin whose heartbeats keep reporting the same unanswered flow control request. The
+ * responses are not reaching it, usually because its account does not export `$JS.FC.>`.
  */
 class FlowStall {
   isStalled = false;
@@ -747,7 +792,10 @@ class FlowStall {
     this.isStalled = false;
   }
 
-  /** `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a stall is first detected. */
+  /**
+   * `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a
+   * stall is first detected.
+   */
   onHeartbeat(subject: string, contact: OriginContact): boolean {
     if (subject === "" || subject !== this.#subject) {
       this.#subject = subject;

@@ -1,5 +1,5 @@
-// Builds the JetStream API requests with which a mirror or source creates, resets and deletes its consumer on the origin, and
-// parses the responses. The origin may be in another account or domain.
+// Builds the JetStream API requests with which a mirror or source creates, resets and deletes its
+// consumer on the origin, and parses the responses. The origin may be in another account or domain.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { nanosPerSecond } from "../../../base/time-units.ts";
@@ -19,7 +19,10 @@ const apiPrefix = "$JS.API";
 const heartbeatNanos = nanosPerSecond;
 /** The origin deletes the consumer after it has had no subscriber for this long. */
 const inactiveNanos = 10 * nanosPerSecond;
-/** The usual threshold covers less extra time than this. A longer one may exceed the origin's consumer limits. */
+/**
+ * The usual threshold covers less extra time than this. A longer one may exceed the origin's
+ * consumer limits.
+ */
 const slowMillis = 10_000;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
@@ -46,7 +49,9 @@ export interface OriginConsumer {
   readonly name: string;
   readonly deliverSubject: string;
   readonly ackPolicy: string;
-  /** The last stream sequence that the consumer has delivered, not counting unacknowledged messages. */
+  /**
+   * The last stream sequence that the consumer has delivered, not counting unacknowledged messages.
+   */
   readonly deliveredSequence: number;
   /** The number of messages that the consumer has yet to deliver. */
   readonly pending: number;
@@ -106,15 +111,19 @@ export function deleteRequest(source: StreamSourceConfig, consumer: string): Ori
   return { subject: apiSubject(source, `CONSUMER.DELETE.${source.name}.${consumer}`), body: "" };
 }
 
-/** Returns false if the user-supplied API prefix and stream name form an invalid or reserved subject. */
+/**
+ * Returns false if the user-supplied API prefix and stream name form an invalid or reserved
+ * subject.
+ */
 export function isRequestable(source: StreamSourceConfig): boolean {
   const subject = apiSubject(source, `CONSUMER.CREATE.${source.name}`);
   return isValidSubject(subject) && !isReservedExceptApi(subject);
 }
 
 /**
- * Builds the headers that give the expected stream identity ("" for any) and the last sequence taken. An origin that does not
- * match rejects the request. `reader` is the ID of this server, or null for a consumer that is not paced.
+ * Builds the headers that give the expected stream identity ("" for any) and the last sequence
+ * taken. An origin that does not match rejects the request. `reader` is the ID of this server, or
+ * null for a consumer that is not paced.
  */
 export function expectation(identity: string, position: number, reader: string | null): Uint8Array {
   return headerBlock([

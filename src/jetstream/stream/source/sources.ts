@@ -1,5 +1,5 @@
-// Implements the sources of a stream. Each source has its own reader. Every stored message gets a Nats-Stream-Source header, so
-// that the position can be recovered after a restart.
+// Implements the sources of a stream. Each source has its own reader. Every stored message gets a
+// Nats-Stream-Source header, so that the position can be recovered after a restart.
 
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
@@ -41,7 +41,10 @@ export class Sources {
     return [...this.#sources.values()].map(({ reader }) => reader);
   }
 
-  /** The positions that correspond to the stored messages, for a backup. Empty while they are being recovered. */
+  /**
+   * The positions that correspond to the stored messages, for a backup. Empty while they are being
+   * recovered.
+   */
   backedUp(): readonly object[] {
     const nowNanos = this.#core.clock.wallNanos();
     return [...(this.#isRecovered ? this.#positions.applied : [])].map(([name, position]) => {
@@ -191,8 +194,9 @@ interface ConsumerNames {
 }
 
 /**
- * Sources of the same origin stream need distinct consumer names. An only source gets a name that does not depend on its filters.
- * For ASCII, the name is the one that nats-server uses, so that an imported stream takes over its durable consumer on the origin.
+ * Sources of the same origin stream need distinct consumer names. An only source gets a name that
+ * does not depend on its filters. For ASCII, the name is the one that nats-server uses, so that an
+ * imported stream takes over its durable consumer on the origin.
  */
 function consumerNames(
   core: StreamCore,

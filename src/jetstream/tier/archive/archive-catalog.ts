@@ -1,5 +1,5 @@
-// Finds the streams of an account in the bucket, and keeps what the API requests about them share: the bounded set of running
-// tasks, and the restores that clients can ask about.
+// Finds the streams of an account in the bucket, and keeps what the API requests about them share:
+// the bounded set of running tasks, and the restores that clients can ask about.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
@@ -28,7 +28,10 @@ import {
   withRoot,
 } from "./manifest.ts";
 
-/** One owner's manifest. A stream has several if it was restored, or was created again after its servers were lost. */
+/**
+ * One owner's manifest. A stream has several if it was restored, or was created again after its
+ * servers were lost.
+ */
 export interface StreamCopy extends ManifestLocation {
   /** A stream that was restored under another name stays in the directory of its source. */
   readonly stream: string;
@@ -57,9 +60,15 @@ export interface RestoreJob extends StreamLocation {
 }
 
 const maxTasks = 64;
-/** Servers look for other histories and lost copies of this many streams at a time, which leaves tasks for the API. */
+/**
+ * Servers look for other histories and lost copies of this many streams at a time, which leaves
+ * tasks for the API.
+ */
 const maxSearches = 8;
-/** A client waits for these tasks and nothing repeats them, so their requests outlast about 20 seconds of errors. */
+/**
+ * A client waits for these tasks and nothing repeats them, so their requests outlast about 20
+ * seconds of errors.
+ */
 const maxPatientAttempts = 15;
 const streamsPerPage = 64;
 /** How long the result of a restore is kept for its client. */
@@ -128,8 +137,9 @@ export class ArchiveCatalog implements Disposable {
   }
 
   /**
-   * Searches the stream's own directory. Unless `isSought` accepts a copy there, it also searches the account's other directories for
-   * copies that were restored under this name. Rejects with BucketError.
+   * Searches the stream's own directory. Unless `isSought` accepts a copy there, it also searches
+   * the account's other directories for copies that were restored under this name. Rejects with
+   * BucketError.
    */
   copiesOf(
     { account, stream }: StreamLocation,
@@ -150,7 +160,10 @@ export class ArchiveCatalog implements Disposable {
     });
   }
 
-  /** Returns the forks of a running stream, and the earlier streams of its name that have messages. Rejects with BucketError. */
+  /**
+   * Returns the forks of a running stream, and the earlier streams of its name that have messages.
+   * Rejects with BucketError.
+   */
   otherHistories(location: StreamLocation, own: Archive): Promise<readonly StreamCopy[]> {
     const { stream } = location;
     const isEarlier = (copy: StreamCopy): boolean =>
@@ -213,7 +226,8 @@ export class ArchiveCatalog implements Disposable {
   ): Promise<StreamCopy[]> {
     const roots = new Map<string, ManifestRoot | string>();
     for (const owner of await namedOwners(requests, { directory })) {
-      // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is not a copy to restore.
+      // The manifest of a restore in progress, or of a deletion that has not reached the bucket, is
+      // not a copy to restore.
       const isCopy = isWanted(owner) && !this.deletions.has(owner);
       const root = isCopy ? await rootAt(requests, { directory, owner }) : null;
       if (root !== null) {
@@ -248,7 +262,10 @@ export class ArchiveCatalog implements Disposable {
     });
   }
 
-  /** The owners of an archive share its data key, so a copy that has missed a key rotation opens with the root of one that has not. */
+  /**
+   * The owners of an archive share its data key, so a copy that has missed a key rotation opens
+   * with the root of one that has not.
+   */
   #open(directory: string, root: ManifestRoot | string, keys: readonly Uint8Array[]): Opened {
     if (typeof root === "string") {
       return { summary: root, wrappedKey: new Uint8Array(0) };
@@ -274,7 +291,9 @@ async function archivesUnder(
   return (await requests.directories(prefix)).map((id) => `${prefix}${id}/`);
 }
 
-/** Returns the reason if the root is damaged or no listing shows it, and null if the owner has none. */
+/**
+ * Returns the reason if the root is damaged or no listing shows it, and null if the owner has none.
+ */
 async function rootAt(
   requests: BucketRequests,
   at: ManifestLocation,

@@ -1,8 +1,9 @@
-// Deletes the manifests and objects of deleted streams in the background. The list of pending deletions is a file in the store
-// directory, so it survives an outage of the bucket and a crash.
+// Deletes the manifests and objects of deleted streams in the background. The list of pending
+// deletions is a file in the store directory, so it survives an outage of the bucket and a crash.
 //
-// An entry is "prepared" while it depends on a stream's files: before they are removed, or while a restore creates them. After a
-// crash, such an entry is dropped if the stream exists, and carried out otherwise.
+// An entry is "prepared" while it depends on a stream's files: before they are removed, or while a
+// restore creates them. After a crash, such an entry is dropped if the stream exists, and carried
+// out otherwise.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
@@ -70,8 +71,8 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   }
 
   /**
-   * Reads the list at startup, and resumes the deletions. For a prepared entry, `keeps` returns whether the stream exists, and
-   * otherwise removes what is left of its files.
+   * Reads the list at startup, and resumes the deletions. For a prepared entry, `keeps` returns
+   * whether the stream exists, and otherwise removes what is left of its files.
    */
   recover(keeps: (files: StreamName) => boolean): void {
     const path = `${this.#directory}/${fileName}`;

@@ -1,6 +1,7 @@
-// Keeps a stream's manifest in the bucket up to date, and deletes the objects and manifest files that are no longer needed. It runs
-// next to the uploader, for one epoch. A round takes the newest state whose messages are all uploaded, writes the pages that changed,
-// waits for the store's sync, writes a root, and only then deletes what that root neither lists nor keeps as retired.
+// Keeps a stream's manifest in the bucket up to date, and deletes the objects and manifest files
+// that are no longer needed. It runs next to the uploader, for one epoch. A round takes the newest
+// state whose messages are all uploaded, writes the pages that changed, waits for the store's sync,
+// writes a root, and only then deletes what that root neither lists nor keeps as retired.
 
 import { assert } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
@@ -36,9 +37,15 @@ export interface ArchiveKeeperDeps {
   readonly archive: Archive;
   /** The stream's current configuration, in its on-disk format. */
   readonly description: () => Uint8Array;
-  /** The stream's positions in its mirror or sources after its last message. Null if it has none, or does not know them yet. */
+  /**
+   * The stream's positions in its mirror or sources after its last message. Null if it has none, or
+   * does not know them yet.
+   */
   readonly origins: () => Uint8Array | null;
-  /** Whether a state may end at any message, although the oldest messages have been removed since, or have not. */
+  /**
+   * Whether a state may end at any message, although the oldest messages have been removed since,
+   * or have not.
+   */
   readonly mayEndAnywhere: (isHeadRemoved: boolean) => boolean;
   /** Whether a replica still has the messages of the stream's newest object. */
   readonly hasNewestObject: () => Promise<boolean>;
@@ -48,11 +55,15 @@ export interface ArchiveKeeperDeps {
   /** "account > stream", for the log. */
   readonly name: string;
   /**
-   * Called when another server has written this owner's manifest; the keeper then stops. Unless that server is a newer leader, one
-   * of the two runs on a copy of the store directory, and the stream must continue with a new owner.
+   * Called when another server has written this owner's manifest; the keeper then stops. Unless
+   * that server is a newer leader, one of the two runs on a copy of the store directory, and the
+   * stream must continue with a new owner.
    */
   readonly onDiverged: () => void;
-  /** Called once, when the bucket is known to be the stream's, and to contain no newer manifest of its owner. */
+  /**
+   * Called once, when the bucket is known to be the stream's, and to contain no newer manifest of
+   * its owner.
+   */
   readonly onTakenOver: () => void;
   /** Called after each root. */
   readonly onPublished: () => void;
@@ -79,12 +90,18 @@ interface Written {
 }
 
 const maxPageObjects = 256;
-/** The least time between two rounds after an upload, and after other changes, which retention causes all the time. */
+/**
+ * The least time between two rounds after an upload, and after other changes, which retention
+ * causes all the time.
+ */
 const uploadIntervalMillis = 1000;
 const changeIntervalMillis = 10_000;
 /** The same while local copies wait for the manifest. */
 const minIntervalMillis = 100;
-/** A sweep collects at most this many outdated manifest files. They pile up in a bucket that refuses deletions. */
+/**
+ * A sweep collects at most this many outdated manifest files. They pile up in a bucket that refuses
+ * deletions.
+ */
 const maxOutdatedFiles = 65_536;
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -93,7 +110,10 @@ export class ArchiveKeeper implements Disposable {
   problem: string | null = null;
   /** Why the bucket has refused to delete objects that are due, or null. */
   refusal: string | null = null;
-  /** False once the stream leaves tiered storage, so that unused objects are deleted without a delay. */
+  /**
+   * False once the stream leaves tiered storage, so that unused objects are deleted without a
+   * delay.
+   */
   keepsRetired = true;
   /** True while tiered storage is disabled, so that the backlog will never be uploaded. */
   ignoresBacklog = false;
@@ -103,7 +123,10 @@ export class ArchiveKeeper implements Disposable {
   readonly #ledger: ObjectLedger;
   readonly #retry = new Timer();
   readonly #firstLastSequence: number;
-  /** Ends the names of this keeper's objects. Servers that start from copies of one store directory have the same owner and epoch. */
+  /**
+   * Ends the names of this keeper's objects. Servers that start from copies of one store directory
+   * have the same owner and epoch.
+   */
   readonly #nameSuffix: string;
   #writer: ManifestWriter | null = null;
   #written: Written | null = null;
@@ -115,7 +138,10 @@ export class ArchiveKeeper implements Disposable {
   #isInexact = false;
   /** The newest root of an earlier epoch that has been compared with the store. */
   #formerRoot = "";
-  /** True if the earlier manifest could not be read, so that any unknown object may be a retired one. */
+  /**
+   * True if the earlier manifest could not be read, so that any unknown object may be a retired
+   * one.
+   */
   #isFormerUnknown = false;
   /** `runMillis` of the manifest, minus the monotonic time. */
   #runOffsetMillis: number;
@@ -136,7 +162,10 @@ export class ArchiveKeeper implements Disposable {
   /** The sweeps since late writes were last expected. */
   #sweeps = 0;
   #isSweepDue = true;
-  /** Set by a sweep, and by a root whose write has failed: that root may exist, and must be superseded before its files are deleted. */
+  /**
+   * Set by a sweep, and by a root whose write has failed: that root may exist, and must be
+   * superseded before its files are deleted.
+   */
   #isRootDue = true;
   #isRegistrationDue = true;
   #isDisposed = false;
@@ -174,7 +203,9 @@ export class ArchiveKeeper implements Disposable {
     return this.#state !== null;
   }
 
-  /** Whether the manifest cannot do without the backlog, which should therefore be uploaded at once. */
+  /**
+   * Whether the manifest cannot do without the backlog, which should therefore be uploaded at once.
+   */
   get needsBacklog(): boolean {
     const state = this.#state;
     return (
@@ -185,7 +216,10 @@ export class ArchiveKeeper implements Disposable {
     );
   }
 
-  /** Whether only the manifest keeps an object with an erased message, or a damaged one, from being deleted. */
+  /**
+   * Whether only the manifest keeps an object with an erased message, or a damaged one, from being
+   * deleted.
+   */
   get hasCondemned(): boolean {
     return this.#ledger.hasCondemned(this.#state?.objects ?? []);
   }
@@ -205,7 +239,10 @@ export class ArchiveKeeper implements Disposable {
     this.#ledger.condemn(object);
   }
 
-  /** Starts an upload, and returns its object's name. `attempt` is unique within the epoch. `settled` must follow. */
+  /**
+   * Starts an upload, and returns its object's name. `attempt` is unique within the epoch.
+   * `settled` must follow.
+   */
   uploading(firstSequence: number, attempt: number): string {
     const { owner, epoch } = this.#deps.archive;
     assert(this.#ledger.uploading === null, "an uploader writes one object at a time");
@@ -218,7 +255,10 @@ export class ArchiveKeeper implements Disposable {
     this.#captured = this.#captureNow();
   }
 
-  /** The object has been committed, or never will be. `mayExist` is false if no request to write it was sent. */
+  /**
+   * The object has been committed, or never will be. `mayExist` is false if no request to write it
+   * was sent.
+   */
   settled(committed: RemoteObject | null, mayExist: boolean): void {
     const captured = this.#captured;
     this.#captured = null;
@@ -238,8 +278,9 @@ export class ArchiveKeeper implements Disposable {
   }
 
   /**
-   * Lets the manifest list the store's present objects although there is a backlog. The stream may never have had that state, so this
-   * is only for what must not wait: an erasure, and an owner's first root.
+   * Lets the manifest list the store's present objects although there is a backlog. The stream may
+   * never have had that state, so this is only for what must not wait: an erasure, and an owner's
+   * first root.
    */
   skipBacklog(): void {
     this.#takeUploaded();
@@ -264,7 +305,10 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** Runs a round as soon as possible. Resolves to true when a root is written and all objects that are due, or contain erased messages, are deleted. */
+  /**
+   * Runs a round as soon as possible. Resolves to true when a root is written and all objects that
+   * are due, or contain erased messages, are deleted.
+   */
   flush(): Promise<boolean> {
     if (this.#isDisposed) {
       return Promise.resolve(false);
@@ -303,7 +347,10 @@ export class ArchiveKeeper implements Disposable {
     return captureState(store, lastSequence, { description: description(), origins });
   }
 
-  /** Returns null while other replicas are asked for damaged messages, which the state would declare removed. */
+  /**
+   * Returns null while other replicas are asked for damaged messages, which the state would declare
+   * removed.
+   */
   #captureNow(): ArchivedState | null {
     const { store, origins } = this.#deps;
     return (store.integrity?.awaited.size ?? 0) > 0
@@ -324,7 +371,10 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** While a large backlog is uploaded, the manifest of a stream that only grows follows each object. */
+  /**
+   * While a large backlog is uploaded, the manifest of a stream that only grows follows each
+   * object.
+   */
   #extendState(): void {
     const { store, tier, mayEndAnywhere } = this.#deps;
     const state = this.#state;
@@ -428,7 +478,10 @@ export class ArchiveKeeper implements Disposable {
 
   // --- one round
 
-  /** Resolves to false if the manifest still lacks a root, or lists a condemned object, because there is a backlog. */
+  /**
+   * Resolves to false if the manifest still lacks a root, or lists a condemned object, because
+   * there is a backlog.
+   */
   async #round(): Promise<boolean> {
     const writer = this.#writer ?? (await this.#takeOver());
     this.#writer = writer;
@@ -479,7 +532,9 @@ export class ArchiveKeeper implements Disposable {
     };
   }
 
-  /** Continues from the manifest in the bucket, which must describe an earlier state of this store. */
+  /**
+   * Continues from the manifest in the bucket, which must describe an earlier state of this store.
+   */
   async #takeOver(): Promise<ManifestWriter> {
     const { archive, tier, tieredStorage, clock, hasNewestObject, onTakenOver } = this.#deps;
     const deps = this.#takeoverDeps;
@@ -487,7 +542,8 @@ export class ArchiveKeeper implements Disposable {
     if (former.kind === "ahead") {
       throw this.#diverged();
     }
-    // After a start with the wrong url, new objects must not go to a different place than the only copy of the older ones.
+    // After a start with the wrong url, new objects must not go to a different place than the only
+    // copy of the older ones.
     if (
       former.kind === "none" &&
       archive.epoch > 1 &&
@@ -536,7 +592,8 @@ export class ArchiveKeeper implements Disposable {
         const span = { firstSequence: 0, lastSequence: this.#firstLastSequence };
         ledger.retired.add({ name, ...span, retiredMillis: this.#runMillis });
       } else if (uploader !== null) {
-        // This owner's other objects belong to a newer leader, or to a server that runs on a copy of the store directory.
+        // This owner's other objects belong to a newer leader, or to a server that runs on a copy
+        // of the store directory.
         if (isEarlier || uploader.owner !== archive.owner || name.endsWith(this.#nameSuffix)) {
           ledger.suspects.add(name);
         }
@@ -621,7 +678,10 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  /** Reuses each page whose objects and messages are unchanged, and writes new pages for the objects between those. */
+  /**
+   * Reuses each page whose objects and messages are unchanged, and writes new pages for the objects
+   * between those.
+   */
   async #writePages(writer: ManifestWriter, state: ArchivedState): Promise<readonly WrittenPage[]> {
     const { objects } = state;
     const former = new Map(this.#written?.pages.map((page) => [page.objects[0]?.name, page]));
@@ -655,7 +715,10 @@ export class ArchiveKeeper implements Disposable {
     return pages;
   }
 
-  /** After a crash, an unsynced change may be undone, and the objects that it dropped are needed again. */
+  /**
+   * After a crash, an unsynced change may be undone, and the objects that it dropped are needed
+   * again.
+   */
   async #synced(): Promise<void> {
     const { store } = this.#deps;
     if (!this.#isDisposed && store.failure === null) {

@@ -1,5 +1,6 @@
-// Finds the owners of an archive without relying on a listing, which may be incomplete. An owner that has a manifest also has a
-// marker under a fixed key, and an archive with several owners has a file with their IDs. A listing can only add to these.
+// Finds the owners of an archive without relying on a listing, which may be incomplete. An owner
+// that has a manifest also has a marker under a fixed key, and an archive with several owners has a
+// file with their IDs. A listing can only add to these.
 
 import { utf8Bytes } from "../../../base/text.ts";
 import { BucketError, type BucketRequests } from "./bucket-requests.ts";
@@ -11,7 +12,10 @@ export interface FoundOwner {
 }
 
 const maxOwnersFileBytes: number = 1024 * 1024;
-/** The file is read again after each write, because another owner may have replaced it at the same time. */
+/**
+ * The file is read again after each write, because another owner may have replaced it at the same
+ * time.
+ */
 const maxRegistrations = 3;
 const ownerId = /^[0-9a-f]+$/;
 
@@ -30,7 +34,10 @@ export async function ensureMarker(requests: BucketRequests, at: ManifestLocatio
   }
 }
 
-/** Returns the IDs that a listing or the file names. Not all of them need have a manifest. Rejects with BucketError. */
+/**
+ * Returns the IDs that a listing or the file names. Not all of them need have a manifest. Rejects
+ * with BucketError.
+ */
 export async function namedOwners(
   requests: BucketRequests,
   at: Pick<ManifestLocation, "directory">,
@@ -44,7 +51,10 @@ export function unlistedRootProblem(at: ManifestLocation): string {
   return `no root of the copy ${at.owner} is listed; if its manifest is lost, delete ${markerKey(at)}`;
 }
 
-/** Returns the other owners that have a manifest. `known` are further IDs to look up. Rejects with BucketError. */
+/**
+ * Returns the other owners that have a manifest. `known` are further IDs to look up. Rejects with
+ * BucketError.
+ */
 export async function otherOwners(
   requests: BucketRequests,
   at: ManifestLocation,
@@ -55,7 +65,8 @@ export async function otherOwners(
   const found: FoundOwner[] = [];
   for (const owner of candidates) {
     const hasMarker = await requests.exists(markerKey({ ...at, owner }));
-    // An earlier release wrote no marker. Some object stores keep listing a prefix after its last key was deleted.
+    // An earlier release wrote no marker. Some object stores keep listing a prefix after its last
+    // key was deleted.
     if (hasMarker || (await currentRootKey(requests, { ...at, owner })) !== null) {
       found.push({ owner, hasMarker });
     }
@@ -64,8 +75,8 @@ export async function otherOwners(
 }
 
 /**
- * Makes the owners of a shared archive known to each other. The caller's own root must exist. `known` are the owners whose objects
- * it uses. Rejects with BucketError.
+ * Makes the owners of a shared archive known to each other. The caller's own root must exist.
+ * `known` are the owners whose objects it uses. Rejects with BucketError.
  */
 export async function registerOwners(
   requests: BucketRequests,
@@ -84,7 +95,8 @@ export async function registerOwners(
       return;
     }
     const all = [...new Set([...registered, ...wanted])];
-    // A bucket that refuses to replace a file also refuses the deletions that the file guards against.
+    // A bucket that refuses to replace a file also refuses the deletions that the file guards
+    // against.
     await requests.put(ownersKey(at), utf8Bytes(`${all.join("\n")}\n`)).catch((failure) => {
       if (
         !(failure instanceof BucketError && failure.code === "rejected" && registered.length > 0)

@@ -1,5 +1,6 @@
-// Fills an empty store from a manifest in the bucket. It downloads only manifests and indexes: the restored stream is a new owner of
-// the archive, and shares the objects with the stream that uploaded them.
+// Fills an empty store from a manifest in the bucket. It downloads only manifests and indexes: the
+// restored stream is a new owner of the archive, and shares the objects with the stream that
+// uploaded them.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { SealError, type Sealer } from "../../../storage/crypto/sealing.ts";
@@ -23,7 +24,10 @@ export interface RestoreProgress {
   /** 0 until the manifest has been read. */
   objects: number;
   restoredObjects: number;
-  /** The keys of the missing or damaged objects that were left out, up to `maxListedSkips`, and their number. */
+  /**
+   * The keys of the missing or damaged objects that were left out, up to `maxListedSkips`, and
+   * their number.
+   */
   readonly skippedKeys: string[];
   skippedObjects: number;
   consumers: number;
@@ -59,13 +63,18 @@ interface Manifest {
   readonly pages: readonly ManifestPage[];
 }
 
-/** How often a restore starts again because the source has replaced one of its objects meanwhile. */
+/**
+ * How often a restore starts again because the source has replaced one of its objects meanwhile.
+ */
 const maxClaims = 5;
 const maxListedSkips = 100;
 /** The store is synced after this many objects, which bounds the indexes that wait in memory. */
 const objectsPerSync = 32;
 
-/** Resolves to the summary of what was restored. Rejects with BucketError or SealError, and the caller must then delete the new owner's manifest. */
+/**
+ * Resolves to the summary of what was restored. Rejects with BucketError or SealError, and the
+ * caller must then delete the new owner's manifest.
+ */
 export async function restoreArchive(deps: ArchiveRestoreDeps): Promise<ManifestSummary> {
   const { store, progress } = deps;
   const { archive, manifest } = await claimObjects(deps);
@@ -121,8 +130,9 @@ function synced(store: MessageStore): Promise<void> {
 }
 
 /**
- * Lists the source's objects in the new owner's manifest, and then reads the source again. No sweep deletes an object that is in
- * both: the source looks at the other manifests only after its own has dropped an object.
+ * Lists the source's objects in the new owner's manifest, and then reads the source again. No sweep
+ * deletes an object that is in both: the source looks at the other manifests only after its own has
+ * dropped an object.
  */
 async function claimObjects(
   deps: ArchiveRestoreDeps,
@@ -150,7 +160,10 @@ function namesIn({ pages }: Manifest): ReadonlySet<string> {
   return new Set(pages.flatMap(({ objects }) => objects.map(({ name }) => name)));
 }
 
-/** Returns the reason if the bucket does not let this server write. The stream then claims its objects as soon as it may. */
+/**
+ * Returns the reason if the bucket does not let this server write. The stream then claims its
+ * objects as soon as it may.
+ */
 async function writeClaim(
   { requests, source, description }: ArchiveRestoreDeps,
   archive: Archive,

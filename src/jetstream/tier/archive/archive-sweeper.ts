@@ -1,20 +1,33 @@
-// Deletes the objects that an owner no longer needs, unless another owner of the archive may need them. The caller's own manifest
-// must have stopped listing them before. A restore takes the opposite order (its own manifest first, then the source's again), so
-// at least one of the two notices the other.
+// Deletes the objects that an owner no longer needs, unless another owner of the archive may need
+// them. The caller's own manifest must have stopped listing them before. A restore takes the
+// opposite order (its own manifest first, then the source's again), so at least one of the two
+// notices the other.
 
 import { objectKey, objectsPrefix } from "../tiered-storage.ts";
 import { markerKey, otherOwners, ownersKey, unlistedRootProblem } from "./archive-owners.ts";
 import { BucketError, type BucketRequests, inParallel } from "./bucket-requests.ts";
 import { type ManifestLocation, ownerPrefix, readObjectNames, withRoot } from "./manifest.ts";
 
-/** After an event that may leave an object behind, sweeps repeat at doubling intervals, because a timed-out write can arrive late. */
+/**
+ * After an event that may leave an object behind, sweeps repeat at doubling intervals, because a
+ * timed-out write can arrive late.
+ */
 export const firstSweepMillis: number = 30_000;
-/** Every sweep also rewrites the root, so a manifest that is much older than this belongs to a stream that is not running. */
+/**
+ * Every sweep also rewrites the root, so a manifest that is much older than this belongs to a
+ * stream that is not running.
+ */
 export const maxSweepMillis: number = 3_600_000;
-/** After this many refused deletions, the rest of a list is not tried. Lists begin with the oldest key, whose lock ends first. */
+/**
+ * After this many refused deletions, the rest of a list is not tried. Lists begin with the oldest
+ * key, whose lock ends first.
+ */
 const maxRefusals = 32;
 
-/** The deletions that the bucket has refused, for example because of a retention lock, and those that were not tried after them. */
+/**
+ * The deletions that the bucket has refused, for example because of a retention lock, and those
+ * that were not tried after them.
+ */
 export interface Refused {
   readonly keys: readonly string[];
   readonly reason: string;
@@ -31,7 +44,8 @@ export function uploaderOf(
 }
 
 /**
- * Whether the owner uploaded the first object after the second one. The objects that it has inherited are older than all of its own.
+ * Whether the owner uploaded the first object after the second one. The objects that it has
+ * inherited are older than all of its own.
  */
 export function isNewer(name: string, than: string, owner: string): boolean {
   const orderOf = (one: string): readonly [epoch: number, attempt: number] => {
@@ -54,7 +68,10 @@ export class ArchiveSweeper {
     this.#at = at;
   }
 
-  /** Deletes those of the objects that no other owner lists, or has uploaded and may be about to list. */
+  /**
+   * Deletes those of the objects that no other owner lists, or has uploaded and may be about to
+   * list.
+   */
   async deleteUnshared(names: readonly string[]): Promise<Refused | null> {
     if (names.length === 0) {
       return null;
@@ -66,7 +83,8 @@ export class ArchiveSweeper {
     );
     if (others.length > 0 && unshared.size > 0) {
       await this.#dropListed(others, unshared);
-      // A restore that began meanwhile may share an object that its source dropped before its manifest was read here.
+      // A restore that began meanwhile may share an object that its source dropped before its
+      // manifest was read here.
       if ((await this.#otherOwners([])).some((owner) => !others.includes(owner))) {
         throw new BucketError("unreachable", `a restore from ${directory} has begun`);
       }
@@ -76,7 +94,10 @@ export class ArchiveSweeper {
     return this.deleteKeys([...unshared].sort(byAge).map((name) => objectKey(this.#at, name)));
   }
 
-  /** Deletes the owner's manifest, and then all objects that no other owner needs. While a root stays, so does what it lists. */
+  /**
+   * Deletes the owner's manifest, and then all objects that no other owner needs. While a root
+   * stays, so does what it lists.
+   */
   async deleteOwner(): Promise<Refused | null> {
     const [requests, at] = [this.#requests, this.#at];
     const prefix = ownerPrefix(at);

@@ -1,5 +1,6 @@
-// Reads the manifest that an earlier uploader of the same owner has left, and checks that it describes an earlier state of this
-// store. If it does not, a store directory was copied or rolled back.
+// Reads the manifest that an earlier uploader of the same owner has left, and checks that it
+// describes an earlier state of this store. If it does not, a store directory was copied or rolled
+// back.
 
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -36,7 +37,10 @@ export interface FormerManifest {
   readonly runMillis: number;
 }
 
-/** "unlisted": the owner has a marker, but no listing shows its root. "ahead": the manifest has changes that the store lacks. */
+/**
+ * "unlisted": the owner has a marker, but no listing shows its root. "ahead": the manifest has
+ * changes that the store lacks.
+ */
 export type Takeover =
   | FormerManifest
   | { readonly kind: "none" | "unlisted" | "damaged" | "ahead" };
@@ -95,7 +99,10 @@ async function read(deps: TakeoverDeps, root: ManifestRoot): Promise<Takeover> {
   };
 }
 
-/** Whether the object was uploaded after the store's state, and may contain the only copy of its messages. */
+/**
+ * Whether the object was uploaded after the store's state, and may contain the only copy of its
+ * messages.
+ */
 function isUnknown({ archive, store }: TakeoverDeps, object: RemoteObject): boolean {
   const { name, firstSequence, lastSequence } = object;
   const { objects = [], uploadedSequence = 0 } = store.tier ?? {};

@@ -1,5 +1,6 @@
-// Defines the state of a stream that a manifest describes. It is captured in one step while all of the stream's messages are in
-// objects, so that a restore never gets a removal without the messages that came before it.
+// Defines the state of a stream that a manifest describes. It is captured in one step while all of
+// the stream's messages are in objects, so that a restore never gets a removal without the messages
+// that came before it.
 
 import { assert } from "../../../base/assert.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -94,8 +95,8 @@ export function pageOf(state: ArchivedState, candidates: readonly RemoteObject[]
 }
 
 /**
- * Whether the store has only appended messages since it had this state, apart from removing its oldest ones. Each of the later
- * messages then ended a state of the stream.
+ * Whether the store has only appended messages since it had this state, apart from removing its
+ * oldest ones. Each of the later messages then ended a state of the stream.
  */
 export function isOnlyAppendedTo(state: ArchivedState, store: MessageStore): boolean {
   const { firstSequence, lastSequence, messages } = store.state;

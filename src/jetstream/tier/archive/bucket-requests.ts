@@ -1,5 +1,6 @@
-// Sends the requests of one background task to the bucket. It repeats a request a few times while the bucket is unreachable, and
-// turns a failure into an exception, so that a task with many steps can be written in order.
+// Sends the requests of one background task to the bucket. It repeats a request a few times while
+// the bucket is unreachable, and turns a failure into an exception, so that a task with many steps
+// can be written in order.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { ServerError } from "../../../base/server-error.ts";
@@ -73,7 +74,9 @@ export class BucketRequests implements Disposable {
     return names;
   }
 
-  /** Ends the task: no further request is sent, and the results of those in flight are discarded. */
+  /**
+   * Ends the task: no further request is sent, and the results of those in flight are discarded.
+   */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     for (const end of this.#waits) {
@@ -126,7 +129,10 @@ export class BucketRequests implements Disposable {
   }
 }
 
-/** Runs `request` for a few items at a time, and yields the results in order. After a failure, no further item is started. */
+/**
+ * Runs `request` for a few items at a time, and yields the results in order. After a failure, no
+ * further item is started.
+ */
 export async function* inParallel<Item, T>(
   items: Iterable<Item>,
   request: (item: Item) => Promise<T>,

@@ -1,5 +1,6 @@
-// Reads and writes the files in which an owner of an archive saves its stream's durable consumers. They are stored next to the
-// owner's manifest and are deleted with it. As with roots, no file is overwritten, and the one with the highest name is current.
+// Reads and writes the files in which an owner of an archive saves its stream's durable consumers.
+// They are stored next to the owner's manifest and are deleted with it. As with roots, no file is
+// overwritten, and the one with the highest name is current.
 //
 // file: sealed fields | CRC-32C
 

@@ -1,9 +1,10 @@
-// Reads and writes manifests, which describe a stream in the bucket so that it can be restored from there. A manifest is a root and
-// the pages that it lists. No file is ever overwritten, and the root with the highest name is the current one, so a late write of
-// an earlier uploader cannot roll a manifest back.
+// Reads and writes manifests, which describe a stream in the bucket so that it can be restored from
+// there. A manifest is a root and the pages that it lists. No file is ever overwritten, and the
+// root with the highest name is the current one, so a late write of an earlier uploader cannot roll
+// a manifest back.
 //
-// file: "MDGM" | version | plain fields | sealed fields | CRC-32C. The plain fields are those that sweeping needs, so that it works
-// without the encryption key.
+// file: "MDGM" | version | plain fields | sealed fields | CRC-32C. The plain fields are those that
+// sweeping needs, so that it works without the encryption key.
 
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";
 import { utf8Bytes } from "../../../base/text.ts";
@@ -34,7 +35,10 @@ export interface ManifestSummary {
    * `origins` journal. May be empty.
    */
   readonly origins: Uint8Array;
-  /** The stream's messages from `firstSequence` to `lastSequence` are in the objects, unless they were removed. */
+  /**
+   * The stream's messages from `firstSequence` to `lastSequence` are in the objects, unless they
+   * were removed.
+   */
   readonly firstSequence: number;
   readonly lastSequence: number;
   readonly messages: number;
@@ -59,7 +63,10 @@ export interface RetiredObject
 export interface Retirement {
   /** The pages that list the retired objects. */
   readonly retiredKeys: readonly string[];
-  /** The time for which uploaders have run, from an arbitrary start. It is 0 in a root without retired objects. */
+  /**
+   * The time for which uploaders have run, from an arbitrary start. It is 0 in a root without
+   * retired objects.
+   */
   readonly runMillis: number;
 }
 
@@ -81,7 +88,10 @@ const maxRootReads = 5;
 
 const noRetirement: Retirement = { retiredKeys: [], runMillis: 0 };
 
-/** `runMillis` and the serial numbers of the pages. Without retired objects it is left out, so earlier releases can read the root. */
+/**
+ * `runMillis` and the serial numbers of the pages. Without retired objects it is left out, so
+ * earlier releases can read the root.
+ */
 const retirementField: Codec<readonly number[]> = {
   read: appendedList(number).read,
   write: (writer, values) => (values.length > 1 ? list(number).write(writer, values) : undefined),
@@ -218,7 +228,9 @@ export class ManifestWriter {
     return key;
   }
 
-  /** Whether this file has the writer's epoch and a serial number that the writer has not used yet. */
+  /**
+   * Whether this file has the writer's epoch and a serial number that the writer has not used yet.
+   */
   isAhead(name: string): boolean {
     return (
       epochOfFile(name) === this.#archive.epoch && Number(name.slice(-nameDigits)) > this.#serial
@@ -243,8 +255,8 @@ export class ManifestWriter {
 }
 
 /**
- * Reads the current root and passes it to `use`, or null if the owner has none. Starts again if a file is deleted meanwhile. Rejects
- * with BucketError.
+ * Reads the current root and passes it to `use`, or null if the owner has none. Starts again if a
+ * file is deleted meanwhile. Rejects with BucketError.
  */
 export async function withRoot<T>(
   requests: BucketRequests,

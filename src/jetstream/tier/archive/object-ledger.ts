@@ -1,5 +1,6 @@
-// Tracks what becomes of each object of one uploader's stream. An object is in use while the store or the newest archived state lists
-// it, is then retired for `deletion_delay`, and is finally deleted. One that may contain an erased message is never retired.
+// Tracks what becomes of each object of one uploader's stream. An object is in use while the store
+// or the newest archived state lists it, is then retired for `deletion_delay`, and is finally
+// deleted. One that may contain an erased message is never retired.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import type { SequenceView } from "../../store/store-integrity.ts";
@@ -19,7 +20,10 @@ export class ObjectLedger {
   readonly #tier: StoreTier;
   /** The committed objects that were in use at the last review, or were committed since. */
   readonly #used: Map<string, Span> = new Map();
-  /** The objects in `#used` that must leave the manifest and the bucket as soon as the store has dropped them. */
+  /**
+   * The objects in `#used` that must leave the manifest and the bucket as soon as the store has
+   * dropped them.
+   */
   readonly #condemned: Map<string, Span> = new Map();
   /** The erased messages that have not been compared with the objects yet. */
   readonly #erased: SequenceSet = new SequenceSet();
@@ -33,7 +37,10 @@ export class ObjectLedger {
     }
   }
 
-  /** The number of objects that the store has dropped, and that are neither retired nor known to be deleted. */
+  /**
+   * The number of objects that the store has dropped, and that are neither retired nor known to be
+   * deleted.
+   */
   get pendingDeletions(): number {
     const unknown = this.suspects.values().filter((name) => !this.isKept(name));
     return unknown.reduce((count) => count + 1, this.#used.size - this.#tier.objects.length);
@@ -73,8 +80,9 @@ export class ObjectLedger {
   }
 
   /**
-   * Takes over the objects of an earlier uploader's manifest. If an erasure may be the reason why the store has dropped one of them
-   * since, that object is deleted without a delay, and so are the retired objects in its range.
+   * Takes over the objects of an earlier uploader's manifest. If an erasure may be the reason why
+   * the store has dropped one of them since, that object is deleted without a delay, and so are the
+   * retired objects in its range.
    */
   inherit(listed: readonly RemoteObject[], retired: readonly RetiredObject[]): void {
     const { lastErasedSequence } = this.#tier;
@@ -97,8 +105,9 @@ export class ObjectLedger {
   }
 
   /**
-   * Retires the objects that neither the store nor one of these lists has, and ends the retirement of those that are due. Returns the
-   * objects that may be deleted once a root with this outcome is written.
+   * Retires the objects that neither the store nor one of these lists has, and ends the retirement
+   * of those that are due. Returns the objects that may be deleted once a root with this outcome is
+   * written.
    */
   review(
     lists: readonly (readonly RemoteObject[])[],
@@ -113,7 +122,8 @@ export class ObjectLedger {
       }
     }
     this.#use(this.#tier.objects);
-    // The store uses a dropped object again if it finds that the object's messages were lost, not removed.
+    // The store uses a dropped object again if it finds that the object's messages were lost, not
+    // removed.
     if (this.#tier.objects.some(({ name }) => this.retired.has(name))) {
       this.retired.take(({ name }) => inUse.has(name));
     }

@@ -1,6 +1,7 @@
-// Lists the objects that a stream no longer uses, but that stay in the bucket for `deletion_delay` because an earlier copy of its
-// store may need them. The list is a part of the manifest. Its times count only while a server runs the stream, so neither a clock
-// step nor downtime shortens the delay.
+// Lists the objects that a stream no longer uses, but that stay in the bucket for `deletion_delay`
+// because an earlier copy of its store may need them. The list is a part of the manifest. Its times
+// count only while a server runs the stream, so neither a clock step nor downtime shortens the
+// delay.
 
 import type { ManifestWriter, RetiredObject } from "./manifest.ts";
 
@@ -11,7 +12,10 @@ interface RetiredPage {
 }
 
 const maxPageRetired = 256;
-/** Beyond this number, the oldest objects are deleted early. It is three days of one object per second. */
+/**
+ * Beyond this number, the oldest objects are deleted early. It is three days of one object per
+ * second.
+ */
 const maxRetiredObjects: number = 256 * 1024;
 
 export class RetiredObjects {
@@ -59,7 +63,10 @@ export class RetiredObjects {
     return this.#take(this.#pages, isTaken);
   }
 
-  /** Writes the changed pages of the list as it is now, and resolves to the keys of all. `onWritten` gets each new key. */
+  /**
+   * Writes the changed pages of the list as it is now, and resolves to the keys of all. `onWritten`
+   * gets each new key.
+   */
   async write(writer: ManifestWriter, onWritten: (key: string) => void): Promise<string[]> {
     const keys: string[] = [];
     for (const [page, objects] of this.#pages.map((one) => [one, one.objects] as const)) {

@@ -1,5 +1,6 @@
-// Keeps consecutive blocks of an object, from the request for them until their eviction, and the readers that wait for them. A block
-// is verified and opened by its first read, so that work is spread over the readers' turns.
+// Keeps consecutive blocks of an object, from the request for them until their eviction, and the
+// readers that wait for them. A block is verified and opened by its first read, so that work is
+// spread over the readers' turns.
 
 import { required } from "../../../base/assert.ts";
 import type { ObjectFailure } from "../../../ports/object-store.ts";
@@ -38,7 +39,10 @@ export class BlockRange implements Download {
   isAhead = false;
   isRead = false;
   hasArrived = false;
-  /** After a failure, the range stays for a while, and readers wait for this timer instead of sending another request. */
+  /**
+   * After a failure, the range stays for a while, and readers wait for this timer instead of
+   * sending another request.
+   */
   backoff: Disposable | null = null;
   readonly #owner: RangeOwner;
   readonly #table: BlockTable;
@@ -89,7 +93,8 @@ export class BlockRange implements Download {
   /** Frees the memory, although a scan may still refer to the range. */
   release(): void {
     const stored = this.#stored;
-    // During a replay, the garbage collector would let hundreds of megabytes pile up. Views are valid until the end of the turn.
+    // During a replay, the garbage collector would let hundreds of megabytes pile up. Views are
+    // valid until the end of the turn.
     if (stored?.buffer instanceof ArrayBuffer && stored.length === stored.buffer.byteLength) {
       const { buffer } = stored;
       this.#owner.timers.endOfTurn(() => buffer.transfer(0));

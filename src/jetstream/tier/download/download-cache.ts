@@ -1,5 +1,6 @@
-// Schedules a server's downloads from the bucket and keeps their results in memory, within `cache_size`. A range is reserved from its
-// request until its first read, so every download lets a reader advance, however small the cache is.
+// Schedules a server's downloads from the bucket and keeps their results in memory, within
+// `cache_size`. A range is reserved from its request until its first read, so every download lets a
+// reader advance, however small the cache is.
 
 import { Timer } from "../../../base/timer.ts";
 import type { Host } from "../../../ports/host.ts";
@@ -14,13 +15,22 @@ const maxAheadDownloads = 16;
 export const maxQueuedDownloads = 4096;
 /** The most that each kind of reservation may take, however large the cache is. */
 const maxReservedBytes = 64 * 1024 * 1024;
-/** The limit on ranges that a sequential reader has left. They serve redeliveries, and readers that follow closely. */
+/**
+ * The limit on ranges that a sequential reader has left. They serve redeliveries, and readers that
+ * follow closely.
+ */
 const maxPassedBytes = 16 * 1024 * 1024;
 const sweepMillis = 1000;
-/** The number of sweeps after which an unread range loses its reservation, and after which an unused one is dropped. */
+/**
+ * The number of sweeps after which an unread range loses its reservation, and after which an unused
+ * one is dropped.
+ */
 const maxUnreadSweeps = { demanded: 2, ahead: 5 } as const;
 const maxIdleSweeps = 30;
-/** A download of at most this size is requested a second time when a reader has waited for it through this many sweeps. */
+/**
+ * A download of at most this size is requested a second time when a reader has waited for it
+ * through this many sweeps.
+ */
 const maxRepeatedBytes = 4 * 1024 * 1024;
 const stalledSweeps = 2;
 
@@ -122,7 +132,10 @@ export class DownloadCache {
     return true;
   }
 
-  /** Starts a download that a reader will probably need. Returns false if there is no capacity for it now. */
+  /**
+   * Starts a download that a reader will probably need. Returns false if there is no capacity for
+   * it now.
+   */
   readAhead(download: Download): boolean {
     const hasSpace = this.#reserved.ahead.bytes + download.cachedBytes <= this.maxAheadBytes;
     if (!hasSpace || this.#requests >= maxAheadDownloads) {
@@ -263,7 +276,10 @@ export class DownloadCache {
     this.#startQueued();
   }
 
-  /** Drops the idle members, and moves those that were used since the last sweep to the end, where they are evicted last. */
+  /**
+   * Drops the idle members, and moves those that were used since the last sweep to the end, where
+   * they are evicted last.
+   */
   #age(group: Group): void {
     const recent: Download[] = [];
     for (const download of group.members) {

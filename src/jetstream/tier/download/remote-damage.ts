@@ -1,10 +1,14 @@
-// Tracks the objects of a stream that are missing or corrupt. One bad response is only a suspicion, because bytes may be corrupted in
-// transit, and a follower may learn late that the leader has replaced an object. A second one for the same block is damage.
+// Tracks the objects of a stream that are missing or corrupt. One bad response is only a suspicion,
+// because bytes may be corrupted in transit, and a follower may learn late that the leader has
+// replaced an object. A second one for the same block is damage.
 
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import type { DamagedObject, RemoteObject } from "../../store/store-tier.ts";
 
-/** After a request has confirmed damage, reads of that block fail for this long without another request. */
+/**
+ * After a request has confirmed damage, reads of that block fail for this long without another
+ * request.
+ */
 const refusalMillis = 5000;
 
 interface Entry {
@@ -49,7 +53,10 @@ export class RemoteDamage {
     return isRefused ? `object ${name} in tiered storage is damaged: ${entry?.reason}` : null;
   }
 
-  /** Records a bad response, and returns whether it confirms damage. `url` locates the object for the operator. */
+  /**
+   * Records a bad response, and returns whether it confirms damage. `url` locates the object for
+   * the operator.
+   */
   noteBad(object: RemoteObject, block: number, reason: string, url: string): boolean {
     const entry = this.#entries.get(object.name) ?? { object, reason: null, blocks: new Map() };
     this.#entries.set(object.name, entry);
@@ -64,7 +71,10 @@ export class RemoteDamage {
     return isConfirmed;
   }
 
-  /** Records that a block was verified. If it was damaged, the object has been replaced by a good copy. */
+  /**
+   * Records that a block was verified. If it was damaged, the object has been replaced by a good
+   * copy.
+   */
   noteGood({ name }: RemoteObject, block: number): void {
     const entry = this.#entries.get(name);
     const until = entry?.blocks.get(block);

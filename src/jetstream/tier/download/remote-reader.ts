@@ -1,5 +1,6 @@
-// Reads the headers and bodies of one stream's remote messages. A read never waits: it either finds its block in the cache, or starts
-// the download and throws UnreadableError. The caller then waits with `whenReadable` and repeats it.
+// Reads the headers and bodies of one stream's remote messages. A read never waits: it either finds
+// its block in the cache, or starts the download and throws UnreadableError. The caller then waits
+// with `whenReadable` and repeats it.
 
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -24,18 +25,30 @@ import {
   sequenceAfter,
 } from "./remote-scan.ts";
 
-/** The pause after a failed request is as long as the outage so far, within these bounds, and is then shortened by up to half. */
+/**
+ * The pause after a failed request is as long as the outage so far, within these bounds, and is
+ * then shortened by up to half.
+ */
 const minBackoffMillis = 50;
 const maxBackoffMillis = 4000;
 /** A failure this long after the previous one begins a new outage. */
 const outageGapMillis = 60_000;
-/** The pause before a missing object is requested again. It gives a follower time to learn that the object was replaced. */
+/**
+ * The pause before a missing object is requested again. It gives a follower time to learn that the
+ * object was replaced.
+ */
 const missingPauseMillis = 1000;
-/** The interval at which damaged objects are checked without a reader, and the most that are checked each time. */
+/**
+ * The interval at which damaged objects are checked without a reader, and the most that are checked
+ * each time.
+ */
 const recheckMillis = 30_000;
 const maxRechecks = 16;
 const logIntervalMillis = 10_000;
-/** The status shows an error for this long. A waiting reader renews it; without one, no download might ever clear it. */
+/**
+ * The status shows an error for this long. A waiting reader renews it; without one, no download
+ * might ever clear it.
+ */
 const errorLifetimeMillis = 120_000;
 
 /** Thrown for every cache miss, so it is created only once. */
@@ -92,8 +105,9 @@ export class RemoteReader {
   }
 
   /**
-   * Fills the view with a present message of the object. `filter` is the one that the message was searched with, and limits what is
-   * read ahead. Throws UnreadableError, and the view then has only the sequence.
+   * Fills the view with a present message of the object. `filter` is the one that the message was
+   * searched with, and limits what is read ahead. Throws UnreadableError, and the view then has
+   * only the sequence.
    */
   read(
     object: RemoteObject,
@@ -134,8 +148,9 @@ export class RemoteReader {
   }
 
   /**
-   * Calls back once, when the latest failed read is worth repeating. Returns null if there is nothing to wait for, because the object
-   * is damaged, the queue is full, or the server cannot read the archive.
+   * Calls back once, when the latest failed read is worth repeating. Returns null if there is
+   * nothing to wait for, because the object is damaged, the queue is full, or the server cannot
+   * read the archive.
    */
   whenReadable(onReadable: () => void): Disposable | null {
     const range = this.#awaited;
@@ -145,7 +160,8 @@ export class RemoteReader {
   }
 
   /**
-   * Unwraps the archive's key now. The server then keeps it, even if the leader wraps it with a newer key during a rolling rotation.
+   * Unwraps the archive's key now. The server then keeps it, even if the leader wraps it with a
+   * newer key during a rolling rotation.
    */
   onArchive(): void {
     if (this.#storage !== null && this.#source.archive !== null) {
@@ -153,7 +169,10 @@ export class RemoteReader {
     }
   }
 
-  /** Drops what is known about an object that was removed or replaced. Its waiting readers are woken at the end of the turn. */
+  /**
+   * Drops what is known about an object that was removed or replaced. Its waiting readers are woken
+   * at the end of the turn.
+   */
   forget(object: RemoteObject): void {
     this.#damage.forget(object);
     for (const range of new Set(this.#ranges.get(object.name)?.values())) {
@@ -237,7 +256,10 @@ export class RemoteReader {
     }
   }
 
-  /** Requests the span's blocks up to the first one that is already known, and advances the scan's frontier. */
+  /**
+   * Requests the span's blocks up to the first one that is already known, and advances the scan's
+   * frontier.
+   */
   #requestAhead(scan: RemoteScan, span: BlockSpan): boolean {
     const known = this.#ranges.get(span.object.name);
     const existing = known?.get(span.first);
@@ -284,12 +306,16 @@ export class RemoteReader {
       return;
     }
     this.#error = null;
-    // A range that was read ahead may reach beyond the end of a truncated object, although the block that a reader needs exists.
+    // A range that was read ahead may reach beyond the end of a truncated object, although the
+    // block that a reader needs exists.
     const isSuspected = !range.isAhead && !this.#noteMissing(range, result.reason);
     this.#backOff(range, isSuspected ? missingPauseMillis : 0);
   }
 
-  /** The leader deletes an object after its replacement is committed, so a replica that lags cannot call it damaged. */
+  /**
+   * The leader deletes an object after its replacement is committed, so a replica that lags cannot
+   * call it damaged.
+   */
   #noteMissing(range: BlockRange, reason: string): boolean {
     const missedMillis = this.#missedMillis.get(range.object);
     const millis = missedMillis ?? this.#deps.clock.monotonicMillis();
@@ -345,7 +371,9 @@ export class RemoteReader {
     return isDamage;
   }
 
-  /** Clears the damage of objects that the operator has put back, even if no reader asks for them. */
+  /**
+   * Clears the damage of objects that the operator has put back, even if no reader asks for them.
+   */
   #recheckDamaged(): void {
     const damaged = this.#damage.objects;
     if (damaged.length === 0) {

@@ -1,5 +1,6 @@
-// Recognizes readers that move forward through a stream's remote messages, and chooses the blocks to download ahead of them. Only
-// blocks with a present message that matches the reader's filter are chosen.
+// Recognizes readers that move forward through a stream's remote messages, and chooses the blocks
+// to download ahead of them. Only blocks with a present message that matches the reader's filter
+// are chosen.
 
 import { sealedBlockBytes } from "../../../storage/block/block.ts";
 import type { Archive, RemoteObject } from "../../store/store-tier.ts";
@@ -69,7 +70,10 @@ export class RemoteScan {
     this.frontier = sequence;
   }
 
-  /** Whether a read at `sequence` continues this scan. A filter belongs to one reader, so it identifies a reader that skips blocks. */
+  /**
+   * Whether a read at `sequence` continues this scan. A filter belongs to one reader, so it
+   * identifies a reader that skips blocks.
+   */
   isContinuedBy(filter: SubjectFilter, sequence: number): boolean {
     if (sequence <= this.position || filter.isAll !== this.filter.isAll) {
       return false;
@@ -84,7 +88,9 @@ export class RemoteScan {
     this.windowBytes = Math.min(doubled, maxWindowBytes, maxBytes);
   }
 
-  /** Passes spans to `request` until the window is full or it returns false. Throws UnreadableError. */
+  /**
+   * Passes spans to `request` until the window is full or it returns false. Throws UnreadableError.
+   */
   fill(request: (span: BlockSpan) => boolean): void {
     this.#steps = maxSteps;
     while (this.aheadBytes < this.windowBytes) {
@@ -129,7 +135,10 @@ export class RemoteScan {
     return { object, index, first, end };
   }
 
-  /** Returns the next present and matching sequence, or one after the object. When the steps are used up, it returns a lower bound. */
+  /**
+   * Returns the next present and matching sequence, or one after the object. When the steps are
+   * used up, it returns a lower bound.
+   */
   #nextWanted(object: RemoteObject, index: ObjectIndex, from: number): number {
     const source = this.#source;
     const after = object.lastSequence + 1;
@@ -175,7 +184,10 @@ export class RemoteScans {
     this.#source = source;
   }
 
-  /** Returns the scan that a read of an uncached block continues, with a wider window, or else a new one. */
+  /**
+   * Returns the scan that a read of an uncached block continues, with a wider window, or else a new
+   * one.
+   */
   afterMiss(filter: SubjectFilter, sequence: number, maxWindow: number): RemoteScan {
     const scans = this.#scans;
     const at = scans.findLastIndex((known) => known.isContinuedBy(filter, sequence));

@@ -1,5 +1,6 @@
-// Encodes the per-message part of an object's index, in pages that can be decoded independently. A message is a flag byte followed
-// by the fields that differ from the previous message. A byte with the top bit set stands for up to 128 messages that differ in none.
+// Encodes the per-message part of an object's index, in pages that can be decoded independently. A
+// message is a flag byte followed by the fields that differ from the previous message. A byte with
+// the top bit set stands for up to 128 messages that differ in none.
 
 import { wholeNumber } from "../../../base/whole-number.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
@@ -34,7 +35,10 @@ class Fields {
   back = 0;
   skipped = 0;
   tags = 0;
-  /** 0 without a TTL. Otherwise the expiry time minus the message's time, plus one unless that is negative. */
+  /**
+   * 0 without a TTL. Otherwise the expiry time minus the message's time, plus one unless that is
+   * negative.
+   */
   lifetime = 0;
 
   read(reader: VarintReader, flags: number): void {
@@ -153,10 +157,14 @@ export class IndexPage {
     return lifetime === 0 ? 0 : (this.times[at] ?? 0) + lifetime - (lifetime > 0 ? 1 : 0);
   }
 
-  /** Returns the place of the first message at or after `sequence`, or the number of messages if there is none. */
+  /**
+   * Returns the place of the first message at or after `sequence`, or the number of messages if
+   * there is none.
+   */
   findFrom(sequence: number): number {
     const { sequences } = this;
-    // A message is never further from the start than its sequence is, and without gaps it is exactly that far.
+    // A message is never further from the start than its sequence is, and without gaps it is
+    // exactly that far.
     let high = Math.max(0, Math.min(this.#count, sequence - (sequences[0] ?? 0))) | 0;
     let low = high > 0 && (sequences[high - 1] ?? 0) < sequence ? high : 0;
     while (low < high) {

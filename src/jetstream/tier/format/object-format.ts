@@ -1,5 +1,6 @@
-// Writes and opens the parts of a remote object. A block is a sealed run of records in the layout of the file store, and its checksum
-// is in the index. The index's own checksum covers the object's name, so no part of one object can pass for a part of another.
+// Writes and opens the parts of a remote object. A block is a sealed run of records in the layout
+// of the file store, and its checksum is in the index. The index's own checksum covers the object's
+// name, so no part of one object can pass for a part of another.
 //
 //   block | block | ... | sealed index | checksum (u64) | "MIDGEOB" | version (u8)
 
@@ -23,7 +24,10 @@ import { MessageView } from "../../store/message-view.ts";
 import type { RemoteObject } from "../../store/store-tier.ts";
 import { type BlockTable, IndexWriter, ObjectIndex, objectVersion } from "./object-index.ts";
 
-/** An object ends with the message that reaches one of these limits. The first one counts records before they are sealed. */
+/**
+ * An object ends with the message that reaches one of these limits. The first one counts records
+ * before they are sealed.
+ */
 export const maxObjectBytes: number = 32 * 1024 * 1024;
 export const maxObjectMessages: number = 64 * 1024;
 export const maxObjectIndexBytes: number = 1024 * 1024;
@@ -32,7 +36,10 @@ const magic: Uint8Array = Uint8Array.of(...utf8Bytes("MIDGEOB"), objectVersion);
 const trailerBytes: number = checksumBytes + magic.length;
 /** The first byte of a sealer's frame whose content is neither compressed nor encrypted. */
 const plainFrame = 0;
-/** Records are copied this many bytes at a time. A record that is not a message makes the rest of such a copy useless. */
+/**
+ * Records are copied this many bytes at a time. A record that is not a message makes the rest of
+ * such a copy useless.
+ */
 const copyAheadBytes = 8 * 1024;
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -46,7 +53,10 @@ export interface WrittenObject {
   readonly index: Uint8Array;
 }
 
-/** Builds one object at a time from messages in ascending order. Each call seals at most the blocks that it fills. */
+/**
+ * Builds one object at a time from messages in ascending order. Each call seals at most the blocks
+ * that it fills.
+ */
 export class ObjectWriter {
   /** The sequence of the last message that was added, or 0. */
   lastSequence = 0;
@@ -66,7 +76,9 @@ export class ObjectWriter {
   #messageBytes = 0;
   #firstTimeMicros = 0;
 
-  /** `traitsOf` computes the value that `MessageView.headerTraits` has once the message is remote. */
+  /**
+   * `traitsOf` computes the value that `MessageView.headerTraits` has once the message is remote.
+   */
   constructor(deps: ObjectFormatDeps, traitsOf: (message: MessageView) => number = () => 0) {
     this.#deps = deps;
     this.#traitsOf = traitsOf;
@@ -85,7 +97,10 @@ export class ObjectWriter {
     );
   }
 
-  /** Starts an object, and discards an unfinished one. The sealer comes from `TieredStorage.sealerOf`. */
+  /**
+   * Starts an object, and discards an unfinished one. The sealer comes from
+   * `TieredStorage.sealerOf`.
+   */
   begin(sealer: Sealer | null, maxBytes: number = maxObjectBytes): void {
     this.#index = new IndexWriter();
     this.#sealer = sealer;
@@ -97,7 +112,10 @@ export class ObjectWriter {
     this.recordBytes = 0;
   }
 
-  /** Frees the buffers, which are otherwise kept for the next object. The result of `finish` stays valid. */
+  /**
+   * Frees the buffers, which are otherwise kept for the next object. The result of `finish` stays
+   * valid.
+   */
   release(): void {
     this.#out = noBytes;
     this.#useBlock(noBytes);
@@ -111,8 +129,9 @@ export class ObjectWriter {
   }
 
   /**
-   * Adds the messages in the result of a file store's `readRecords`, up to `upTo` or until the object is full. The caller passes the
-   * end of a run of present messages. It stops at a gap, so continue after `lastSequence`. A first record that is cut off is not added.
+   * Adds the messages in the result of a file store's `readRecords`, up to `upTo` or until the
+   * object is full. The caller passes the end of a run of present messages. It stops at a gap, so
+   * continue after `lastSequence`. A first record that is cut off is not added.
    */
   addRecords({ bytes, start, end }: RecordRange, upTo: number): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -140,7 +159,10 @@ export class ObjectWriter {
     }
   }
 
-  /** Completes an object that has at least one message. It covers the given sequences, which must include all its messages. */
+  /**
+   * Completes an object that has at least one message. It covers the given sequences, which must
+   * include all its messages.
+   */
   finish(name: string, firstSequence: number, lastSequence: number): WrittenObject {
     this.#endBlock();
     const index = concatBytes(this.#index.finish());
@@ -164,7 +186,10 @@ export class ObjectWriter {
     return { object, bytes: this.#out.subarray(0, this.#size), index };
   }
 
-  /** Copies a record of `length` bytes to the end of a block, and more up to `wanted` bytes if they fit. Returns the copied size. */
+  /**
+   * Copies a record of `length` bytes to the end of a block, and more up to `wanted` bytes if they
+   * fit. Returns the copied size.
+   */
   #copyToBlock(bytes: Uint8Array, start: number, length: number, wanted: number): number {
     if (this.#blockUsed + length > sealedBlockBytes) {
       this.#endBlock();
@@ -182,7 +207,8 @@ export class ObjectWriter {
     const at = this.#blockUsed;
     const view = this.#blockView;
     const message = this.#message;
-    // The record's checksum depends on the salt of one replica's log. The block's checksum replaces it.
+    // The record's checksum depends on the salt of one replica's log. The block's checksum replaces
+    // it.
     view.setInt32(at + length - checksumBytes, 0);
     view.setInt32(at + length - checksumBytes / 2, 0);
     fillView(message, this.#block, view, at);
@@ -232,7 +258,8 @@ export class ObjectWriter {
     const start = this.#size;
     this.#size += length;
     if (this.#size > this.#out.length) {
-      // Pages that are never written cost no memory, so a large object gets its full size at once instead of being copied repeatedly.
+      // Pages that are never written cost no memory, so a large object gets its full size at once
+      // instead of being copied repeatedly.
       const full = this.#maxBytes + (this.#maxBytes >> 4);
       const isSmall = this.#size < sealedBlockBytes * 4;
       const out = new Uint8Array(Math.max(isSmall ? 0 : full, this.#size + (this.#size >> 1)));
@@ -251,7 +278,10 @@ function indexChecksum(
   return checksum.ofParts([utf8Bytes(name), sealed]);
 }
 
-/** Throws SealError. A frame says how it was sealed, so it can be opened after the stream's compression has changed. */
+/**
+ * Throws SealError. A frame says how it was sealed, so it can be opened after the stream's
+ * compression has changed.
+ */
 function openFrame(sealer: Sealer | null, frame: Uint8Array): Uint8Array {
   return sealer === null ? openUnencrypted(frame) : sealer.open(frame);
 }
@@ -260,7 +290,10 @@ function damaged(what: string): SealError {
   return new SealError("DAMAGED", what);
 }
 
-/** Takes the last `indexSize` bytes of an object, and returns its encoded index after checking all of it. Throws SealError. */
+/**
+ * Takes the last `indexSize` bytes of an object, and returns its encoded index after checking all
+ * of it. Throws SealError.
+ */
 export function openIndex(
   deps: Pick<LogDeps, "checksum">,
   sealer: Sealer | null,
@@ -298,7 +331,10 @@ export function isIndexOf(object: RemoteObject, index: ObjectIndex | null): bool
   );
 }
 
-/** Verifies a downloaded block and returns its records, which may be a part of `stored`. Throws SealError. */
+/**
+ * Verifies a downloaded block and returns its records, which may be a part of `stored`. Throws
+ * SealError.
+ */
 export function openBlock(
   deps: Pick<LogDeps, "checksum">,
   sealer: Sealer | null,

@@ -1,5 +1,6 @@
-// Encodes and searches the index of a remote object, which has everything about its messages except their headers and bodies. All
-// numbers are varints; docs/internals/tiered-storage.md describes the fields.
+// Encodes and searches the index of a remote object, which has everything about its messages except
+// their headers and bodies. All numbers are varints; docs/internals/tiered-storage.md describes the
+// fields.
 //
 //   version | messages | tags | hasExpiries | block table | subject table | page table | pages
 
@@ -19,7 +20,10 @@ const indexOverhead = 16 * 1024;
 const tagBits = 4;
 const tagMask: number = (1 << tagBits) - 1;
 
-/** Describes the blocks of an object. Block n is the object's bytes from `offsets[n]` to `offsets[n + 1]`. */
+/**
+ * Describes the blocks of an object. Block n is the object's bytes from `offsets[n]` to
+ * `offsets[n + 1]`.
+ */
 export interface BlockTable {
   readonly count: number;
   readonly firstSequences: Float64Array;
@@ -44,8 +48,9 @@ export interface SubjectTable {
 }
 
 /**
- * A message's position is its number in the object, from 0 to `messages` - 1. Access by position decodes one page and keeps it, so
- * walking through neighbouring positions is cheap. The index does not know which messages were removed after it was written.
+ * A message's position is its number in the object, from 0 to `messages` - 1. Access by position
+ * decodes one page and keeps it, so walking through neighbouring positions is cheap. The index does
+ * not know which messages were removed after it was written.
  */
 export class ObjectIndex {
   readonly bytes: Uint8Array;
@@ -81,7 +86,10 @@ export class ObjectIndex {
     this.#pageOffsets = this.#pageOffsets.map((offset) => start + offset);
   }
 
-  /** Keeps a reference to `bytes`. Returns null for an unknown version or malformed tables; `isSound` also checks the pages. */
+  /**
+   * Keeps a reference to `bytes`. Returns null for an unknown version or malformed tables;
+   * `isSound` also checks the pages.
+   */
   static decode(bytes: Uint8Array): ObjectIndex | null {
     const reader = new VarintReader(bytes);
     if (reader.byte() !== objectVersion) {
@@ -96,7 +104,9 @@ export class ObjectIndex {
     return this.bytes.length + this.blocks.count * 28 + this.subjects.count * 34 + indexOverhead;
   }
 
-  /** Decodes every page. Call it once for an index that did not come from this server's own files. */
+  /**
+   * Decodes every page. Call it once for an index that did not come from this server's own files.
+   */
   isSound(): boolean {
     const counts = new Uint32Array(this.subjects.count);
     let previous = (this.blocks.firstSequences[0] ?? 0) - 1;
@@ -118,7 +128,10 @@ export class ObjectIndex {
     return position < this.messages && this.sequenceAt(position) === sequence ? position : -1;
   }
 
-  /** Returns the position of the first message at or after `sequence`, or `messages` if there is none. */
+  /**
+   * Returns the position of the first message at or after `sequence`, or `messages` if there is
+   * none.
+   */
   findFrom(sequence: number): number {
     const number = Math.max(0, lastAtMost(this.#pageSequences, sequence));
     const page = this.#pageOf(number * pageMessages);
@@ -138,13 +151,19 @@ export class ObjectIndex {
     return (this.#pageOf(position).tags[position % pageMessages] ?? 0) & tagMask;
   }
 
-  /** Like `backPointer` for a record: the previous sequence on the subject, 0 if there was none, or `unknownNeighbour`. */
+  /**
+   * Like `backPointer` for a record: the previous sequence on the subject, 0 if there was none, or
+   * `unknownNeighbour`.
+   */
   previousAt(position: number): number {
     const back = this.#pageOf(position).backs[position % pageMessages] ?? 0;
     return back === 0xffff_ffff ? unknownNeighbour : back && this.sequenceAt(position) - back;
   }
 
-  /** Fills the view with the message's metadata. Its subject can be read, but not its headers or body. */
+  /**
+   * Fills the view with the message's metadata. Its subject can be read, but not its headers or
+   * body.
+   */
   describe(position: number, into: MessageView): void {
     const page = this.#pageOf(position);
     const at = position % pageMessages;

@@ -1,10 +1,12 @@
-// Keeps the subjects that several index files have in common in one numbered list, and converts an object's index to and from the
-// short form that refers to that list. The short form treats the bytes before each subject as an opaque gap:
+// Keeps the subjects that several index files have in common in one numbered list, and converts an
+// object's index to and from the short form that refers to that list. The short form treats the
+// bytes before each subject as an opaque gap:
 //
 //   form (u8) | checksum of the index (u64) | its size | subjects | for each: code, gap, subject |
 //     the rest of the index
 //
-// The code is four times the step from the previous number, plus flags that say whether the gap and the subject follow.
+// The code is four times the step from the previous number, plus flags that say whether the gap and
+// the subject follow.
 
 import { required } from "../../../base/assert.ts";
 import { concatBytes } from "../../../base/bytes.ts";
@@ -16,7 +18,10 @@ import type { RecordChecksum } from "../../../storage/log/record-checksum.ts";
 import type { ObjectIndex } from "./object-index.ts";
 import { hashOf } from "./subject-dictionary.ts";
 
-/** A list takes no further subject at one of these limits. Index files then contain those subjects themselves. */
+/**
+ * A list takes no further subject at one of these limits. Index files then contain those subjects
+ * themselves.
+ */
 const maxSharedSubjects: number = 256 * 1024;
 const maxSharedSubjectBytes: number = 8 * 1024 * 1024;
 /** The number of subjects that one step hashes. */
@@ -27,7 +32,10 @@ const flag = { hasGap: 1, hasSubject: 2 } as const;
 const flagBits = 2;
 const headBytes: number = 1 + checksumBytes;
 
-/** An immutable list, encoded as lengths and subjects. A subject keeps its number, and one that was removed is empty. */
+/**
+ * An immutable list, encoded as lengths and subjects. A subject keeps its number, and one that was
+ * removed is empty.
+ */
 export class SharedSubjects {
   readonly bytes: Uint8Array;
   readonly count: number;
@@ -35,7 +43,9 @@ export class SharedSubjects {
   readonly liveCount: number;
   readonly #starts: Uint32Array;
   readonly #lengths: Uint16Array;
-  /** An open-addressed table of the first `#hashed` numbers, each plus one. It is at most half full. */
+  /**
+   * An open-addressed table of the first `#hashed` numbers, each plus one. It is at most half full.
+   */
   #slots: Int32Array | null = null;
   #hashed = 0;
 
@@ -83,7 +93,10 @@ export class SharedSubjects {
     return numbers;
   }
 
-  /** Returns a list that also has the index's other subjects, as far as they fit, and enters their numbers. */
+  /**
+   * Returns a list that also has the index's other subjects, as far as they fit, and enters their
+   * numbers.
+   */
   extended({ bytes, subjects }: ObjectIndex, numbers: Int32Array): SharedSubjects {
     const added = new VarintWriter();
     const room = maxSharedSubjectBytes - this.bytes.length;
@@ -111,7 +124,10 @@ export class SharedSubjects {
     return next;
   }
 
-  /** Sets `used` to 1 for each subject that an index file refers to. Returns how many were not marked before. */
+  /**
+   * Sets `used` to 1 for each subject that an index file refers to. Returns how many were not
+   * marked before.
+   */
   markUsed(content: Uint8Array, used: Uint8Array): number {
     let marked = 0;
     for (const entries = new Entries(content); entries.next(); ) {
@@ -137,7 +153,10 @@ export class SharedSubjects {
     return out.copy();
   }
 
-  /** Returns the index that a short form stands for, or null if this is not the list that it was written with. */
+  /**
+   * Returns the index that a short form stands for, or null if this is not the list that it was
+   * written with.
+   */
   expand(content: Uint8Array, checksum: RecordChecksum): Uint8Array | null {
     const entries = new Entries(content);
     const out = new Uint8Array(entries.indexBytes);

@@ -1,4 +1,5 @@
-// Numbers the subjects of an object in the order of their first message, and sums up each one's messages. It creates no strings.
+// Numbers the subjects of an object in the order of their first message, and sums up each one's
+// messages. It creates no strings.
 
 import { fnvOfBytes } from "../../../base/fnv.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";

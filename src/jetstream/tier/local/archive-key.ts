@@ -1,5 +1,6 @@
-// Keeps a replica's copy of an archive's data key wrapped with its own server's key. The servers of a cluster rotate their keys at
-// different times, so a replica cannot depend on the form in which the leader has wrapped it.
+// Keeps a replica's copy of an archive's data key wrapped with its own server's key. The servers of
+// a cluster rotate their keys at different times, so a replica cannot depend on the form in which
+// the leader has wrapped it.
 
 import { SealError, type SealerSource } from "../../../storage/crypto/sealing.ts";
 import type { Archive } from "../../store/store-tier.ts";
@@ -34,7 +35,10 @@ export function withCurrentKey(sealers: SealerSource | null, archive: Archive): 
   return { archive: current, problem: null };
 }
 
-/** Returns the form in which a replica stores the archive of a new epoch. An archive's data key never changes once it has one. */
+/**
+ * Returns the form in which a replica stores the archive of a new epoch. An archive's data key
+ * never changes once it has one.
+ */
 export function withOwnKey(
   sealers: SealerSource | null,
   archive: Archive,

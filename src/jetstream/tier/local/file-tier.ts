@@ -1,5 +1,6 @@
-// Implements the tier of a file store: applies its changes, tracks which objects still contain messages, and reads remote messages.
-// A store creates it with its first tier change, so that other stores pay nothing for it.
+// Implements the tier of a file store: applies its changes, tracks which objects still contain
+// messages, and reads remote messages. A store creates it with its first tier change, so that other
+// stores pay nothing for it.
 
 import { assert } from "../../../base/assert.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
@@ -20,14 +21,20 @@ import { positionOf, type RemoteMessages } from "./remote-messages.ts";
 import type { OpenedTier, TierContext } from "./tier-recovery.ts";
 import { TierSaving } from "./tier-saving.ts";
 
-/** After objects were dropped or adopted, a checkpoint is requested after this delay, plus a millisecond per KiB of the index. */
+/**
+ * After objects were dropped or adopted, a checkpoint is requested after this delay, plus a
+ * millisecond per KiB of the index.
+ */
 const tidyMillis = 5000;
 const indexBytesPerMilli = 1024;
 
 /** The part of the store's loss tracking that the tier takes part in. */
 export interface TierIntegrity {
   readonly awaited: SequenceSet;
-  /** True while some awaited messages only lack their object's index, so that readers wait without a time limit. */
+  /**
+   * True while some awaited messages only lack their object's index, so that readers wait without a
+   * time limit.
+   */
   awaitsIndex: boolean;
   /** Wakes the readers that wait for lost messages. */
   reviewSoon(): void;
@@ -199,7 +206,8 @@ export class FileTier {
     }
     const { firstSequence, lastSequence } = object;
     if (this.#outdatedArchive !== null) {
-      // The snapshot is older than the store. The changes after it are replayed, and must not be ignored for their epoch.
+      // The snapshot is older than the store. The changes after it are replayed, and must not be
+      // ignored for their epoch.
       this.#useArchive(this.#outdatedArchive);
       this.#outdatedArchive = null;
       this.saving.changed();
@@ -245,7 +253,10 @@ export class FileTier {
     this.onHeadRemoved(sequence, cost);
   }
 
-  /** Called after the store's first messages were removed. They are all remote, unless there is only one or none is left. */
+  /**
+   * Called after the store's first messages were removed. They are all remote, unless there is only
+   * one or none is left.
+   */
   onHeadRemoved(first: number, cost: number): void {
     const { firstLocalSequence, uploadedSequence } = this.remote;
     if (first <= uploadedSequence) {
@@ -266,7 +277,10 @@ export class FileTier {
     }
   }
 
-  /** Drops the objects without messages, starting at the one with this sequence and ending before the first one that has any. */
+  /**
+   * Drops the objects without messages, starting at the one with this sequence and ending before
+   * the first one that has any.
+   */
   dropEmptyFrom(sequence: number): void {
     const { objects } = this;
     const start = positionOf(objects, sequence);
@@ -299,7 +313,10 @@ export class FileTier {
     }
   }
 
-  /** Switches to the uploaded copy of a message whose record is damaged. Returns false if there is none. */
+  /**
+   * Switches to the uploaded copy of a message whose record is damaged. Returns false if there is
+   * none.
+   */
   switchToUploaded(sequence: number): boolean {
     const { remote } = this;
     if (
@@ -312,7 +329,10 @@ export class FileTier {
     return true;
   }
 
-  /** Makes lost messages present again if the objects contain them. While an object's index is being fetched, readers wait for them. */
+  /**
+   * Makes lost messages present again if the objects contain them. While an object's index is being
+   * fetched, readers wait for them.
+   */
   reclaimLost(): void {
     const { index, lost, log, integrity } = this.#deps;
     const { remote } = this;
@@ -466,7 +486,10 @@ export class FileTier {
     this.#tidyLater();
   }
 
-  /** Ends the pending erasures in the range whose messages are in no object. Returns true if there were any. */
+  /**
+   * Ends the pending erasures in the range whose messages are in no object. Returns true if there
+   * were any.
+   */
   #settleErasures(first: number, last: number): boolean {
     const pending = this.#pendingErasures;
     const { size } = pending;
@@ -535,8 +558,9 @@ export class FileTier {
   }
 
   /**
-   * Requests a checkpoint, so that recovery need not repeat the recent adoptions and removals. The objects that were dropped before
-   * the previous request leave the catalog. If that checkpoint was not written, a recovery takes longer but has the same result.
+   * Requests a checkpoint, so that recovery need not repeat the recent adoptions and removals. The
+   * objects that were dropped before the previous request leave the catalog. If that checkpoint was
+   * not written, a recovery takes longer but has the same result.
    */
   #tidy(): void {
     const { remote } = this;
@@ -590,7 +614,10 @@ export class FileTier {
     this.#remoteCost = this.#costBelow(this.remote.firstLocalSequence);
   }
 
-  /** Estimates the bytes of the messages below a sequence from the counts of the later segments, without reading any. */
+  /**
+   * Estimates the bytes of the messages below a sequence from the counts of the later segments,
+   * without reading any.
+   */
   #costBelow(sequence: number): number {
     const { index, log } = this.#deps;
     if (sequence <= index.state.firstSequence) {

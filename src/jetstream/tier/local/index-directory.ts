@@ -1,5 +1,6 @@
-// Reads, writes and deletes the index files of a store's tier, and knows their total size. The objects that begin in one span of
-// sequences keep their subjects in a common file, so that a subject is stored once per span instead of once per object.
+// Reads, writes and deletes the index files of a store's tier, and knows their total size. The
+// objects that begin in one span of sequences keep their subjects in a common file, so that a
+// subject is stored once per span instead of once per object.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { DiskError, failureOf, messageOrRethrow } from "../../../base/server-error.ts";
@@ -13,7 +14,10 @@ import { isShortForm, SharedSubjects, shortFormOf } from "../format/shared-subje
 const spanSequences = 2 ** 21;
 /** An index with fewer subjects is stored whole. */
 const minSharedSubjects = 256;
-/** A subjects file is replaced whenever it grows, but not before new objects amount to this part of its size. */
+/**
+ * A subjects file is replaced whenever it grows, but not before new objects amount to this part of
+ * its size.
+ */
 const minObjectShare = 1 / 16;
 /** The number of index files that are written at a time. */
 const maxWrites = 8;
@@ -27,7 +31,10 @@ export interface IndexFile {
   readonly index: ObjectIndex;
 }
 
-/** Writes and deletions run one call at a time, so a subject is never removed while a new file begins to refer to it. */
+/**
+ * Writes and deletions run one call at a time, so a subject is never removed while a new file
+ * begins to refer to it.
+ */
 export class IndexDirectory {
   /** The total size of the files. */
   bytes = 0;
@@ -49,7 +56,10 @@ export class IndexDirectory {
     this.#sealer = sealer;
   }
 
-  /** Finds the existing files, and returns the names of the indexes and of temporary files. Throws DiskError. */
+  /**
+   * Finds the existing files, and returns the names of the indexes and of temporary files. Throws
+   * DiskError.
+   */
   scan(): readonly string[] {
     const { disk } = this.#deps;
     const names = disk.list(this.#directory);
@@ -59,7 +69,10 @@ export class IndexDirectory {
     return names.filter((name) => /\.(?:index|tmp)$/.test(name));
   }
 
-  /** Returns the encoded index, or null if its file or its subjects are missing or damaged. Throws DiskError. */
+  /**
+   * Returns the encoded index, or null if its file or its subjects are missing or damaged. Throws
+   * DiskError.
+   */
   read(name: string): Uint8Array | null {
     const content = this.#read(name);
     return content !== null && isShortForm(content)
@@ -84,8 +97,8 @@ export class IndexDirectory {
   }
 
   /**
-   * Deletes files, and before that the subjects that only they refer to, which may be those of erased messages. A file that stays
-   * after a failure is found again at the next start.
+   * Deletes files, and before that the subjects that only they refer to, which may be those of
+   * erased messages. A file that stays after a failure is found again at the next start.
    */
   remove(names: readonly string[]): Promise<void> {
     return this.#inOrder(async () => {
@@ -136,7 +149,8 @@ export class IndexDirectory {
     this.#objectBytes += index.bytes.length + (index.blocks.offsets.at(-1) ?? 0);
     const mayGrow = this.#objectBytes >= subjects.bytes.length * minObjectShare;
     const next = mayGrow ? subjects.extended(index, numbers) : subjects;
-    // After a crash between the two writes, the index file is a stray or is fetched again. In the other order, subjects would leak.
+    // After a crash between the two writes, the index file is a stray or is fetched again. In the
+    // other order, subjects would leak.
     await this.#write(name, shortFormOf(index, numbers, this.#deps.checksum));
     if (next !== subjects) {
       this.#objectBytes = 0;

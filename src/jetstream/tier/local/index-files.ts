@@ -1,5 +1,6 @@
-// Keeps the index of each remote object in a local file, and reads it through the block cache. A missing or damaged file is fetched
-// again from the end of its object. Until then, the object's messages are unreadable, but not lost.
+// Keeps the index of each remote object in a local file, and reads it through the block cache. A
+// missing or damaged file is fetched again from the end of its object. Until then, the object's
+// messages are unreadable, but not lost.
 
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import { utf8Bytes } from "../../../base/text.ts";

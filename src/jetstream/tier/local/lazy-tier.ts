@@ -1,4 +1,5 @@
-// Presents a file store's tier to the stream. Most stores never get one, so its parts are created only with the first change.
+// Presents a file store's tier to the stream. Most stores never get one, so its parts are created
+// only with the first change.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { failureOf } from "../../../base/server-error.ts";

@@ -1,5 +1,6 @@
-// Decides which segments of a tiered store give up their local copy, by size and age, and finishes the newest segment if it is in
-// the way. Segments leave in order, and only when the objects contain all of their messages.
+// Decides which segments of a tiered store give up their local copy, by size and age, and finishes
+// the newest segment if it is in the way. Segments leave in order, and only when the objects
+// contain all of their messages.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
@@ -18,11 +19,17 @@ import type { RemoteMessages } from "./remote-messages.ts";
 
 /** Changes accumulate for this long before the segments are reviewed. */
 const reviewMillis = 100;
-/** The delay before a read that failed, or a request to delete that was not granted, is repeated. */
+/**
+ * The delay before a read that failed, or a request to delete that was not granted, is repeated.
+ */
 const retryMillis = 5000;
-/** The longest wait for a message to become old, which bounds the effect of a change of the clock. */
+/**
+ * The longest wait for a message to become old, which bounds the effect of a change of the clock.
+ */
 const maxAgeWaitMillis = 60_000;
-/** A segment may be finished at this part of the local size limit, but not below `minSegmentBytes`. */
+/**
+ * A segment may be finished at this part of the local size limit, but not below `minSegmentBytes`.
+ */
 const segmentShare = 1 / 4;
 const minSegmentBytes = 4096;
 
@@ -174,7 +181,8 @@ export class LocalRetention {
     const storedMicros = storedTimeIn(index.shifts.periodOf(sequence), this.#view.timeMicros);
     const dueMillis = (storedMicros + this.#maxAgeMicros) / microsPerMilli;
     const leftMillis = dueMillis - deps.clock.wallMillis();
-    // A time that is further ahead than the age limit comes from a wrong clock, and would delay all later segments.
+    // A time that is further ahead than the age limit comes from a wrong clock, and would delay all
+    // later segments.
     const isOld = leftMillis <= 0 || leftMillis > (2 * this.#maxAgeMicros) / microsPerMilli;
     if (!isOld) {
       this.#reviewLater(Math.min(leftMillis, maxAgeWaitMillis));
@@ -183,7 +191,10 @@ export class LocalRetention {
   }
 }
 
-/** The size limit bounds both the files and the stream's local bytes, which are larger if the files are compressed. */
+/**
+ * The size limit bounds both the files and the stream's local bytes, which are larger if the files
+ * are compressed.
+ */
 function sizeOf(segment: Segment): number {
   return Math.max(segment.end, costOfSegment(segment));
 }

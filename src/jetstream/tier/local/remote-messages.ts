@@ -1,5 +1,6 @@
-// Lists a store's remote objects, and answers questions about their messages from the local indexes. Nothing here downloads a
-// message. Methods that need an object's index throw UnreadableError if it cannot be read.
+// Lists a store's remote objects, and answers questions about their messages from the local
+// indexes. Nothing here downloads a message. Methods that need an object's index throw
+// UnreadableError if it cannot be read.
 
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
@@ -15,7 +16,10 @@ import { attemptRead } from "../../store/unreadable.ts";
 import type { ObjectIndex } from "../format/object-index.ts";
 import { IndexFiles, type IndexFilesDeps } from "./index-files.ts";
 
-/** Fewer messages than this are removed one by one, which avoids a pass over all of an object's subjects. */
+/**
+ * Fewer messages than this are removed one by one, which avoids a pass over all of an object's
+ * subjects.
+ */
 const minBulkMessages = 256;
 
 /** The subjects of one object that a filter matches. */
@@ -48,9 +52,15 @@ export function positionOf(objects: readonly RemoteObject[], sequence: number): 
 export class RemoteMessages implements RemoteSearch {
   archive: Archive | null = null;
   uploadedSequence = 0;
-  /** The messages below this sequence are read from the objects, even if a segment still has their records. */
+  /**
+   * The messages below this sequence are read from the objects, even if a segment still has their
+   * records.
+   */
   firstLocalSequence = 0;
-  /** In order. An object without present messages stays for a while, because recovery may have to repeat their removal. */
+  /**
+   * In order. An object without present messages stays for a while, because recovery may have to
+   * repeat their removal.
+   */
   objects: RemoteObject[] = [];
   readonly indexes: IndexFiles;
   readonly #view: MessageView = new MessageView();
@@ -173,7 +183,10 @@ export class RemoteMessages implements RemoteSearch {
     return count;
   }
 
-  /** Returns the first present message from `from` on that is in no object's range, or a sequence after the last one. */
+  /**
+   * Returns the first present message from `from` on that is in no object's range, or a sequence
+   * after the last one.
+   */
   firstUncovered(index: MessageIndex, from: number): number {
     let next = index.nextPresent(from);
     for (const object of this.between(next, this.uploadedSequence)) {
@@ -188,8 +201,8 @@ export class RemoteMessages implements RemoteSearch {
   // --- changing a store's index
 
   /**
-   * Appends the objects' messages from `from` up to `below`, except for those in `removed`. The messages of an object whose index is
-   * unreadable are added to `missing` instead.
+   * Appends the objects' messages from `from` up to `below`, except for those in `removed`. The
+   * messages of an object whose index is unreadable are added to `missing` instead.
    */
   appendTo(
     index: MessageIndex,
@@ -247,7 +260,10 @@ export class RemoteMessages implements RemoteSearch {
     return true;
   }
 
-  /** Removes a present message. Returns false, and changes nothing, if no object has it. The first time is left outdated. */
+  /**
+   * Removes a present message. Returns false, and changes nothing, if no object has it. The first
+   * time is left outdated.
+   */
   removeFrom(index: MessageIndex, sequence: number): boolean {
     const contents = this.#indexWith(sequence);
     const position = contents?.find(sequence) ?? -1;
@@ -260,8 +276,8 @@ export class RemoteMessages implements RemoteSearch {
   }
 
   /**
-   * Removes the first object's messages below `below` in one step, by their totals per subject. Returns false if they have to be
-   * removed one by one. The first time is left outdated.
+   * Removes the first object's messages below `below` in one step, by their totals per subject.
+   * Returns false if they have to be removed one by one. The first time is left outdated.
    */
   removeHeadFrom(index: MessageIndex, below: number): boolean {
     const { firstSequence } = index.state;
@@ -271,7 +287,8 @@ export class RemoteMessages implements RemoteSearch {
     if (object === null || firstSequence < object.firstSequence || present === 0) {
       return false;
     }
-    // During recovery, the index may have messages that the object lacks, so equal counts prove nothing unless there are no gaps.
+    // During recovery, the index may have messages that the object lacks, so equal counts prove
+    // nothing unless there are no gaps.
     const span = object.lastSequence - object.firstSequence + 1;
     const isWhole = present === span && object.messages === span;
     if (index.isObserved || (!isWhole && present < minBulkMessages)) {

@@ -1,5 +1,6 @@
-// Reads and writes the catalog of a tiered store: its archive, its objects, the removals among their messages, and how much of the
-// log has been deleted. With the objects' indexes, it describes all uploaded messages without the help of any segment.
+// Reads and writes the catalog of a tiered store: its archive, its objects, the removals among
+// their messages, and how much of the log has been deleted. With the objects' indexes, it describes
+// all uploaded messages without the help of any segment.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 import { DiskError } from "../../../base/server-error.ts";
@@ -41,7 +42,10 @@ export interface CatalogEntry {
 
 type EntryFields = Omit<CatalogEntry, "lastErasedSequence">;
 
-/** `lastErasedSequence` is stored as a forgotten name with this prefix. No object has such a name, so earlier releases ignore it. */
+/**
+ * `lastErasedSequence` is stored as a forgotten name with this prefix. No object has such a name,
+ * so earlier releases ignore it.
+ */
 const lastErasedPrefix = "erased:";
 
 const sequences: Codec<SequenceSet> = {
@@ -111,7 +115,10 @@ export function hasTier({ disk }: Pick<LogDeps, "disk">, messagesDirectory: stri
   );
 }
 
-/** Reads the archive of a closed store. `sealer` is that of the stream's small files. Throws DiskError. */
+/**
+ * Reads the archive of a closed store. `sealer` is that of the stream's small files. Throws
+ * DiskError.
+ */
 export function readArchive(
   deps: LogDeps,
   messagesDirectory: string,
@@ -120,7 +127,10 @@ export function readArchive(
   return new TierCatalog(deps, messagesDirectory, sealer).read()?.archive ?? null;
 }
 
-/** Both files of the catalog are missing, damaged or outdated, so the store does not know all of its objects. */
+/**
+ * Both files of the catalog are missing, damaged or outdated, so the store does not know all of its
+ * objects.
+ */
 export class LostCatalogError extends DiskError {}
 
 export class TierCatalog {

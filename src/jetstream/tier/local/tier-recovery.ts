@@ -1,4 +1,5 @@
-// Opens the tier state of a file store before its log is recovered, and finishes the deletion of segments that a crash interrupted.
+// Opens the tier state of a file store before its log is recovered, and finishes the deletion of
+// segments that a crash interrupted.
 
 import type { Sealer, SealerSource } from "../../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
@@ -24,9 +25,15 @@ export interface TierContext {
   /** Identifies the stream in log lines. */
   readonly name: string;
   readonly tieredStorage: TieredStorage | null;
-  /** Creates the sealer of the catalog and the index files, which does not depend on the stream's compression. */
+  /**
+   * Creates the sealer of the catalog and the index files, which does not depend on the stream's
+   * compression.
+   */
   readonly smallFileSealer: () => Sealer | null;
-  /** The server's keys. A server without `tiered_storage` needs them too, because it may be rotating its key. */
+  /**
+   * The server's keys. A server without `tiered_storage` needs them too, because it may be rotating
+   * its key.
+   */
   readonly sealers?: SealerSource | null;
 }
 
@@ -62,7 +69,8 @@ export function openTier(context: TierContext): OpenedTier | null {
   if (tier === null || found === null) {
     return null;
   }
-  // The operator may remove `prev_key` as soon as the stream is open, so a key that is wrapped again is saved at once.
+  // The operator may remove `prev_key` as soon as the stream is open, so a key that is wrapped
+  // again is saved at once.
   const archive = found.archive && withCurrentKey(context.sealers ?? null, found.archive).archive;
   const saved = { ...found, archive };
   const { catalog, remote } = tier;
@@ -88,8 +96,9 @@ export function openTier(context: TierContext): OpenedTier | null {
 }
 
 /**
- * Empties the store of a replica whose catalog is lost, so that it is rebuilt from the Raft log or from a peer. The files are kept,
- * in case no peer has the messages that were not uploaded. Throws DiskError.
+ * Empties the store of a replica whose catalog is lost, so that it is rebuilt from the Raft log or
+ * from a peer. The files are kept, in case no peer has the messages that were not uploaded. Throws
+ * DiskError.
  */
 export function setMessagesAside({ deps, directory, name }: TierContext, reason: string): void {
   const { disk, files, log } = deps;
@@ -117,8 +126,9 @@ export interface RecoveredLog {
 }
 
 /**
- * Deletes the index files that the catalog does not list. Throws LostCatalogError if one of them describes messages that nothing else
- * does: both copies of the catalog have then lost their end, and the store must not disown those objects.
+ * Deletes the index files that the catalog does not list. Throws LostCatalogError if one of them
+ * describes messages that nothing else does: both copies of the catalog have then lost their end,
+ * and the store must not disown those objects.
  */
 export function removeStrayIndexes(
   { disk }: LogDeps,

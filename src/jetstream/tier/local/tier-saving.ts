@@ -1,5 +1,6 @@
-// Makes the changes of a store's tier durable, in rounds. A round takes the changes so far, waits until the log has synced all that
-// they depend on, writes the new index files, appends to the catalog, and only then deletes the files that have become obsolete.
+// Makes the changes of a store's tier durable, in rounds. A round takes the changes so far, waits
+// until the log has synced all that they depend on, writes the new index files, appends to the
+// catalog, and only then deletes the files that have become obsolete.
 
 import { assert } from "../../../base/assert.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
@@ -55,7 +56,10 @@ export class TierSaving implements RemoteHead {
     return this.#deps.remote.firstLocalSequence;
   }
 
-  /** False while the store has given up local messages that the durable catalog still expects in the segments. */
+  /**
+   * False while the store has given up local messages that the durable catalog still expects in the
+   * segments.
+   */
   get isLogExact(): boolean {
     const { firstLocalSequence } = this.#deps.remote;
     return this.#evicted.length === 0 && this.savedFirstLocal === firstLocalSequence;
@@ -72,8 +76,9 @@ export class TierSaving implements RemoteHead {
   }
 
   /**
-   * Like `changed`, for an object with messages that the log lacks. The log is blocked until the catalog has the object; otherwise a
-   * crash could leave its sequences skipped, so that the messages look removed.
+   * Like `changed`, for an object with messages that the log lacks. The log is blocked until the
+   * catalog has the object; otherwise a crash could leave its sequences skipped, so that the
+   * messages look removed.
    */
   adopted(): void {
     this.#deps.log.isBlocked = true;
@@ -103,7 +108,9 @@ export class TierSaving implements RemoteHead {
     this.changed();
   }
 
-  /** Calls back when all changes so far are durable, or with false when the log has failed first. */
+  /**
+   * Calls back when all changes so far are durable, or with false when the log has failed first.
+   */
   whenSaved(onDone: (isSaved: boolean) => void): void {
     if (this.#running === null) {
       onDone(this.#deps.log.failure === null);
@@ -193,7 +200,10 @@ export class TierSaving implements RemoteHead {
     }
   }
 
-  /** Resolves with true when the log is synced, and with false if it has failed or waits for the catalog. */
+  /**
+   * Resolves with true when the log is synced, and with false if it has failed or waits for the
+   * catalog.
+   */
   async #logSynced(): Promise<boolean> {
     const { log, whenLogSynced } = this.#deps;
     let isSynced = false;

@@ -1,5 +1,6 @@
-// Saves a tiered stream's durable consumers in the bucket while this server is its uploader. A saved position is never ahead of the
-// messages that a restore gets: a restored consumer may receive a message again, but it skips none that was not acknowledged.
+// Saves a tiered stream's durable consumers in the bucket while this server is its uploader. A
+// saved position is never ahead of the messages that a restore gets: a restored consumer may
+// receive a message again, but it skips none that was not acknowledged.
 
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Gradual } from "../../../base/gradual.ts";
@@ -18,7 +19,10 @@ import {
 import type { ManifestSummary } from "../archive/manifest.ts";
 import type { TieredStorage } from "../tiered-storage.ts";
 
-/** The pause between two saves, unless `max_upload_delay` is shorter, and its minimum for each consumer. */
+/**
+ * The pause between two saves, unless `max_upload_delay` is shorter, and its minimum for each
+ * consumer.
+ */
 const saveIntervalMillis = 10_000;
 const saveMillisPerConsumer = 5;
 /** Files that a timeout or a refused deletion has left behind are looked for at this interval. */
@@ -135,8 +139,9 @@ export class ConsumerSaver implements Disposable {
   }
 
   /**
-   * Returns the positions that fit the root, or null if there are none yet. Current positions fit unless messages of the root have
-   * been removed since: a consumer may have passed those without receiving them, because newer messages replaced them.
+   * Returns the positions that fit the root, or null if there are none yet. Current positions fit
+   * unless messages of the root have been removed since: a consumer may have passed those without
+   * receiving them, because newer messages replaced them.
    */
   *#positionsFor(
     { firstSequence, lastSequence, messages }: ManifestSummary,
@@ -187,7 +192,9 @@ export class ConsumerSaver implements Disposable {
     );
   }
 
-  /** Looks the file up once for each root, which is at least once an hour. Rejects with BucketError. */
+  /**
+   * Looks the file up once for each root, which is at least once an hour. Rejects with BucketError.
+   */
   async #isKept(key: string, root: ManifestSummary): Promise<boolean> {
     const isDue = root !== this.#checkedAt && this.#saved?.length !== 0;
     if (isDue && !(await this.#requests.exists(key))) {

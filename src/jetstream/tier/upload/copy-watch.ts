@@ -1,5 +1,6 @@
-// Finds the copies in the bucket that contain another history of a running stream: the other side of a fork, or an earlier stream of
-// the same name. A listing may be incomplete, so the leader keeps looking, at growing intervals while it finds none.
+// Finds the copies in the bucket that contain another history of a running stream: the other side
+// of a fork, or an earlier stream of the same name. A listing may be incomplete, so the leader
+// keeps looking, at growing intervals while it finds none.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { plural } from "../../../base/plural.ts";
@@ -10,7 +11,9 @@ import type { ArchiveCatalog, StreamCopy } from "../archive/archive-catalog.ts";
 import { maxSweepMillis } from "../archive/archive-sweeper.ts";
 import type { OtherCopy } from "./tier-status.ts";
 
-/** The pause before the first look, in which a deleted stream of the same name leaves the bucket. */
+/**
+ * The pause before the first look, in which a deleted stream of the same name leaves the bucket.
+ */
 const firstCheckMillis = 1000;
 const repeatCheckMillis = 30_000;
 

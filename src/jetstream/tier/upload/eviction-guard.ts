@@ -1,5 +1,6 @@
-// Decides when a replica may delete its local copies of uploaded messages. Each replica checks for itself, just before the deletion,
-// that the manifest covers the messages and that the bucket has their objects.
+// Decides when a replica may delete its local copies of uploaded messages. Each replica checks for
+// itself, just before the deletion, that the manifest covers the messages and that the bucket has
+// their objects.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
@@ -37,7 +38,10 @@ interface Request {
 
 const firstRetryMillis = 200;
 const maxRetryMillis = 5000;
-/** A wait is logged after this time. A short one is normal, because the manifest follows each upload. */
+/**
+ * A wait is logged after this time. A short one is normal, because the manifest follows each
+ * upload.
+ */
 const quietMillis = 60_000;
 const unlisted: CheckResult = { kind: "damaged", reason: "the manifest does not list them yet" };
 
@@ -56,7 +60,10 @@ export class EvictionGuard implements Disposable {
     this.#requests = new BucketRequests(deps.storage.bucket, deps.stream.timers, 1);
   }
 
-  /** Calls `proceed` when the messages below a sequence are safe in the bucket. Does nothing while an earlier request is waiting. */
+  /**
+   * Calls `proceed` when the messages below a sequence are safe in the bucket. Does nothing while
+   * an earlier request is waiting.
+   */
   whenSafe(below: number, proceed: () => void): void {
     if (this.#request === null) {
       const startMillis = this.#deps.stream.clock.monotonicMillis();
@@ -98,7 +105,8 @@ export class EvictionGuard implements Disposable {
     const { stream, tier, uploader } = this.#deps;
     const isCutOff = result.kind === "unknown" && uploader() === null;
     request.unreachableAt = isCutOff ? (request.unreachableAt ?? tier.uploadedSequence) : null;
-    // A follower that alone cannot reach the bucket would fill its disk. The leader still uploads, and guards its own copy.
+    // A follower that alone cannot reach the bucket would fill its disk. The leader still uploads,
+    // and guards its own copy.
     const isLeftToLeader = tier.uploadedSequence > (request.unreachableAt ?? tier.uploadedSequence);
     if (result.kind === "intact" || isLeftToLeader) {
       this.#request = null;
@@ -120,7 +128,10 @@ export class EvictionGuard implements Disposable {
     return result.kind === "intact" ? this.#verifyLocal(below) : result;
   }
 
-  /** Returns the objects whose messages count as remote since a snapshot, although a segment still has all of them. */
+  /**
+   * Returns the objects whose messages count as remote since a snapshot, although a segment still
+   * has all of them.
+   */
   #givenUp(): readonly RemoteObject[] {
     const { stream, tier } = this.#deps;
     const { store } = stream;
@@ -175,7 +186,10 @@ export class EvictionGuard implements Disposable {
     return { kind: "intact" };
   }
 
-  /** If the objects without a local copy are missing at both ends, the url may be wrong, and this bucket may not be the last one. */
+  /**
+   * If the objects without a local copy are missing at both ends, the url may be wrong, and this
+   * bucket may not be the last one.
+   */
   async #checkEarlier(oldest: RemoteObject, newest: RemoteObject): Promise<CheckResult> {
     const result = await this.#lookUp(newest);
     return result.kind === "damaged" ? this.#lookUp(oldest) : result;

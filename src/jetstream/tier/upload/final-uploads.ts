@@ -1,5 +1,5 @@
-// Uploads the backlogs of the tiered streams when the server stops, within a time limit. The rest is uploaded after the next start, or
-// by the next leader.
+// Uploads the backlogs of the tiered streams when the server stops, within a time limit. The rest
+// is uploaded after the next start, or by the next leader.
 
 import { plural } from "../../../base/plural.ts";
 import type { Log } from "../../../ports/log.ts";

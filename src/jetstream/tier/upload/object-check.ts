@@ -1,5 +1,5 @@
-// Checks that the bucket still has a stream's objects, and lists those that it has lost. The leader looks up the objects that a
-// listing did not show, and verifies one block of one object a minute.
+// Checks that the bucket still has a stream's objects, and lists those that it has lost. The leader
+// looks up the objects that a listing did not show, and verifies one block of one object a minute.
 
 import type { DamagedObject, RemoteObject, StoreTier } from "../../store/store-tier.ts";
 import { attemptRead } from "../../store/unreadable.ts";
@@ -25,7 +25,9 @@ export interface ObjectCheckDeps {
 }
 
 const sampleMillis = 60_000;
-/** The interval at which damaged objects are checked again, and the most that are checked each time. */
+/**
+ * The interval at which damaged objects are checked again, and the most that are checked each time.
+ */
 const recheckMillis = 30_000;
 const maxRechecks = 16;
 const damageLogMillis = 10_000;
@@ -102,7 +104,10 @@ export class ObjectCheck implements Disposable {
     return objectFrom(this.#deps.tier.objects, firstSequence)?.name === name;
   }
 
-  /** Starts at a random object, so that frequent restarts do not keep the later ones from being checked. */
+  /**
+   * Starts at a random object, so that frequent restarts do not keep the later ones from being
+   * checked.
+   */
   #sample(): void {
     const { objects } = this.#deps.tier;
     const { random } = this.#deps.stream;

@@ -1,5 +1,5 @@
-// Makes one attempt to store a range of a stream's messages as an object: build it over several turns, upload it, verify it, and
-// commit it in the stream's log.
+// Makes one attempt to store a range of a stream's messages as an object: build it over several
+// turns, upload it, verify it, and commit it in the stream's log.
 
 import { assert } from "../../../base/assert.ts";
 import { type RecordRange, recordLayout } from "../../../base/delivery-batch.ts";
@@ -26,13 +26,18 @@ const rereadMillis = 50;
 
 export interface UploadRange {
   readonly first: number;
-  /** Infinite for a new object that takes messages until it has the stream's last one, or is full. */
+  /**
+   * Infinite for a new object that takes messages until it has the stream's last one, or is full.
+   */
   readonly last: number;
   /** The memory to reserve. A new object ends early at this size. */
   readonly bytes: number;
   /** Whether the object replaces the ones in its range, and must therefore contain all of it. */
   readonly isRewrite: boolean;
-  /** The damaged object that it replaces. Its messages are taken from the replicas, not from the bucket. */
+  /**
+   * The damaged object that it replaces. Its messages are taken from the replicas, not from the
+   * bucket.
+   */
   readonly damaged?: RemoteObject;
 }
 
@@ -48,8 +53,9 @@ export interface UploadDeps {
 }
 
 /**
- * `id` is unique within the epoch. Resolves to the size of the committed object, to 0 if the range contains no message any more, or to
- * the reason for a failure. Rejects with SealError if the server lacks the archive's key.
+ * `id` is unique within the epoch. Resolves to the size of the committed object, to 0 if the range
+ * contains no message any more, or to the reason for a failure. Rejects with SealError if the
+ * server lacks the archive's key.
  */
 export async function uploadObject(
   deps: UploadDeps,
@@ -79,7 +85,8 @@ export async function uploadObject(
       object.lastSequence <= stream.store.state.lastSequence,
       "an object holds only stored messages",
     );
-    // A crash must not take back a message that an object contains, because its sequence would be used again.
+    // A crash must not take back a message that an object contains, because its sequence would be
+    // used again.
     await term.after((done) => stream.store.whenSynced(done));
     mayExist = true;
     const failure = await deps.writes.put(objectKey(archive, name), built.bytes);

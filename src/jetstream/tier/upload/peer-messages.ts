@@ -1,4 +1,5 @@
-// Copies messages into a new object from the other replicas, when the bucket has lost their object and this replica has no local copy.
+// Copies messages into a new object from the other replicas, when the bucket has lost their object
+// and this replica has no local copy.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
 import {
@@ -17,7 +18,10 @@ import type { ObjectFormatDeps, ObjectWriter } from "../format/object-format.ts"
 import { ObjectIndex } from "../format/object-index.ts";
 import type { UploadTerm } from "./upload-term.ts";
 
-/** Whether this replica or another one has the first message of the object, and therefore the later ones. */
+/**
+ * Whether this replica or another one has the first message of the object, and therefore the later
+ * ones.
+ */
 export async function hasLocalCopy(
   { store }: StreamCore,
   tier: StoreTier,
@@ -38,7 +42,10 @@ export interface PeerCopyDeps {
   readonly formatDeps: ObjectFormatDeps;
 }
 
-/** Adds the object's present messages that have no local copy. Resolves to the reason for a failure, or null. Rejects with UnreadableError. */
+/**
+ * Adds the object's present messages that have no local copy. Resolves to the reason for a failure,
+ * or null. Rejects with UnreadableError.
+ */
 export async function copyFromPeers(
   { stream: { store }, tier, term, formatDeps }: PeerCopyDeps,
   object: RemoteObject,

@@ -1,5 +1,6 @@
-// Connects one tiered stream to the server's bucket. Every replica limits its local copy of the uploaded messages, and the leader
-// runs the uploader. A stream without tiered storage has no instance.
+// Connects one tiered stream to the server's bucket. Every replica limits its local copy of the
+// uploaded messages, and the leader runs the uploader. A stream without tiered storage has no
+// instance.
 
 import type { JobQueue } from "../../../base/scheduler.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
@@ -18,11 +19,20 @@ import type { TierStatus, UploadCounts } from "./tier-status.ts";
 import { backlogOf, noBacklog } from "./upload-plan.ts";
 import { Uploader } from "./uploader.ts";
 
-/** A request to erase a message waits this long for the bucket, which is less than the timeout of the usual clients. */
+/**
+ * A request to erase a message waits this long for the bucket, which is less than the timeout of
+ * the usual clients.
+ */
 const maxErasureWaitMillis = 3000;
-/** A follower that is stopping waits this long for the leader's upload. A leader of an earlier release ignores its request. */
+/**
+ * A follower that is stopping waits this long for the leader's upload. A leader of an earlier
+ * release ignores its request.
+ */
 const maxFollowerWaitMillis = 3000;
-/** Whatever its settings say, a stream keeps local copies in at most this share of the space that the storage limits leave to it. */
+/**
+ * Whatever its settings say, a stream keeps local copies in at most this share of the space that
+ * the storage limits leave to it.
+ */
 const maxLocalShare = 3 / 4;
 /**
  * The space left to a stream is measured at this interval, because other streams change it too.
@@ -97,7 +107,10 @@ export class StreamTiering implements Disposable {
     tier.beforeEviction = (below, proceed): void => this.#beforeEviction(below, proceed);
   }
 
-  /** False if tiered storage is disabled and the bucket has no message. An upload may overtake the update that disables it. */
+  /**
+   * False if tiered storage is disabled and the bucket has no message. An upload may overtake the
+   * update that disables it.
+   */
   get isInUse(): boolean {
     const isUploading = (this.#uploader?.attempt ?? null) !== null;
     return this.#config !== null || this.#deps.tier.objects.length > 0 || isUploading;
@@ -170,7 +183,10 @@ export class StreamTiering implements Disposable {
     this.#uploader?.uploadNow();
   }
 
-  /** Brings the bucket up to date with the leader's present messages and consumers. Resolves to null, or to the reason for a failure. */
+  /**
+   * Brings the bucket up to date with the leader's present messages and consumers. Resolves to
+   * null, or to the reason for a failure.
+   */
   async flush(): Promise<string | null> {
     const { store } = this.#deps.stream;
     const { lastSequence } = store.state;
@@ -182,7 +198,10 @@ export class StreamTiering implements Disposable {
     return this.status.problem ?? (isComplete ? null : "the upload was interrupted; try again");
   }
 
-  /** Called before the server stops. Resolves when the backlog is uploaded or cannot be. Returns null if there is nothing to wait for. */
+  /**
+   * Called before the server stops. Resolves when the backlog is uploaded or cannot be. Returns
+   * null if there is nothing to wait for.
+   */
   finishUploads(): Promise<void> | null {
     const { stream, tier, storage } = this.#deps;
     if (this.#uploader !== null) {
@@ -239,7 +258,10 @@ export class StreamTiering implements Disposable {
     };
   }
 
-  /** Reports whether a message that was just erased is gone from the bucket. After false, the erasure continues in the background. */
+  /**
+   * Reports whether a message that was just erased is gone from the bucket. After false, the
+   * erasure continues in the background.
+   */
   whenErased(sequence: number, onDone: (isErased: boolean) => void): void {
     const { stream, tier } = this.#deps;
     const uploader = this.#uploader;
@@ -304,7 +326,10 @@ export class StreamTiering implements Disposable {
     }
   }
 
-  /** A restart reads message IDs and source positions from the headers of local messages, and from journals for the rest. */
+  /**
+   * A restart reads message IDs and source positions from the headers of local messages, and from
+   * journals for the rest.
+   */
   #beforeEviction(below: number, proceed: () => void): void {
     const { stream } = this.#deps;
     if (this.#canOpenObjects()) {
@@ -316,7 +341,9 @@ export class StreamTiering implements Disposable {
     }
   }
 
-  /** A replica whose server has another encryption key than the uploader's must keep its own copy. */
+  /**
+   * A replica whose server has another encryption key than the uploader's must keep its own copy.
+   */
   #canOpenObjects(): boolean {
     const { stream, tier, storage } = this.#deps;
     try {
@@ -333,7 +360,10 @@ export class StreamTiering implements Disposable {
   }
 }
 
-/** Saves the IDs of the uploaded messages that are still in the duplicate window, and of the last message if that is uploaded. */
+/**
+ * Saves the IDs of the uploaded messages that are still in the duplicate window, and of the last
+ * message if that is uploaded.
+ */
 export function keepUploadedIds({ store, ids }: StreamCore, onDone: () => void): void {
   const uploaded = store.tier?.uploadedSequence ?? 0;
   const lastId = uploaded === store.state.lastSequence ? ids.lastId.text : "";

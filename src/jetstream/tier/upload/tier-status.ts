@@ -1,5 +1,5 @@
-// Defines the status of a tiered stream's replica, and its forms in stream info and in the monitoring endpoints. Reading it never
-// makes a request to the object store.
+// Defines the status of a tiered stream's replica, and its forms in stream info and in the
+// monitoring endpoints. Reading it never makes a request to the object store.
 
 import { tierStatusPrefix } from "../../../formats/extension-keys.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
@@ -23,7 +23,10 @@ export interface OtherCopy {
 export interface TierStatus extends Readonly<UploadCounts> {
   /** Whether this server is the stream's uploader. */
   readonly isUploading: boolean;
-  /** The bytes of the messages that this replica has on its disk. Uploaded messages count here too while they have a local copy. */
+  /**
+   * The bytes of the messages that this replica has on its disk. Uploaded messages count here too
+   * while they have a local copy.
+   */
   readonly localBytes: number;
   /** The size of this replica's index files. */
   readonly indexBytes: number;
@@ -39,7 +42,10 @@ export interface TierStatus extends Readonly<UploadCounts> {
   readonly pendingErasures: number;
   /** Unused objects that may still be in the bucket. Only the uploader knows them. */
   readonly pendingDeletions: number;
-  /** Unused objects that stay in the bucket until `deletion_delay` has passed. Only the uploader knows them. */
+  /**
+   * Unused objects that stay in the bucket until `deletion_delay` has passed. Only the uploader
+   * knows them.
+   */
   readonly retiredObjects: number;
   /** Why the bucket has refused to delete objects, or null. */
   readonly deletionProblem: string | null;
@@ -48,7 +54,10 @@ export interface TierStatus extends Readonly<UploadCounts> {
   /** Whether `problem` is a limit on remote bytes. */
   readonly isAtLimit: boolean;
   readonly reads: RemoteReadStatus;
-  /** The copies in the bucket that contain another history of the stream. Only the uploader knows them. */
+  /**
+   * The copies in the bucket that contain another history of the stream. Only the uploader knows
+   * them.
+   */
   readonly otherCopies: readonly OtherCopy[];
 }
 
@@ -74,7 +83,10 @@ export function tierStatusJson(status: TierStatus): Record<string, number | stri
   };
 }
 
-/** Converts the fields of `tiered_storage` to metadata, which also reaches clients that drop unknown fields. */
+/**
+ * Converts the fields of `tiered_storage` to metadata, which also reaches clients that drop unknown
+ * fields.
+ */
 export function tierStatusMetadata(json: object): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(json).flatMap(([name, value]) =>

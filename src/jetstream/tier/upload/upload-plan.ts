@@ -1,4 +1,5 @@
-// Decides when a tiered stream's messages are uploaded, and which objects are worth rewriting. It only reads the store's index.
+// Decides when a tiered stream's messages are uploaded, and which objects are worth rewriting. It
+// only reads the store's index.
 
 import type { Gradual } from "../../../base/gradual.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
@@ -11,7 +12,10 @@ import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { TierConfig } from "../../stream/config/tier-config.ts";
 import { maxObjectBytes, maxObjectIndexBytes, maxObjectMessages } from "../format/object-format.ts";
 
-/** An upload starts when this share of `local_bytes` is waiting, so that it ends before the limit is reached. */
+/**
+ * An upload starts when this share of `local_bytes` is waiting, so that it ends before the limit is
+ * reached.
+ */
 const localShare = 0.25;
 /**
  * An upload starts at the latest at this share of an object's limits, so that the object has room
@@ -68,8 +72,9 @@ export function uploadDelayMillis(
 }
 
 /**
- * Whether a stream that has only grown may be restored up to any of its messages. An atomic batch must stay whole, and the messages
- * that a size limit has removed since would be missing. Those that have expired would expire in the restored stream too.
+ * Whether a stream that has only grown may be restored up to any of its messages. An atomic batch
+ * must stay whole, and the messages that a size limit has removed since would be missing. Those
+ * that have expired would expire in the restored stream too.
  */
 export function mayEndAnywhere(config: StreamConfig, isHeadRemoved: boolean): boolean {
   const isLimited =
@@ -96,8 +101,9 @@ export function objectFrom(
 }
 
 /**
- * Returns the next objects from this sequence on that one new object should replace: one with more removed than present messages, or
- * a run of small ones from before `mergeBeforeMicros`. The result is empty if there are none. Throws UnreadableError.
+ * Returns the next objects from this sequence on that one new object should replace: one with more
+ * removed than present messages, or a run of small ones from before `mergeBeforeMicros`. The result
+ * is empty if there are none. Throws UnreadableError.
  */
 export function* findWasteful(
   store: MessageStore,
@@ -115,7 +121,8 @@ export function* findWasteful(
     next = object.lastSequence + 1;
     const present =
       store.count(SubjectFilter.all, object.firstSequence) - store.count(SubjectFilter.all, next);
-    // The limits will soon remove the rest of the oldest object, which then goes without a download.
+    // The limits will soon remove the rest of the oldest object, which then goes without a
+    // download.
     const isExpiring = evicts && object.firstSequence < store.state.firstSequence;
     if (present * 2 < object.messages && !isExpiring) {
       return [object];
@@ -140,7 +147,10 @@ function isSmall({ messages, messageBytes, indexSize }: RemoteObject): boolean {
   );
 }
 
-/** A merge at least doubles the size of each message's object, so no message is copied more than a few times. */
+/**
+ * A merge at least doubles the size of each message's object, so no message is copied more than a
+ * few times.
+ */
 function isBalanced(objects: readonly RemoteObject[]): boolean {
   const total = objects.reduce((sum, { messageBytes }) => sum + messageBytes, 0);
   return objects.every(({ messageBytes }) => messageBytes * 2 <= total);

@@ -1,5 +1,6 @@
-// Represents the period in which this server uploads for one stream. Every wait of the uploader goes through it, so that none of
-// its code runs on after the leadership has ended or the stream has closed.
+// Represents the period in which this server uploads for one stream. Every wait of the uploader
+// goes through it, so that none of its code runs on after the leadership has ended or the stream
+// has closed.
 
 import type { StreamCore } from "../../stream/stream-core.ts";
 import type { TierEntry } from "../../stream/stream-entry.ts";

@@ -1,5 +1,6 @@
-// Uploads a tiered stream's messages while this server is its leader, one object at a time. It also rewrites objects that are damaged,
-// contain erased messages or waste space. Publishers never wait for it: after a failure it retries, and the messages stay on the local disk.
+// Uploads a tiered stream's messages while this server is its leader, one object at a time. It also
+// rewrites objects that are damaged, contain erased messages or waste space. Publishers never wait
+// for it: after a failure it retries, and the messages stay on the local disk.
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { microsPerMilli } from "../../../base/time-units.ts";
@@ -33,20 +34,34 @@ const checkMillis = 100;
 const firstRetryMillis = 250;
 const maxRetryMillis = 10_000;
 const problemLogMillis = 60_000;
-/** A wait for the other servers is logged only after this time, because a short one is normal after a start. */
+/**
+ * A wait for the other servers is logged only after this time, because a short one is normal after
+ * a start.
+ */
 const quietStartMillis = 10_000;
 /** The pause between two searches for wasteful objects: a minimum, and a share for each object. */
 const minSearchPauseMillis = 30_000;
 const searchPauseMillisPerObject = 10;
-/** Small objects are merged when their messages have this age, and this server has been the uploader for as long. */
+/**
+ * Small objects are merged when their messages have this age, and this server has been the uploader
+ * for as long.
+ */
 const mergeAfterMillis: number = 60 * 60 * 1000;
 /** A record takes a few bytes more than its message is accounted for. */
 const recordOverheadBytes = 32;
-/** Near a limit on remote bytes, objects are cut to the remaining space, but not below this size. */
+/**
+ * Near a limit on remote bytes, objects are cut to the remaining space, but not below this size.
+ */
 const minCutBytes = 16 * 1024;
-/** A new object has room for twice the backlog and this much more, because messages arrive while it is built. */
+/**
+ * A new object has room for twice the backlog and this much more, because messages arrive while it
+ * is built.
+ */
 const growthBytes: number = 1024 * 1024;
-/** An erasure waits for the upload of a backlog up to this size, so that the manifest stays a state that the stream had. */
+/**
+ * An erasure waits for the upload of a backlog up to this size, so that the manifest stays a state
+ * that the stream had.
+ */
 const maxAwaitedBacklogBytes: number = 128 * 1024 * 1024;
 /** The pause before the replicas are asked again for the damaged objects that none of them had. */
 const repairPauseMillis = 10_000;
@@ -73,7 +88,9 @@ export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "l
   readonly isDiverged: boolean;
 }
 
-/** One kind of work. Each has its own backoff, so that a damaged object does not delay the uploads. */
+/**
+ * One kind of work. Each has its own backoff, so that a damaged object does not delay the uploads.
+ */
 interface Lane {
   /** Does the next piece of work and returns 0, or returns the milliseconds until there is one. */
   readonly work: (upload: UploadDeps) => Promise<number | string> | number;
@@ -111,7 +128,10 @@ export class Uploader implements Disposable {
   #exposedSequence: number;
   /** The messages up to this sequence are uploaded without a delay. */
   #urgentSequence = 0;
-  /** The replicas have been asked for the damaged objects from this sequence on, and are asked for the next one at this time. */
+  /**
+   * The replicas have been asked for the damaged objects from this sequence on, and are asked for
+   * the next one at this time.
+   */
   #repairBelow = never;
   #repairMillis = 0;
   /** Set while a caller of `finish` waits. `failures` is the count at the start. */
@@ -160,7 +180,10 @@ export class Uploader implements Disposable {
     this.#wake?.();
   }
 
-  /** Resolves when the backlog and the manifest are in the bucket, or cannot be written. Returns null if that is known already. */
+  /**
+   * Resolves when the backlog and the manifest are in the bucket, or cannot be written. Returns
+   * null if that is known already.
+   */
   finish(): Promise<void> | null {
     const isStuck = this.#startProblem !== null || (this.#wake === null && this.problem !== null);
     if (isStuck || this.#term.isOver) {
@@ -342,8 +365,8 @@ export class Uploader implements Disposable {
   }
 
   /**
-   * Until its first epoch, the stream is an ordinary local one that every server can host. Likewise, its archive gets a key only when
-   * every server has one.
+   * Until its first epoch, the stream is an ordinary local one that every server can host.
+   * Likewise, its archive gets a key only when every server has one.
    */
   async #untilSupported(): Promise<void> {
     const { stream, storage, tier, obstacle, config, onUnused } = this.#deps;
@@ -427,7 +450,8 @@ export class Uploader implements Disposable {
       this.#backlogSinceMillis = null;
       return never;
     }
-    // A mirror's messages have their origin's times, which may be long ago or ahead of this server's clock.
+    // A mirror's messages have their origin's times, which may be long ago or ahead of this
+    // server's clock.
     const now = stream.clock.wallMillis();
     const oldest = Math.max(backlog.firstTimeMicros / microsPerMilli, this.#caughtUpMillis);
     this.#backlogSinceMillis = Math.min(this.#backlogSinceMillis ?? oldest, now);
@@ -502,7 +526,10 @@ export class Uploader implements Disposable {
     }
   }
 
-  /** Takes the objects with a local copy first, and then asks the other replicas for one object after the other. */
+  /**
+   * Takes the objects with a local copy first, and then asks the other replicas for one object
+   * after the other.
+   */
   #repair(upload: UploadDeps): Promise<number | string> | number {
     const { stream, tier } = this.#deps;
     const damaged = this.check.damaged.map(({ object }) => object);

@@ -1,5 +1,6 @@
-// Writes an uploader's objects and checks their size with a read. An attempt that fails may still leave its object in the bucket, where
-// no limit counts it. Further attempts therefore wait until that object can be read, or is gone.
+// Writes an uploader's objects and checks their size with a read. An attempt that fails may still
+// leave its object in the bucket, where no limit counts it. Further attempts therefore wait until
+// that object can be read, or is gone.
 
 import type { ObjectStore } from "../../../ports/object-store.ts";
 
@@ -12,7 +13,10 @@ export class VerifiedWrites {
     this.#bucket = bucket;
   }
 
-  /** Called before an object is built. Resolves to the reason why it must not be written yet, or to null. */
+  /**
+   * Called before an object is built. Resolves to the reason why it must not be written yet, or to
+   * null.
+   */
   async obstacle(): Promise<string | null> {
     const key = this.#unverified;
     if (key === null) {
@@ -40,7 +44,10 @@ export class VerifiedWrites {
       : stored.reason;
   }
 
-  /** S3 refuses to read a missing key if the right to list is restricted to a prefix, so a refusal does not show that it exists. */
+  /**
+   * S3 refuses to read a missing key if the right to list is restricted to a prefix, so a refusal
+   * does not show that it exists.
+   */
   async #isUnlisted(key: string): Promise<boolean> {
     const listing = await this.#bucket.list(key, { isShallow: false, continuation: null });
     return !("failure" in listing) && listing.objects.length === 0 && listing.next === null;

@@ -1,4 +1,5 @@
-// Tests backup and restore of replicated streams. A failed restore must leave nothing on any server.
+// Tests backup and restore of replicated streams. A failed restore must leave nothing on any
+// server.
 
 import { expect, spyOn, test } from "bun:test";
 import { Origins } from "../../../../src/jetstream/stream/source/source-origins.ts";

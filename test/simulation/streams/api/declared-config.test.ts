@@ -1,4 +1,5 @@
-// Tools that manage streams from a file compare it with what they read back, and drop the metadata that they do not know.
+// Tools that manage streams from a file compare it with what they read back, and drop the metadata
+// that they do not know.
 
 import { describe, expect, test } from "bun:test";
 import type { JetStreamOptions } from "../../../../src/config/options/options.ts";

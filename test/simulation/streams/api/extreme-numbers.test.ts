@@ -1,5 +1,6 @@
-// Tests the largest and smallest 64-bit numbers in every numeric setting, request field, header and JetStream limit. A number is
-// either rejected or reported as it was given, also after a restart, and no server is harmed by it.
+// Tests the largest and smallest 64-bit numbers in every numeric setting, request field, header and
+// JetStream limit. A number is either rejected or reported as it was given, also after a restart,
+// and no server is harmed by it.
 
 import { describe, expect, test } from "bun:test";
 import {
@@ -77,7 +78,10 @@ function filled(templates: readonly string[]): (readonly [string, bigint])[] {
   );
 }
 
-/** Servers and an account whose JetStream limits all have the largest value, as the configuration parser returns it. */
+/**
+ * Servers and an account whose JetStream limits all have the largest value, as the configuration
+ * parser returns it.
+ */
 class Stage {
   readonly cluster: StreamCluster;
   readonly client: SimulatedClient;

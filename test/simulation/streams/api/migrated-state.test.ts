@@ -1,4 +1,5 @@
-// Tests the server's side of `midge migrate`: the state that a copy is given replicates and survives a power cut, and no other stream takes it.
+// Tests the server's side of `midge migrate`: the state that a copy is given replicates and
+// survives a power cut, and no other stream takes it.
 
 import { expect, test } from "bun:test";
 import { migrationCopyKey, migrationSourcesKey } from "../../../../src/protocol/migration-copy.ts";

@@ -1,5 +1,6 @@
-// A client may use the subjects that an API reply names as soon as it has the reply, wherever it is connected. Every
-// connection has its own random delays here, so replies in the system account can overtake interest in the client's account.
+// A client may use the subjects that an API reply names as soon as it has the reply, wherever it is
+// connected. Every connection has its own random delays here, so replies in the system account can
+// overtake interest in the client's account.
 
 import { describe, expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../../cluster/configured-servers.ts";
@@ -45,7 +46,10 @@ async function ask(
   return reply === null ? "timeout" : `${reply.headers.split("\r")[0]}${reply.body}`;
 }
 
-/** Uses each named subject right after the reply. Returns the replies that show a missing subscription. */
+/**
+ * Uses each named subject right after the reply. Returns the replies that show a missing
+ * subscription.
+ */
 async function createAndUse(client: SimulatedClient, api: string, name: string): Promise<string[]> {
   const config = { name, subjects: [`${name}.*`], allow_direct: true, placement: { cluster: "c" } };
   const consumer = { stream_name: name, config: { durable_name: "c", ack_policy: "explicit" } };
@@ -96,7 +100,8 @@ describe("subjects that a reply names can be used at once", () => {
       failures.push(...(await servers.finish(createAndUse(client, api, `S${round}`))));
     }
     expect(failures).toEqual([]);
-    // Five replies of each round are delayed. Waiting for the 500 ms limit would alone take this long.
+    // Five replies of each round are delayed. Waiting for the 500 ms limit would alone take this
+    // long.
     expect((time.monotonicMillis() - began) / rounds).toBeLessThan(2500);
   });
 });
@@ -149,7 +154,8 @@ describe("a server without JetStream delays a reply until the interest has reach
     const client = servers.client(relay, "a");
     await servers.run(4000);
     const failures: string[] = [];
-    // Each server in turn is far from the client's server, so its interest arrives after another server's reply.
+    // Each server in turn is far from the client's server, so its interest arrives after another
+    // server's reply.
     for (const slow of [...hub, ...hub]) {
       servers.delay(4, 1);
       servers.simulation.network.link(ip(slow), ip(relay)).delayMillis = 150;

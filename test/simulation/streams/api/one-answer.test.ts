@@ -1,4 +1,5 @@
-// Tests that each API request gets exactly one reply, even before the cluster has a leader and during leader changes.
+// Tests that each API request gets exactly one reply, even before the cluster has a leader and
+// during leader changes.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";

@@ -1,5 +1,5 @@
-// While a stream's server or leader changes, a request to create a consumer must succeed or fail with an error that clients retry. Any
-// other error ends a watch of the Go client permanently.
+// While a stream's server or leader changes, a request to create a consumer must succeed or fail
+// with an error that clients retry. Any other error ends a watch of the Go client permanently.
 
 import { expect, test } from "bun:test";
 import { createStream, succeeded } from "../support/stored-files.ts";

@@ -1,4 +1,5 @@
-// Tests that a cluster's stream list has the same infos as single requests, whether the leaders return them in batches or not.
+// Tests that a cluster's stream list has the same infos as single requests, whether the leaders
+// return them in batches or not.
 
 import { expect, test } from "bun:test";
 import { bytesAsLatin1 } from "../../../../src/base/latin1-text.ts";

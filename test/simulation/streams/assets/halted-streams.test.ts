@@ -1,4 +1,5 @@
-// Injects exceptions into one stream. Only that stream halts, it keeps its data, and a restart or a deletion ends the halt.
+// Injects exceptions into one stream. Only that stream halts, it keeps its data, and a restart or a
+// deletion ends the halt.
 
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../../src/base/assert.ts";

@@ -1,4 +1,5 @@
-// Tests the recovery of an account whose JetStream a reload enables, which runs over many turns while clients are connected.
+// Tests the recovery of an account whose JetStream a reload enables, which runs over many turns
+// while clients are connected.
 
 import { describe, expect, spyOn, test } from "bun:test";
 import { ConfiguredServers, ip } from "../../cluster/configured-servers.ts";
@@ -38,7 +39,10 @@ describe.each([
     return response?.body ?? "";
   }
 
-  /** The first consumer needs no acknowledgements, so it finishes with the one message as soon as it runs. */
+  /**
+   * The first consumer needs no acknowledgements, so it finishes with the one message as soon as it
+   * runs.
+   */
   async function disabled(): Promise<ConfiguredServers> {
     const servers = new ConfiguredServers();
     for (const index of indexes) {
@@ -66,7 +70,9 @@ describe.each([
       ),
     );
 
-  /** Enables the account, and calls back in a turn in which only some of its consumers are running. */
+  /**
+   * Enables the account, and calls back in a turn in which only some of its consumers are running.
+   */
   async function duringRecovery(servers: ConfiguredServers, act: () => void): Promise<void> {
     using _turns = shortTurns();
     using delays = new DisposableStack();

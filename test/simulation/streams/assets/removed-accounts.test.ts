@@ -115,7 +115,10 @@ test("an account that gets JetStream by a reload can use the API", async () => {
   });
 }, 60_000);
 
-/** Starts the servers and a stream with one message, and returns when scaling has begun to hold the stream's publishes. */
+/**
+ * Starts the servers and a stream with one message, and returns when scaling has begun to hold the
+ * stream's publishes.
+ */
 async function beginScaling(cluster: StreamCluster, from: number, to: number): Promise<void> {
   using holds = spyOn(ReplicaRegistry.prototype, "stopAndHold");
   for (const at of [0, 1, 2]) {

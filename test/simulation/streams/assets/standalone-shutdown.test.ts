@@ -1,4 +1,5 @@
-// Tests what the clients of a standalone server receive between the stop of JetStream and the end of their connections.
+// Tests what the clients of a standalone server receive between the stop of JetStream and the end
+// of their connections.
 
 import { expect, test } from "bun:test";
 import { succeeded } from "../support/stored-files.ts";

@@ -1,4 +1,5 @@
-// A key file that becomes unreadable while the server runs fails the requests that need it, and nothing else.
+// A key file that becomes unreadable while the server runs fails the requests that need it, and
+// nothing else.
 
 import { expect, test } from "bun:test";
 import { createStream, publish, succeeded } from "../support/stored-files.ts";

@@ -1,4 +1,5 @@
-// A server that restarts has a meta snapshot that may predate the last update of a stream. It must not act on that snapshot.
+// A server that restarts has a meta snapshot that may predate the last update of a stream. It must
+// not act on that snapshot.
 
 import { expect, test } from "bun:test";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -19,7 +20,10 @@ const secondNanos = 1e9;
 const bodies = Array.from({ length: 12 }, (_, at) => `${at}|${"x".repeat(2000)}`);
 const compactionMillis = 14_000;
 
-/** Creates the stream S, and has the servers save a meta snapshot, which they do before they erase a replica. */
+/**
+ * Creates the stream S, and has the servers save a meta snapshot, which they do before they erase a
+ * replica.
+ */
 async function createInSnapshot(cluster: StreamCluster, config: object): Promise<void> {
   await createStream(cluster, "S", config);
   await createStream(cluster, "OTHER", { num_replicas: cluster.alive.length });

@@ -1,4 +1,5 @@
-// Tests that a confirmed acknowledgement has taken effect, even if its server fails just before or after it.
+// Tests that a confirmed acknowledgement has taken effect, even if its server fails just before or
+// after it.
 
 import { expect, test } from "bun:test";
 import { bodiesOf, ConsumerStory, orderedByKey } from "../support/consumer-story.ts";

@@ -30,7 +30,8 @@ async function play(cluster: StreamCluster): Promise<void> {
   const common = { num_replicas: 3, storage: "file" };
   const queue = { name: "ORDERS", subjects: ["orders.>"], retention: "workqueue", ...common };
   await api("STREAM.CREATE.ORDERS", queue);
-  // The duplicate window ends before a new leader is elected, so that leader must query the stored messages.
+  // The duplicate window ends before a new leader is elected, so that leader must query the stored
+  // messages.
   const forgets = { duplicate_window: 100_000_000 };
   await api("STREAM.CREATE.DEAD", { name: "DEAD", subjects: ["dead.>"], ...forgets, ...common });
   const config = {

@@ -1,5 +1,5 @@
-// Tests that deliveries which wait for their commit reach workers on every kind of path. A consumer with ordering per key defers all
-// of its deliveries.
+// Tests that deliveries which wait for their commit reach workers on every kind of path. A consumer
+// with ordering per key defers all of its deliveries.
 
 import { expect, test } from "bun:test";
 import { ConfiguredServers, ip } from "../../cluster/configured-servers.ts";

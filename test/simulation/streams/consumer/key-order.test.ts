@@ -6,7 +6,8 @@ import { runOf, runWithHistory } from "../runs/stories.ts";
 import { ClusterRun, plots } from "../runs/stream-cluster-run.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
-// With these seeds, a server once ignored a confirmed acknowledgement, or delivered after it had been replaced as the leader.
+// With these seeds, a server once ignored a confirmed acknowledgement, or delivered after it had
+// been replaced as the leader.
 for (const [story, picked] of [
   ["keys-standalone", [4, 5, 6]],
   ["keys", [1, 2, 5]],

@@ -1,4 +1,5 @@
-// Tests that the consumers of watches, whose state is logged lazily, continue after every kind of leader change.
+// Tests that the consumers of watches, whose state is logged lazily, continue after every kind of
+// leader change.
 
 import { expect, test } from "bun:test";
 import { StreamCluster } from "../support/stream-cluster.ts";
@@ -14,7 +15,10 @@ interface Scene {
   names(): Promise<string[]>;
 }
 
-/** Opens a watch on a stream with one message, and plays the story as soon as that message has arrived. */
+/**
+ * Opens a watch on a stream with one message, and plays the story as soon as that message has
+ * arrived.
+ */
 function play(
   { stream = {}, consumer = {} }: { stream?: object; consumer?: object },
   story: (scene: Scene) => Promise<void>,

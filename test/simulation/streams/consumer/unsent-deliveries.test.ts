@@ -1,5 +1,6 @@
-// Tests deliveries that are recorded but never sent, because their worker leaves or their leader steps down before the commit. Their
-// messages must arrive promptly and once, without using up an attempt.
+// Tests deliveries that are recorded but never sent, because their worker leaves or their leader
+// steps down before the commit. Their messages must arrive promptly and once, without using up an
+// attempt.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";
@@ -25,7 +26,10 @@ class Run {
     return [1, 2].map((distance) => (this.leader + distance) % 3);
   }
 
-  /** The worker is so many routes away from the first leader. With "" as `response`, it does not acknowledge. */
+  /**
+   * The worker is so many routes away from the first leader. With "" as `response`, it does not
+   * acknowledge.
+   */
   subscribe(
     inbox: string,
     response: string,
@@ -52,7 +56,10 @@ class Run {
     return subscription;
   }
 
-  /** Without ordering per key, the deliveries are deferred because a commit takes longer than the lease. */
+  /**
+   * Without ordering per key, the deliveries are deferred because a commit takes longer than the
+   * lease.
+   */
   async pullAndLeave(distance = 0): Promise<void> {
     this.cluster.delayAll(30);
     await this.cluster.pause(1000);

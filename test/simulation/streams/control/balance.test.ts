@@ -1,5 +1,5 @@
-// Tests how leaders and replicas spread over a cluster: when streams are created, after restarts, under uneven traffic, and when a
-// server is added.
+// Tests how leaders and replicas spread over a cluster: when streams are created, after restarts,
+// under uneven traffic, and when a server is added.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";
@@ -95,7 +95,10 @@ function load(
   return running;
 }
 
-/** Publishes to each stream ten times a second, and returns how many publishes each one acknowledged. */
+/**
+ * Publishes to each stream ten times a second, and returns how many publishes each one
+ * acknowledged.
+ */
 async function publishFor(
   cluster: StreamCluster,
   names: readonly string[],

@@ -1,4 +1,5 @@
-// Starts a server on a copy of another's store. It is refused while the original runs, and takes its place otherwise.
+// Starts a server on a copy of another's store. It is refused while the original runs, and takes
+// its place otherwise.
 
 import { expect, test } from "bun:test";
 import { ip } from "../../cluster/configured-servers.ts";

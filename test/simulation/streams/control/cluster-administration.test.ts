@@ -1,4 +1,5 @@
-// Tests cluster administration: servers are added, evacuated and removed, and the stream replicas move accordingly.
+// Tests cluster administration: servers are added, evacuated and removed, and the stream replicas
+// move accordingly.
 
 import { expect, test } from "bun:test";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";

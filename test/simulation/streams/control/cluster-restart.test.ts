@@ -1,4 +1,5 @@
-// After a restart of all servers, no server knows how much of the meta log is committed until a new leader has committed an entry.
+// After a restart of all servers, no server knows how much of the meta log is committed until a new
+// leader has committed an entry.
 
 import { expect, test } from "bun:test";
 import { untilHealthy } from "../support/server-health.ts";

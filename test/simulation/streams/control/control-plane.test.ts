@@ -1,5 +1,5 @@
-// API requests in a cluster take effect at most once and get exactly one reply, and concurrent requests keep the rules that
-// sequential ones do.
+// API requests in a cluster take effect at most once and get exactly one reply, and concurrent
+// requests keep the rules that sequential ones do.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";

@@ -1,4 +1,5 @@
-// Causes faults that leave a server half working. The doctor command must name each cause, and its advice must restore the cluster.
+// Causes faults that leave a server half working. The doctor command must name each cause, and its
+// advice must restore the cluster.
 
 import { expect, test } from "bun:test";
 import { ip } from "../../cluster/configured-servers.ts";

@@ -49,7 +49,8 @@ describe.each([
         const client = servers.client(seed % 3);
         await servers.millisUntil(() => client.isConnected && servers.isMeshed([0, 1, 2]));
         const config = JSON.stringify({ name: "S", num_replicas: replicas });
-        // Startup needs about twenty consecutive disk syncs. Waiting for timer ticks instead would take 1.4 to 2 s.
+        // Startup needs about twenty consecutive disk syncs. Waiting for timer ticks instead would
+        // take 1.4 to 2 s.
         const reply = await servers.finish(
           client.request("$JS.API.STREAM.CREATE.S", config),
           startMillis,

@@ -1,4 +1,5 @@
-// Checks that a cluster routes around a server with a bad disk or a partial partition, and that nothing moves without such a cause.
+// Checks that a cluster routes around a server with a bad disk or a partial partition, and that
+// nothing moves without such a cause.
 
 import { expect, spyOn, test } from "bun:test";
 import { IncomingSnapshot } from "../../../../src/replication/incoming-snapshot.ts";

@@ -1,4 +1,5 @@
-// Starts three servers from one image of a store. They form one cluster, or none, and never several.
+// Starts three servers from one image of a store. They form one cluster, or none, and never
+// several.
 
 import { expect, test } from "bun:test";
 import { ip } from "../../cluster/configured-servers.ts";

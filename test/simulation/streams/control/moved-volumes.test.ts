@@ -1,4 +1,5 @@
-// Starts the servers of a cluster on each other's volumes, or once without their volumes. Every stream and consumer keeps its state.
+// Starts the servers of a cluster on each other's volumes, or once without their volumes. Every
+// stream and consumer keeps its state.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";
@@ -6,7 +7,10 @@ import { DiagnosedCluster, three, type Volume } from "../support/diagnosed-clust
 
 const streams = ["U0", "U1", "U2", "R", "M"];
 
-/** Each server has an unreplicated stream. Each stream has two messages, and a consumer that has received the first. */
+/**
+ * Each server has an unreplicated stream. Each stream has two messages, and a consumer that has
+ * received the first.
+ */
 async function filled(seed = 1): Promise<DiagnosedCluster> {
   const world = await DiagnosedCluster.formed("", seed);
   const client = world.client(0, "a");

@@ -1,4 +1,5 @@
-// Restores a cluster from copies of different ages. The server with the newest copy starts last, so that its data contradicts the others'.
+// Restores a cluster from copies of different ages. The server with the newest copy starts last, so
+// that its data contradicts the others'.
 
 import { describe, expect, test } from "bun:test";
 import { required } from "../../../../src/base/assert.ts";

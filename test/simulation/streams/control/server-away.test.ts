@@ -1,4 +1,5 @@
-// Tests what can be created while a server is away, and which consumers exist again after its restart.
+// Tests what can be created while a server is away, and which consumers exist again after its
+// restart.
 
 import { expect, test } from "bun:test";
 import { StreamCluster } from "../support/stream-cluster.ts";

@@ -1,5 +1,5 @@
-// Tests streams in two clusters joined by gateways. One meta group of all servers places each stream within one cluster, and
-// clients of both clusters can use it.
+// Tests streams in two clusters joined by gateways. One meta group of all servers places each
+// stream within one cluster, and clients of both clusters can use it.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";
@@ -119,7 +119,8 @@ test.each(seeds(1))(
       );
       servers.cutOffCluster("west");
       const info = await servers.ask(3, "$JS.API.STREAM.INFO.M", "", success);
-      // The followers of a new mirror begin to respond for its origin a little later than the leader.
+      // The followers of a new mirror begin to respond for its origin a little later than the
+      // leader.
       await servers.pause(2000);
       // All replicas respond, so the loss of the leader goes unnoticed.
       servers.kill(servers.at(info.cluster.leader));

@@ -1,5 +1,5 @@
-// Tests R1 streams in a cluster: those that a server had before it joined, those created with one replica, and those scaled up
-// during publishing.
+// Tests R1 streams in a cluster: those that a server had before it joined, those created with one
+// replica, and those scaled up during publishing.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
@@ -307,7 +307,8 @@ test("a consumer with memory storage keeps its position when its stream is scale
     const info = await infoOf(cluster, 1, (one) => one.cluster.replicas === undefined);
     await cluster.pause(3000);
     expect(await take(cluster, 1)).toBe("m1");
-    // Like any unreplicated consumer with memory storage, it starts again without its state after a restart.
+    // Like any unreplicated consumer with memory storage, it starts again without its state after a
+    // restart.
     const only = cluster.at(info.cluster.leader);
     await cluster.stop(only);
     cluster.start(only);

@@ -1,5 +1,5 @@
-// A server that returns with an empty disk replaces its former identity without ever raising a quorum, and reports itself healthy only
-// when the next server may be taken down.
+// A server that returns with an empty disk replaces its former identity without ever raising a
+// quorum, and reports itself healthy only when the next server may be taken down.
 
 import { expect, test } from "bun:test";
 import { healthOf, untilHealthy } from "../support/server-health.ts";

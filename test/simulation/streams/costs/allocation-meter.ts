@@ -1,5 +1,6 @@
-// A program that prints the bytes of JavaScript heap that a simulated cluster allocates per message, at a steady rate into a full
-// stream with a worker. It must run with the garbage collector turned off, so that the heap's growth is what was allocated.
+// A program that prints the bytes of JavaScript heap that a simulated cluster allocates per
+// message, at a steady rate into a full stream with a worker. It must run with the garbage
+// collector turned off, so that the heap's growth is what was allocated.
 
 import { heapStats } from "bun:jsc";
 import { assert } from "../../../../src/base/assert.ts";

@@ -1,4 +1,5 @@
-// Keeps changing a large stream while long jobs run on it, and lists those jobs. Each of them checks its own result.
+// Keeps changing a large stream while long jobs run on it, and lists those jobs. Each of them
+// checks its own result.
 
 import { expect } from "bun:test";
 import { required } from "../../../../src/base/assert.ts";
@@ -16,7 +17,10 @@ const revisions: readonly string[] = Array.from(
   () => "s.0.key.paid",
 );
 
-/** Until the result is disposed of, the oldest messages leave as if they expired, and others are stored, rolled up and deleted. */
+/**
+ * Until the result is disposed of, the oldest messages leave as if they expired, and others are
+ * stored, rolled up and deleted.
+ */
 export function keepChanging(stream: LargeStream): Disposable {
   const { cluster } = stream;
   const { time } = cluster.simulation;

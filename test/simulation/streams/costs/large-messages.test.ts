@@ -1,4 +1,5 @@
-// Tests the copies and the disk work that large messages cause in a cluster, its order relative to the replies, and their durability.
+// Tests the copies and the disk work that large messages cause in a cluster, its order relative to
+// the replies, and their durability.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../../src/base/bytes.ts";
@@ -20,7 +21,10 @@ afterEach(() => {
   Reflect.deleteProperty(Uint8Array.prototype, "slice");
 });
 
-/** Lists a server's large writes to its journal, store and sockets, and its publish acknowledgements. Each is listed when it first occurs. */
+/**
+ * Lists a server's large writes to its journal, store and sockets, and its publish
+ * acknowledgements. Each is listed when it first occurs.
+ */
 function stepsOf(cluster: StreamCluster, at: number): Set<string> {
   const { disk, address } = cluster.machine(at);
   const steps = new Set<string>();
@@ -50,8 +54,9 @@ function stepsOf(cluster: StreamCluster, at: number): Set<string> {
 }
 
 /**
- * Counts the bytes of the server's long copies by source file. It watches the array methods, which the simulated copy port uses
- * too, so that a copy which bypasses the port is also counted. Copies inside the fabric are the subject of its contract tests.
+ * Counts the bytes of the server's long copies by source file. It watches the array methods, which
+ * the simulated copy port uses too, so that a copy which bypasses the port is also counted. Copies
+ * inside the fabric are the subject of its contract tests.
  */
 function watchCopies(): Map<string, number> {
   const copied = new Map<string, number>();

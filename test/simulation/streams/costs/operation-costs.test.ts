@@ -1,5 +1,6 @@
-// Counts the port calls and turns that everyday operations cost all servers together. The bounds are the current counts: lower them
-// after an improvement, and raise them only for work that the protocol needs.
+// Counts the port calls and turns that everyday operations cost all servers together. The bounds
+// are the current counts: lower them after an improvement, and raise them only for work that the
+// protocol needs.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../../src/jetstream/replica/replicated-stream.ts";
@@ -58,7 +59,10 @@ function count(cluster: StreamCluster): Costs {
   return costs;
 }
 
-/** The median of several runs on quiet servers, so that a heartbeat which falls into one of them does not count. */
+/**
+ * The median of several runs on quiet servers, so that a heartbeat which falls into one of them
+ * does not count.
+ */
 async function costsOf(cluster: StreamCluster, operation: () => Promise<unknown>): Promise<Costs> {
   const costs = count(cluster);
   const runs: Costs[] = [];

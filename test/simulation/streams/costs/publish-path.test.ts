@@ -1,4 +1,5 @@
-// Bounds the garbage of a replicated publish, and checks that no step of it waits for work that could come later.
+// Bounds the garbage of a replicated publish, and checks that no step of it waits for work that
+// could come later.
 
 import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";

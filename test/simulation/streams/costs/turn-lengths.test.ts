@@ -1,6 +1,7 @@
-// No turn does work in proportion to a stream. The records and tree nodes that one turn visits are counted for every API request,
-// for recovery and for a leader change, at two sizes. The total work of a job follows the live messages, however the stream changes
-// meanwhile and however many sequences it has used.
+// No turn does work in proportion to a stream. The records and tree nodes that one turn visits are
+// counted for every API request, for recovery and for a leader change, at two sizes. The total work
+// of a job follows the live messages, however the stream changes meanwhile and however many
+// sequences it has used.
 
 import { expect, spyOn, test } from "bun:test";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
@@ -24,7 +25,10 @@ const maxVisits = 11_000;
 
 type Measure = (name: string, story: () => Promise<unknown>) => Promise<number>;
 
-/** Plays the story at both sizes. `measure` checks the longest turn of a part, and returns the part's total visits. */
+/**
+ * Plays the story at both sizes. `measure` checks the longest turn of a part, and returns the
+ * part's total visits.
+ */
 async function atBothSizes(
   open: () => StreamCluster,
   config: object,
@@ -52,7 +56,10 @@ async function atBothSizes(
   expect(tooLong).toEqual([]);
 }
 
-/** Moves the leadership of stream S away from the first server, which the clients use, and returns its server. */
+/**
+ * Moves the leadership of stream S away from the first server, which the clients use, and returns
+ * its server.
+ */
 async function remoteLeader(cluster: StreamCluster): Promise<number> {
   for (;;) {
     const info = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded);
@@ -399,7 +406,8 @@ test.each([
       const measure = async (name: string, job: () => Promise<unknown>): Promise<void> => {
         meter.reset();
         await job();
-        // Every replica removes and recovers for itself. The direct gets and a new leader make several searches.
+        // Every replica removes and recovers for itself. The direct gets and a new leader make
+        // several searches.
         const maxPasses = /purge|limit|recovery/.test(name)
           ? 6 * replicas
           : /direct|leader/.test(name)

@@ -1,4 +1,5 @@
-// Tests the pull requests of workers that a new leader cannot reach soon, because they are distant or their host has died.
+// Tests the pull requests of workers that a new leader cannot reach soon, because they are distant
+// or their host has died.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";

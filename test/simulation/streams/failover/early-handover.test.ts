@@ -1,4 +1,5 @@
-// Tests a step-down in a cluster that has only just formed, whose servers may not have exchanged heartbeats yet.
+// Tests a step-down in a cluster that has only just formed, whose servers may not have exchanged
+// heartbeats yet.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";

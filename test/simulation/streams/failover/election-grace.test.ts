@@ -1,4 +1,5 @@
-// Tests the traffic that entry servers cannot repeat. As in nats-server, none of it is lost if the leader returns within four seconds.
+// Tests the traffic that entry servers cannot repeat. As in nats-server, none of it is lost if the
+// leader returns within four seconds.
 
 import { expect, spyOn, test } from "bun:test";
 import { maxLoggedPayloadBytes } from "../../../../src/base/holds.ts";
@@ -83,7 +84,10 @@ const traffic: Readonly<Record<string, readonly [config: object, Publish]>> = {
   ],
 };
 
-/** Publishes for five seconds through these servers, and expects every message to be stored once and in order. */
+/**
+ * Publishes for five seconds through these servers, and expects every message to be stored once and
+ * in order.
+ */
 async function publishAll(
   cluster: StreamCluster,
   servers: readonly number[],

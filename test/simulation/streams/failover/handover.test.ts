@@ -319,7 +319,8 @@ test.each(
     }),
 );
 
-// The seed decides whether a leader that continues first reads the request, or that it has been replaced.
+// The seed decides whether a leader that continues first reads the request, or that it has been
+// replaced.
 test.each([71, 72, 73, 74].flatMap((seed) => [1500, 3000, 0].map((millis) => [millis, seed])))(
   "a request to a leader that is frozen for %d ms (0 is a crash) is served once if its subscriber moves, with seed %d",
   (millis, seed) =>
@@ -442,7 +443,8 @@ test("requests are answered promptly after all servers were frozen", () =>
     expect([polled, received].map(textsOf)).toEqual([[expect.stringContaining("404")], [..."ab"]]);
   }));
 
-// The seed decides whether the leader first reads the request, or the subscription of its successor.
+// The seed decides whether the leader first reads the request, or the subscription of its
+// successor.
 test.each([71, 72, 73, 74, 75, 76, 77, 78])(
   "a second request of a frozen leader's client is served once, with seed %d",
   (seed) =>

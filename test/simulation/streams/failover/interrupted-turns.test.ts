@@ -1,5 +1,6 @@
-// Crashes a server between two of its socket writes. A real process can end in the middle of a flush, so the order of the writes
-// decides whether a pull request is forgotten. The requests have no expiry.
+// Crashes a server between two of its socket writes. A real process can end in the middle of a
+// flush, so the order of the writes decides whether a pull request is forgotten. The requests have
+// no expiry.
 
 import { expect, spyOn, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";
@@ -29,7 +30,10 @@ async function crashAfter(cluster: StreamCluster, at: number, writes: number): P
   cluster.kill(at);
 }
 
-/** Workers that send their next request when the last one is complete. They stop if a request or a delivery is missing. */
+/**
+ * Workers that send their next request when the last one is complete. They stop if a request or a
+ * delivery is missing.
+ */
 class Workers {
   isPulling = true;
   /** The messages that each reply subject still expects. */
@@ -63,7 +67,10 @@ class Workers {
   }
 }
 
-/** The workers' servers follow the three of the stream's cluster. A follower passes on a hub's requests, but none of their deliveries. */
+/**
+ * The workers' servers follow the three of the stream's cluster. A follower passes on a hub's
+ * requests, but none of their deliveries.
+ */
 const cases = [
   ["H", "domains", "leader"],
   ["H", "domains", "follower"],

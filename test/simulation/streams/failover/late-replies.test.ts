@@ -1,4 +1,5 @@
-// Tests the replies of a leader that steps down before its entries are committed. It must confirm exactly those that are committed later.
+// Tests the replies of a leader that steps down before its entries are committed. It must confirm
+// exactly those that are committed later.
 
 import { expect, spyOn, test } from "bun:test";
 import { required } from "../../../../src/base/assert.ts";
@@ -54,7 +55,10 @@ const cutOff: Event = async (cluster, leader) => {
   cluster.simulation.network.healAll();
 };
 
-/** Publishes around the event. Returns the bodies that were sent, those that are stored, and the stored body for each reply. */
+/**
+ * Publishes around the event. Returns the bodies that were sent, those that are stored, and the
+ * stored body for each reply.
+ */
 async function publishDuring(
   cluster: StreamCluster,
   leader: number,
@@ -265,7 +269,10 @@ test.each(seeds(2))("a former leader republishes nothing after its successor: se
   }),
 );
 
-/** A worker acknowledges a job every 20 ms, and requests 200 in all. Returns how often it has asked for a confirmation, and got one. */
+/**
+ * A worker acknowledges a job every 20 ms, and requests 200 in all. Returns how often it has asked
+ * for a confirmation, and got one.
+ */
 async function acknowledgeDuring(
   cluster: StreamCluster,
   leader: number,

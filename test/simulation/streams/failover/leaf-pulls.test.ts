@@ -1,4 +1,5 @@
-// Tests a worker that is separated from its consumer by a leaf node link. Its requests have no expiry, so it stops if one is lost.
+// Tests a worker that is separated from its consumer by a leaf node link. Its requests have no
+// expiry, so it stops if one is lost.
 
 import { expect, test } from "bun:test";
 import { pickedSeeds, seeds } from "../../../support/seeds.ts";
@@ -28,7 +29,8 @@ async function pullAll(cluster: StreamCluster, name = ""): Promise<readonly stri
   return all;
 }
 
-// With some seeds, a request arrives while a leaf node of another domain replaces its link, and gets "no responders".
+// With some seeds, a request arrives while a leaf node of another domain replaces its link, and
+// gets "no responders".
 const cases = ["H", "L"].flatMap((region) =>
   (["leafnodes", "domains"] as const).flatMap((joint) =>
     [0, 1, 2].flatMap((at) => pickedSeeds([2]).map((seed) => [region, joint, at, seed] as const)),

@@ -1,10 +1,14 @@
-// Checks that direct gets with a custom inbox and a domain get a prompt response when a server on their way crashes.
+// Checks that direct gets with a custom inbox and a domain get a prompt response when a server on
+// their way crashes.
 
 import { expect, spyOn, test } from "bun:test";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import { ConfiguredServers, ip } from "../../cluster/configured-servers.ts";
 
-/** Servers 0 to 2 have the stream. Server 4 is in their cluster, without JetStream. Server 3 is its leaf node, or the hub of all. */
+/**
+ * Servers 0 to 2 have the stream. Server 4 is in their cluster, without JetStream. Server 3 is its
+ * leaf node, or the hub of all.
+ */
 async function start(isClusterHub: boolean): Promise<ConfiguredServers> {
   const servers = new ConfiguredServers(7);
   const member = `cluster { name: c, port: 6222, routes: [nats://${ip(0)}:6222, nats://${ip(1)}:6222] }`;

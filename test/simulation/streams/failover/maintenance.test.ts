@@ -1,4 +1,5 @@
-// Checks what applications without retries notice of maintenance, which must be nothing, and of a failed leader.
+// Checks what applications without retries notice of maintenance, which must be nothing, and of a
+// failed leader.
 
 import { expect, spyOn, test } from "bun:test";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
@@ -412,7 +413,8 @@ test("beside a server of an older release nothing is held, and no acknowledged p
       const before = await leaderOf(cluster);
       await cluster.ask(cluster.client(0), "$JS.API.STREAM.LEADER.STEPDOWN.S", "", succeeded);
       await cluster.pause(900);
-      // An acknowledgement that is logged during the transfer makes the transferee lose its election.
+      // An acknowledgement that is logged during the transfer makes the transferee lose its
+      // election.
       if ((await leaderOf(cluster)) === before) {
         await stepDown(cluster);
       }

@@ -1,5 +1,6 @@
-// Sends pull requests with random options through random changes of leader. Each request must be served in full or end with one status
-// that has a cause in its own options. Its client never repeats it.
+// Sends pull requests with random options through random changes of leader. Each request must be
+// served in full or end with one status that has a cause in its own options. Its client never
+// repeats it.
 
 import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../../src/jetstream/failover/timing.ts";
@@ -137,7 +138,9 @@ function hasEndedWell({ options, messages, statuses }: Pull, event: string): boo
 type Step = (cluster: StreamCluster, leader: number) => unknown;
 type Event = (run: PullRun, leader: number) => Promise<unknown>;
 
-/** The leader's clients have open requests, but send none that could be lost with their connection. */
+/**
+ * The leader's clients have open requests, but send none that could be lost with their connection.
+ */
 const restart =
   (before?: Step): Event =>
   async (run, leader) => {
@@ -158,7 +161,10 @@ const restart =
     run.senders = cluster.alive;
   };
 
-/** A delivery that is under way would arrive after the outage, in addition to those of the successor. */
+/**
+ * A delivery that is under way would arrive after the outage, in addition to those of the
+ * successor.
+ */
 const outage =
   (begin: Step, end: Step): Event =>
   async (run, leader) => {
@@ -202,11 +208,15 @@ const events: Record<string, Event> = {
   ),
 };
 
-/** Each letter is the cluster of one server. C has the stream, H is its hub, and L is its leaf cluster. */
+/**
+ * Each letter is the cluster of one server. C has the stream, H is its hub, and L is its leaf
+ * cluster.
+ */
 type Layout = readonly [regions: string, joint: Joint, seed: number];
 
 const layouts: readonly Layout[] = [
-  // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server who leads.
+  // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server
+  // who leads.
   ...pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map(
     (seed): Layout => [seed % 2 === 0 ? "CCCD" : "CCC", "gateways", seed],
   ),
@@ -214,8 +224,9 @@ const layouts: readonly Layout[] = [
     ["CCCHH", "leafnodes", seed],
     ["CCCLL", "leafnodes", seed],
   ]),
-  // With some seeds, a request arrives while a leaf node of another domain has no link, and gets "no responders".
-  // With others, a request from another domain gets no reply after a crash, and times out.
+  // With some seeds, a request arrives while a leaf node of another domain has no link, and gets
+  // "no responders". With others, a request from another domain gets no reply after a crash, and
+  // times out.
   ...pickedSeeds([2, 4]).map((seed): Layout => ["CCCHH", "domains", seed]),
   ...pickedSeeds([2, 9]).map((seed): Layout => ["CCCLL", "domains", seed]),
 ];

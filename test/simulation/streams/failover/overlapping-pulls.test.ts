@@ -1,5 +1,6 @@
-// Runs workers that overlap their pull requests on one inbox, and move between servers, through random changes of leader. Each worker
-// must get all that it has requested, as messages or in statuses. It never repeats a request.
+// Runs workers that overlap their pull requests on one inbox, and move between servers, through
+// random changes of leader. Each worker must get all that it has requested, as messages or in
+// statuses. It never repeats a request.
 
 import { expect, test } from "bun:test";
 import { required } from "../../../../src/base/assert.ts";
@@ -109,7 +110,10 @@ class OverlapRun {
     await this.cluster.pause(2 * quietMillis);
   }
 
-  /** Returns what each worker is still owed when there are more than enough jobs. An excess does not count after a return, or with `max_bytes`. */
+  /**
+   * Returns what each worker is still owed when there are more than enough jobs. An excess does not
+   * count after a return, or with `max_bytes`.
+   */
   async finish(): Promise<readonly number[]> {
     for (let left = 300; left > 0; left--) {
       this.cluster.client(this.publisher).publish("s.job", "job");
@@ -166,7 +170,10 @@ const events: Record<string, Event> = {
   },
 };
 
-/** A calm run has no failure soon after a move or a delivery. In a far one, the workers are in another cluster. */
+/**
+ * A calm run has no failure soon after a move or a delivery. In a far one, the workers are in
+ * another cluster.
+ */
 async function play(
   seed: number,
   names: readonly string[],
@@ -221,7 +228,8 @@ test.each(cases)(
   120_000,
 );
 
-// If neither the copies nor the tallies are sure to be exact, the next leader serves the larger amount.
+// If neither the copies nor the tallies are sure to be exact, the next leader serves the larger
+// amount.
 test.each(
   (["busy", "far"] as const).flatMap((kind) => cases.map((one) => [kind, ...one] as const)),
 )(

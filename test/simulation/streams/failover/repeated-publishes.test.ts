@@ -1,4 +1,5 @@
-// Tests publishes that are in flight when their leader fails. Each must be stored once, in its publisher's order, and be acknowledged.
+// Tests publishes that are in flight when their leader fails. Each must be stored once, in its
+// publisher's order, and be acknowledged.
 
 import { expect, spyOn, test } from "bun:test";
 import { Holding } from "../../../../src/jetstream/failover/holding.ts";

@@ -1,4 +1,5 @@
-// Tests that a stream leader which does not know yet that it was replaced neither delivers nor confirms anything.
+// Tests that a stream leader which does not know yet that it was replaced neither delivers nor
+// confirms anything.
 
 import { expect, test } from "bun:test";
 import { isStatus, type Received } from "../../host/simulated-client.ts";
@@ -11,7 +12,10 @@ const consumers = [
   ["an ordered", orderedByKey],
 ] as const;
 
-/** Lets a worker process `count` messages at the server that replaces `old`, and returns that server. */
+/**
+ * Lets a worker process `count` messages at the server that replaces `old`, and returns that
+ * server.
+ */
 async function workElsewhere(story: ConsumerStory, old: number, count: number): Promise<number> {
   const at = await story.leader((old + 1) % 3, old);
   for (let done = 0; done < count; done++) {

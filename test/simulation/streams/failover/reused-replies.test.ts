@@ -1,4 +1,5 @@
-// Tests that a publish which its failed leader has lost never gets the PubAck of an earlier one with the same reply subject and payload.
+// Tests that a publish which its failed leader has lost never gets the PubAck of an earlier one
+// with the same reply subject and payload.
 
 import { expect, spyOn, test } from "bun:test";
 import { recentLogBytes } from "../../../../src/jetstream/failover/hold/log-search.ts";
@@ -26,7 +27,8 @@ async function publishTwice(
   { leader, first, second }: Readonly<Record<"leader" | "first" | "second", number>>,
   between: () => void = () => undefined,
 ): Promise<void> {
-  // The age of the second publish must not exclude the first. On real servers, that depends on when the successor took its samples.
+  // The age of the second publish must not exclude the first. On real servers, that depends on when
+  // the successor took its samples.
   using _samples = spyOn(Receipts.prototype, "lowestSequenceFor").mockReturnValue(2);
   const untilAcknowledged = async (received: readonly number[]): Promise<void> => {
     for (let millis = 0; received.length === 0 && millis < 1000; millis++) {

@@ -1,4 +1,5 @@
-// Checks that a planned change of leader loses and refuses no message when one of its steps is slow.
+// Checks that a planned change of leader loses and refuses no message when one of its steps is
+// slow.
 
 import { expect, spyOn, test } from "bun:test";
 import { maxHoldMillis } from "../../../../src/jetstream/failover/timing.ts";
@@ -15,7 +16,10 @@ import {
 } from "../support/maintained-stream.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
-/** Runs a step-down that `slowDown` delays, and checks that no message is lost or refused. Returns whether the leader has changed. */
+/**
+ * Runs a step-down that `slowDown` delays, and checks that no message is lost or refused. Returns
+ * whether the leader has changed.
+ */
 async function slowStepDown(
   slowDown: (cluster: StreamCluster, leader: number) => Disposable,
 ): Promise<boolean> {

@@ -1,4 +1,5 @@
-// Pipelines the same messages to an R1 and an R3 stream, which must keep the same messages under any limits.
+// Pipelines the same messages to an R1 and an R3 stream, which must keep the same messages under
+// any limits.
 
 import { expect, test } from "bun:test";
 import { seeds } from "../../../support/seeds.ts";

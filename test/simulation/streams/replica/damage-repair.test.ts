@@ -1,5 +1,5 @@
-// Damages the message files of one replica in various ways, and checks that every replica ends up with exactly the acknowledged
-// messages, without a client reading them in between.
+// Damages the message files of one replica in various ways, and checks that every replica ends up
+// with exactly the acknowledged messages, without a client reading them in between.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { VarintWriter } from "../../../../src/formats/varint-writer.ts";
@@ -220,7 +220,10 @@ function present(cluster: StreamCluster, at: number): readonly number[] {
   return all.filter((sequence) => store?.isPresent(sequence));
 }
 
-/** Creates the stream on `replicas` servers, and stops the first `faulty` of those with their tombstones cut off. */
+/**
+ * Creates the stream on `replicas` servers, and stops the first `faulty` of those with their
+ * tombstones cut off.
+ */
 async function loseTombstones(
   cluster: StreamCluster,
   replicas: number,
@@ -374,7 +377,10 @@ test("damage in an unreplicated stream is reported, and the server stays healthy
   });
 });
 
-/** Rewrites snapshots as the previous release sends them when it has lost message 17 and all messages below 13. */
+/**
+ * Rewrites snapshots as the previous release sends them when it has lost message 17 and all
+ * messages below 13.
+ */
 function sendLegacySnapshots(): void {
   const { next } = StreamSnapshot.prototype;
   spyOn(StreamSnapshot.prototype, "next").mockImplementation(function (this: StreamSnapshot) {

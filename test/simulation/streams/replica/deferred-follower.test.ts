@@ -1,5 +1,5 @@
-// A busy leader sends entries in batches to the follower that the quorum does not wait for. That must delay no acknowledgement
-// for long, and the follower must still get everything.
+// A busy leader sends entries in batches to the follower that the quorum does not wait for. That
+// must delay no acknowledgement for long, and the follower must still get everything.
 
 import { expect, spyOn, test } from "bun:test";
 import { Replicator } from "../../../../src/replication/replicator.ts";
@@ -9,7 +9,10 @@ import { StreamCluster } from "../support/stream-cluster.ts";
 const body = "x".repeat(100);
 const warmUp = 50;
 
-/** Returns the stream's leader and its followers. All servers are 1 ms apart, except the slow follower. */
+/**
+ * Returns the stream's leader and its followers. All servers are 1 ms apart, except the slow
+ * follower.
+ */
 async function prepare(cluster: StreamCluster, slow: 0 | 1): Promise<number[]> {
   const config = { name: "S", subjects: ["s"], num_replicas: 3 };
   const name = await cluster.ask(0, "$JS.API.STREAM.CREATE.S", config, ({ body: reply }) =>

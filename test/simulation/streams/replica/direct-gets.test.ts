@@ -1,5 +1,5 @@
-// Direct gets of a replicated stream: any replica answers, no client misses a write made through its own server, and a replica that
-// is cut off stops answering.
+// Direct gets of a replicated stream: any replica answers, no client misses a write made through
+// its own server, and a replica that is cut off stops answering.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
@@ -25,7 +25,8 @@ test("clients read their own writes, and reads continue when the leader is kille
     const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", success));
     const leader = cluster.at(info.cluster.leader);
     const [one = 0, other = 0] = [0, 1, 2].filter((at) => at !== leader);
-    // Only the server that took a write is bound to show it at once. The other follower learns of the commit with the next heartbeat.
+    // Only the server that took a write is bound to show it at once. The other follower learns of
+    // the commit with the next heartbeat.
     await cluster.pause(200);
     cluster.kill(leader);
     for (const at of [one, other]) {
@@ -60,7 +61,10 @@ async function rolesOf(cluster: StreamCluster, name: string): Promise<readonly n
   return [leader, ...[0, 1, 2].filter((at) => at !== leader)];
 }
 
-/** The last message. The request of an isolated server may go to a route that is not yet known to be dead, and time out. */
+/**
+ * The last message. The request of an isolated server may go to a route that is not yet known to be
+ * dead, and time out.
+ */
 async function get(cluster: StreamCluster, at: number, name = "S"): Promise<string> {
   const reply = await cluster.client(at).request(`$JS.API.DIRECT.GET.${name}.s.a`, "", "", 5000);
   return reply === null || reply.headers.startsWith("NATS/1.0 503") ? "unavailable" : reply.body;

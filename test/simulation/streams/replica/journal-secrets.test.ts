@@ -1,4 +1,5 @@
-// The Raft journal contains a second copy of every replicated message. Erasing a message and configuring a key must cover that copy too.
+// The Raft journal contains a second copy of every replicated message. Erasing a message and
+// configuring a key must cover that copy too.
 
 import { expect, test } from "bun:test";
 import type { Options } from "../../../../src/config/options/options.ts";
@@ -154,7 +155,8 @@ async function scaleDownFully(cluster: StreamCluster): Promise<void> {
   throw new Error("the stream keeps its Raft group");
 }
 
-// The journal is rewritten every two seconds at most, so at least one of the delays puts the crash before the rewrite.
+// The journal is rewritten every two seconds at most, so at least one of the delays puts the crash
+// before the rewrite.
 test.each([
   ["scaled down", 0, scaleDownFully],
   ["scaled down", 1000, scaleDownFully],

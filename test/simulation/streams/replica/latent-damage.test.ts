@@ -1,4 +1,5 @@
-// Tests damage that startup does not detect and the leader finds on a read. It must never be mistaken for a deleted message.
+// Tests damage that startup does not detect and the leader finds on a read. It must never be
+// mistaken for a deleted message.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
@@ -8,7 +9,8 @@ const bodies = ["message-1", "message-2", "message-3", "message-4"];
 const done = ({ body }: Received): string | null => (body.includes('"error"') ? null : body);
 
 /**
- * The first two messages are on `s.a`. Damages this body on the first server, which is the leader, or on all with `isEverywhere`.
+ * The first two messages are on `s.a`. Damages this body on the first server, which is the leader,
+ * or on all with `isEverywhere`.
  */
 async function damage(cluster: StreamCluster, body: string, isEverywhere = false): Promise<void> {
   const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, allow_direct: true };

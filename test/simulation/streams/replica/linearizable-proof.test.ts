@@ -1,5 +1,6 @@
-// A server that cannot prove that its copy of a stream is current serves no linearizable read: a mirror, a replica with damaged files,
-// and a server that was cut off while the stream was replaced.
+// A server that cannot prove that its copy of a stream is current serves no linearizable read: a
+// mirror, a replica with damaged files, and a server that was cut off while the stream was
+// replaced.
 
 import { expect, test } from "bun:test";
 import { untilHealthy } from "../support/server-health.ts";

@@ -1,5 +1,5 @@
-// Linearizable reads: under partitions, crashes and scaling, no get returns a value older than one that was acknowledged or read before
-// the get began.
+// Linearizable reads: under partitions, crashes and scaling, no get returns a value older than one
+// that was acknowledged or read before the get began.
 
 import { expect, test } from "bun:test";
 import { pickedSeeds } from "../../../support/seeds.ts";
@@ -16,7 +16,8 @@ const servers = [0, 1, 2];
 const success = ({ body }: Received): string | null =>
   body === "" || body.includes('"error"') ? null : body;
 
-// These seeds read through an isolated mirror, a replica with damaged removal records, and the old copy of a re-created bucket.
+// These seeds read through an isolated mirror, a replica with damaged removal records, and the old
+// copy of a re-created bucket.
 for (const [story, picked] of [
   ["reads", [4, 9]],
   ["reads-unreplicated", [1, 2]],

@@ -1,5 +1,6 @@
-// Floods replicated streams on servers with a small memory budget while a follower or all disks lag. Their write buffers and Raft logs
-// must stay within the budget, and no acknowledged message may be lost because of it.
+// Floods replicated streams on servers with a small memory budget while a follower or all disks
+// lag. Their write buffers and Raft logs must stay within the budget, and no acknowledged message
+// may be lost because of it.
 
 import { expect, spyOn, test } from "bun:test";
 import { assert } from "../../../../src/base/assert.ts";

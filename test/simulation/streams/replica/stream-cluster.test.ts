@@ -1,5 +1,5 @@
-// Tests replicated streams as clients see them. They can be created, written, consumed and deleted through any server, and
-// survive the loss of their leader.
+// Tests replicated streams as clients see them. They can be created, written, consumed and deleted
+// through any server, and survive the loss of their leader.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";

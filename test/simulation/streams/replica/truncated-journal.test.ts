@@ -1,5 +1,5 @@
-// A server whose Raft journal lost its end must not help elect a leader that lacks acknowledged messages, must report itself unhealthy,
-// and must catch up.
+// A server whose Raft journal lost its end must not help elect a leader that lacks acknowledged
+// messages, must report itself unhealthy, and must catch up.
 
 import { expect, test } from "bun:test";
 import { healthOf, untilHealthy } from "../support/server-health.ts";

@@ -1,4 +1,5 @@
-// With write caching, the replicas of a memory stream keep their messages and their Raft log only in memory.
+// With write caching, the replicas of a memory stream keep their messages and their Raft log only
+// in memory.
 
 import { expect, test } from "bun:test";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -104,8 +105,8 @@ test("after all replicas stop, the stream is empty and has the latest consumers"
 const large: readonly string[] = Array.from({ length: 8 }, () => "x".repeat(270_000));
 
 /**
- * Server 2 falls behind. While it receives a snapshot from server 0, these servers lose power, and then they restart. Servers 0 and 1
- * do so with write caching as their default.
+ * Server 2 falls behind. While it receives a snapshot from server 0, these servers lose power, and
+ * then they restart. Servers 0 and 1 do so with write caching as their default.
  */
 async function interruptCopy(cluster: StreamCluster, failed: readonly number[]): Promise<void> {
   await lead(cluster, 0, "S");

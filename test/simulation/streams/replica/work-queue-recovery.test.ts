@@ -1,5 +1,5 @@
-// A replicated work queue after faults: every replica still knows the ids of consumed messages, and acknowledged messages leave the
-// stream.
+// A replicated work queue after faults: every replica still knows the ids of consumed messages, and
+// acknowledged messages leave the stream.
 
 import { expect, test } from "bun:test";
 import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";

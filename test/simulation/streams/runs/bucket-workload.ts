@@ -1,5 +1,6 @@
-// A key-value bucket whose few keys are overwritten by pipelined puts, with and without message ids. Each key must end with its most
-// recent values, and with exactly as many as its history allows.
+// A key-value bucket whose few keys are overwritten by pipelined puts, with and without message
+// ids. Each key must end with its most recent values, and with exactly as many as its history
+// allows.
 
 import { untilReplicasAgree } from "../support/replica-comparison.ts";
 import {

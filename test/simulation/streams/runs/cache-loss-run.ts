@@ -1,5 +1,6 @@
-// One simulated run in which any number of servers lose power while a stream with write caching is busy and the disks are slow. The
-// stream must resume with identical replicas, and may lack only recent messages that a warning has announced.
+// One simulated run in which any number of servers lose power while a stream with write caching is
+// busy and the disks are slow. The stream must resume with identical replicas, and may lack only
+// recent messages that a warning has announced.
 
 import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";
 import {
@@ -39,7 +40,9 @@ interface Acknowledged {
 export class CacheLossRun {
   readonly history: string[] = [];
   lostMessages = 0;
-  /** The failures that interrupted several direct writes of a journal, of which any parts survive. */
+  /**
+   * The failures that interrupted several direct writes of a journal, of which any parts survive.
+   */
   tornOverlaps = 0;
   /** The failures that left a journal's write mixed with the old batches of a recycled file. */
   tornRecycledFiles = 0;
@@ -107,7 +110,10 @@ export class CacheLossRun {
     });
   }
 
-  /** Fills the journals through another stream until each of them continues in a file that it has used before. */
+  /**
+   * Fills the journals through another stream until each of them continues in a file that it has
+   * used before.
+   */
   async #recycleJournals(): Promise<void> {
     const cluster = this.#cluster;
     await createStream(cluster, "F", { num_replicas: this.#servers.length, max_msgs: 1 });
@@ -117,7 +123,10 @@ export class CacheLossRun {
     }
   }
 
-  /** The reaction to a slow or hung disk or to a partial partition may be at any step when the power fails. */
+  /**
+   * The reaction to a slow or hung disk or to a partial partition may be at any step when the power
+   * fails.
+   */
   async #failPartially(): Promise<PartialFailure> {
     const cluster = this.#cluster;
     const { random } = cluster.simulation;
@@ -133,7 +142,10 @@ export class CacheLossRun {
     return failure;
   }
 
-  /** Times the failure of recycled journals so that it interrupts several writes, if they overlap within a second. */
+  /**
+   * Times the failure of recycled journals so that it interrupts several writes, if they overlap
+   * within a second.
+   */
   async #untilWritesOverlap(servers: readonly number[]): Promise<void> {
     const overlaps = (at: number): boolean => this.#cluster.machine(at).disk.overwriting.length > 1;
     for (let left = this.#recycles ? 500 : 0; left > 0 && !servers.some(overlaps); left--) {
@@ -226,7 +238,10 @@ export class CacheLossRun {
     });
   }
 
-  /** The known ids must be those of the sequences from 1 on, and the messages those that the limit leaves of them. */
+  /**
+   * The known ids must be those of the sequences from 1 on, and the messages those that the limit
+   * leaves of them.
+   */
   #checkContents(messages: readonly StoredMessage[]): void {
     const [stream] = localReplicas(this.#cluster, "S").values();
     const ids = [...this.#sent.keys()].filter((id) => this.#sequenceOf(id) > 0);

@@ -1,5 +1,6 @@
-// A durable pull consumer whose client checks what the server promises: a message never returns after its acknowledgement was
-// confirmed, the ack floor never falls, and a message id always has the same sequence.
+// A durable pull consumer whose client checks what the server promises: a message never returns
+// after its acknowledgement was confirmed, the ack floor never falls, and a message id always has
+// the same sequence.
 
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
 import { idOf, type Load, success } from "../support/workload.ts";

@@ -1,5 +1,6 @@
-// Streams that are created, purged and deleted, each request sent exactly once. A confirmed deletion must be final, a confirmed
-// creation must last, and a confirmed purge must never remove a message that was published after it.
+// Streams that are created, purged and deleted, each request sent exactly once. A confirmed
+// deletion must be final, a confirmed creation must last, and a confirmed purge must never remove a
+// message that was published after it.
 
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { type Load, Publisher, sequenceOf, success, type Workload } from "../support/workload.ts";

@@ -1,5 +1,6 @@
-// The faults of a simulated run. Each one ends with all servers running and the network healed. Any number of servers may be down
-// at once, but only one disk at a time loses data, so no acknowledged message may be lost.
+// The faults of a simulated run. Each one ends with all servers running and the network healed. Any
+// number of servers may be down at once, but only one disk at a time loses data, so no acknowledged
+// message may be lost.
 
 import { spyOn } from "bun:test";
 import { LeadershipTransfer } from "../../../../src/jetstream/control/hosting/leadership-transfer.ts";
@@ -27,7 +28,10 @@ const duringTransfer = [
   "stepdown",
 ] as const;
 
-/** A server without a meta leader starts its unreplicated streams, or gives up on them, well within this time. */
+/**
+ * A server without a meta leader starts its unreplicated streams, or gives up on them, well within
+ * this time.
+ */
 const aloneMillis = 6000;
 
 export type FaultName = Exclude<
@@ -58,7 +62,9 @@ export class ClusterFaults {
     this.history.push(`${Math.round(this.#cluster.simulation.time.monotonicMillis())} ${event}`);
   }
 
-  /** Waits until the health check of these servers passes, as an operator does before the next step. */
+  /**
+   * Waits until the health check of these servers passes, as an operator does before the next step.
+   */
   async untilHealthy(servers: readonly number[] = this.#cluster.alive): Promise<void> {
     let problem = "";
     const { time } = this.#cluster.simulation;
@@ -146,7 +152,9 @@ export class ClusterFaults {
     await this.#heal();
   }
 
-  /** The other servers see the connections of one server reset, while that server sees only silence. */
+  /**
+   * The other servers see the connections of one server reset, while that server sees only silence.
+   */
   async oneSidedReset(): Promise<void> {
     const at = await this.#likelyLeader();
     this.note(`reset the connections to ${at}, which does not notice`);
@@ -157,7 +165,10 @@ export class ClusterFaults {
     this.#load.unaware = null;
   }
 
-  /** A server is frozen. Its connections may be reset meanwhile, so that it resumes without news from the others. */
+  /**
+   * A server is frozen. Its connections may be reset meanwhile, so that it resumes without news
+   * from the others.
+   */
   async freeze(): Promise<void> {
     const at = await this.#likelyLeader();
     const { random } = this.#cluster.simulation;
@@ -208,7 +219,10 @@ export class ClusterFaults {
     await this.#load.anyClient().request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`);
   }
 
-  /** Restarts the stream's chosen leader, so that the balancer moves the stream back, and causes another fault during that transfer. */
+  /**
+   * Restarts the stream's chosen leader, so that the balancer moves the stream back, and causes
+   * another fault during that transfer.
+   */
   async automaticTransfer(): Promise<void> {
     const leader = await this.#leader();
     this.note(`choose ${leader} as the leader, and restart it`);
@@ -232,7 +246,9 @@ export class ClusterFaults {
     await this[this.#cluster.simulation.random.pick(duringTransfer)]();
   }
 
-  /** A step-down cannot name the current leader, so the leadership may have to go elsewhere first. */
+  /**
+   * A step-down cannot name the current leader, so the leadership may have to go elsewhere first.
+   */
   async #fixLeader(stream: string, at: number): Promise<void> {
     const subject = `$JS.API.STREAM.LEADER.STEPDOWN.${stream}`;
     const placement = { preferred: names[at] };
@@ -278,7 +294,10 @@ export class ClusterFaults {
 
   // --- partial failures
 
-  /** The failure may end at any step of the reaction to it, also with a crash of that server or another. */
+  /**
+   * The failure may end at any step of the reaction to it, also with a crash of that server or
+   * another.
+   */
   async partialFailure(): Promise<void> {
     const cluster = this.#cluster;
     const at = await this.#likelyLeader();
@@ -302,7 +321,10 @@ export class ClusterFaults {
     }
   }
 
-  /** While the failure lasts, the clients of all servers must be served quickly, and the leaders must settle. */
+  /**
+   * While the failure lasts, the clients of all servers must be served quickly, and the leaders
+   * must settle.
+   */
   async lastingPartialFailure(): Promise<void> {
     const cluster = this.#cluster;
     // A server that was removed from the cluster has stopped its JetStream.
@@ -385,7 +407,9 @@ export class ClusterFaults {
     await this.#start(at);
   }
 
-  /** One server loses its disk, possibly again while it rejoins. Another server may crash meanwhile. */
+  /**
+   * One server loses its disk, possibly again while it rejoins. Another server may crash meanwhile.
+   */
   async wipe(): Promise<void> {
     const at = this.#badDisk;
     for (let left = 1 + this.#below(3); left > 0; left--) {
@@ -397,7 +421,10 @@ export class ClusterFaults {
     }
   }
 
-  /** Replaces every disk in turn, and waits only for the health check of the server that was replaced last. */
+  /**
+   * Replaces every disk in turn, and waits only for the health check of the server that was
+   * replaced last.
+   */
   async rollingWipe(): Promise<void> {
     for (const at of this.#shuffled(initialMembers)) {
       this.#wipe(at);
@@ -538,7 +565,10 @@ export class ClusterFaults {
     await this.#run(300);
   }
 
-  /** Takes a server down while the others continue, often until it can only catch up from a snapshot. */
+  /**
+   * Takes a server down while the others continue, often until it can only catch up from a
+   * snapshot.
+   */
   async #fallBehind(at: number): Promise<void> {
     await this.#end(at);
     await this.#cluster.pause(2500);

@@ -1,4 +1,5 @@
-// Checks that copies converge over a line: a mirror with its origin, and a restarted replica with a stream that stays busy.
+// Checks that copies converge over a line: a mirror with its origin, and a restarted replica with a
+// stream that stays busy.
 
 import type { DrawnLine } from "../../host/drawn-line.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -15,7 +16,10 @@ const maxBytesPerSecond = 2_500_000;
 /** The time for a restart, the routes and an election. */
 const rejoinMillis = 6000;
 
-/** Call this before the origin exists. Otherwise the mirror would serve its direct gets, and could return older messages. */
+/**
+ * Call this before the origin exists. Otherwise the mirror would serve its direct gets, and could
+ * return older messages.
+ */
 export async function createMirror(cluster: StreamCluster, origin: string): Promise<void> {
   const config = { name: mirrorName, mirror: { name: origin }, num_replicas: 3 };
   // The mirror's status in the response may have an error, because there is no origin.
@@ -45,7 +49,10 @@ export async function checkMirror(cluster: StreamCluster, origin: string): Promi
   }
 }
 
-/** The publisher uses up to half of the line, and does not stop until the distant replica is within a few messages of the others. */
+/**
+ * The publisher uses up to half of the line, and does not stop until the distant replica is within
+ * a few messages of the others.
+ */
 export async function checkBusyCatchUp(cluster: StreamCluster, line: DrawnLine): Promise<void> {
   const [far = 0] = line.distant;
   const near = far === 0 ? 1 : 0;

@@ -1,5 +1,6 @@
-// Runs the operations of an application that take several requests, without retries: managing assets, listing keys, watching, and
-// publishing batches. They use the stream S, whose subjects include `b.*`.
+// Runs the operations of an application that take several requests, without retries: managing
+// assets, listing keys, watching, and publishing batches. They use the stream S, whose subjects
+// include `b.*`.
 
 import { isStatus, type Received, type SimulatedClient } from "../../host/simulated-client.ts";
 import type { StreamCluster } from "../support/stream-cluster.ts";

@@ -11,7 +11,9 @@ const targets: readonly RegExp[] = [segments, /\/journal\//, /./, /./];
 const segmentHeaderBytes = 128;
 const removalKinds: readonly number[] = [2, 3];
 
-/** Flips a bit in every record of a removal. These records are too small for random damage to hit. */
+/**
+ * Flips a bit in every record of a removal. These records are too small for random damage to hit.
+ */
 export function damageRemovals(disk: SimulatedDisk): string {
   let count = 0;
   for (const [path, bytes] of disk.files()) {

@@ -1,5 +1,6 @@
-// Workers on an ordered consumer, with random keys, naks, timeouts and removals. No key may have two different messages out, no
-// message may be overtaken or lost, and none may return after its acknowledgement was confirmed.
+// Workers on an ordered consumer, with random keys, naks, timeouts and removals. No key may have
+// two different messages out, no message may be overtaken or lost, and none may return after its
+// acknowledgement was confirmed.
 
 import { keyOrderStatusOf } from "../../../support/jetstream/order-status.ts";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
@@ -8,7 +9,9 @@ import type { StreamCluster } from "../support/stream-cluster.ts";
 import { type Load, sequenceOf, type Workload } from "../support/workload.ts";
 
 const workers = 3;
-/** A worker repeats an acknowledgement this often until it is confirmed, which outlasts a restart. */
+/**
+ * A worker repeats an acknowledgement this often until it is confirmed, which outlasts a restart.
+ */
 const maxAckTries = 40;
 const maxDeliver = 3;
 const keyKinds = ["subject", "tokens:2", "header:Key"];
@@ -50,11 +53,17 @@ export class KeyOrderWorkload implements Workload {
   readonly #current: Map<string, number> = new Map();
   /** The messages whose acknowledgement was confirmed, with the first confirmation. */
   readonly #confirmed: Map<number, { client: SimulatedClient; millis: number }> = new Map();
-  /** The messages that may have freed their key: a worker or operator ended them, or their removal was requested. */
+  /**
+   * The messages that may have freed their key: a worker or operator ended them, or their removal
+   * was requested.
+   */
   readonly #ended: Set<number> = new Set();
   readonly #removed: Set<number> = new Set();
   readonly #received: Set<number> = new Set();
-  /** The deliveries that came while an earlier message had not ended. They are correct only if its dead letter was stored by then. */
+  /**
+   * The deliveries that came while an earlier message had not ended. They are correct only if its
+   * dead letter was stored by then.
+   */
   readonly #overtakings: { sequence: number; earlier: number; wallMillis: number }[] = [];
   readonly #violations: string[] = [];
   #isDraining = false;
@@ -173,7 +182,8 @@ export class KeyOrderWorkload implements Workload {
         }
         return reply === "" || --left === 0;
       });
-      // A request to a leader that is gone never ends, so the worker does not wait much longer than it asked for.
+      // A request to a leader that is gone never ends, so the worker does not wait much longer than
+      // it asked for.
       await Promise.race([pulled, this.#cluster.pause(350)]);
       // A worker that stays away for a while leaves messages for a leader that is being replaced.
       const isAway = !this.#isDraining && this.#random.isOne(worker === this.#load.unaware ? 1 : 6);
@@ -207,9 +217,10 @@ export class KeyOrderWorkload implements Workload {
   }
 
   /**
-   * A frozen server, a cut link or a long line can delay a delivery that was correct when it was sent. A delivery is then
-   * judged by what had happened before its pull request. The same applies if it arrives in the instant of the confirmation on another
-   * connection: a leader that commits a redelivery and then its acknowledgement sends both at once, on paths of different lengths.
+   * A frozen server, a cut link or a long line can delay a delivery that was correct when it was
+   * sent. A delivery is then judged by what had happened before its pull request. The same applies
+   * if it arrives in the instant of the confirmation on another connection: a leader that commits a
+   * redelivery and then its acknowledgement sends both at once, on paths of different lengths.
    */
   #check(client: SimulatedClient, sequence: number, atRequest: Progress): void {
     const key = this.#keyOf.get(sequence) ?? "";
@@ -235,7 +246,9 @@ export class KeyOrderWorkload implements Workload {
     this.#received.add(sequence);
   }
 
-  /** Each request names its last sequence, so that it removes nothing else if it takes effect late. */
+  /**
+   * Each request names its last sequence, so that it removes nothing else if it takes effect late.
+   */
   async #remove(): Promise<void> {
     const last = this.#keyOf.size;
     const sequence = Math.max(1, last - this.#random.below(50));
@@ -265,7 +278,10 @@ export class KeyOrderWorkload implements Workload {
     return reply && accepted(reply);
   }
 
-  /** Retries or skips the blocked messages, as an operator would. Returns the consumer info, if there is a response. */
+  /**
+   * Retries or skips the blocked messages, as an operator would. Returns the consumer info, if
+   * there is a response.
+   */
   async #operate(): Promise<Reply> {
     const info = await this.#try("CONSUMER.INFO.S.C");
     if (info === null) {
@@ -308,7 +324,10 @@ export class KeyOrderWorkload implements Workload {
     }
   }
 
-  /** Returns when each message's dead letter was stored. A subscriber would miss those that are sent while it reconnects. */
+  /**
+   * Returns when each message's dead letter was stored. A subscriber would miss those that are sent
+   * while it reconnects.
+   */
   async #deadLetterTimes(): Promise<ReadonlyMap<number, number>> {
     const times = new Map<number, number>();
     const { state } = await this.#api("STREAM.INFO.DEAD");

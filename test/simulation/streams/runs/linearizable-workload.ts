@@ -1,5 +1,6 @@
-// A bucket with linearizable reads, often with a mirror. No get, through any server, may return a value older than one that was
-// acknowledged or read before the get began, or a value whose removal was confirmed before then.
+// A bucket with linearizable reads, often with a mirror. No get, through any server, may return a
+// value older than one that was acknowledged or read before the get began, or a value whose removal
+// was confirmed before then.
 
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
 import { untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -7,7 +8,10 @@ import { type Load, Publisher, sequenceOf, success, type Workload } from "../sup
 
 const timeoutMillis = 400;
 const hotKeys = ["s.a", "s.b"];
-/** A re-created bucket starts this much higher, so that sequences order the values of all incarnations. */
+/**
+ * A re-created bucket starts this much higher, so that sequences order the values of all
+ * incarnations.
+ */
 const incarnationSequences = 1_000_000;
 /** The guarantee begins this long after the update that switches it on. */
 const activationMillis = 3000;
@@ -143,7 +147,10 @@ export class LinearizableWorkload implements Workload {
     return this.#load.cluster.simulation.random.pick([...this.#keys].slice(0, count));
   }
 
-  /** Overwrites the hot keys. Now and then it writes a new key and purges it, so that only a removal hides its value. */
+  /**
+   * Overwrites the hot keys. Now and then it writes a new key and purges it, so that only a removal
+   * hides its value.
+   */
   async #write(at: number): Promise<void> {
     const { cluster } = this.#load;
     const client = cluster.client(at);
@@ -165,7 +172,10 @@ export class LinearizableWorkload implements Workload {
     }
   }
 
-  /** A get does not wait for the previous one, so that one that hangs does not hide a short period of stale responses. */
+  /**
+   * A get does not wait for the previous one, so that one that hangs does not hide a short period
+   * of stale responses.
+   */
   async #keepReading(at: number): Promise<void> {
     const failures: unknown[] = [];
     const started: Promise<unknown>[] = [];

@@ -1,5 +1,6 @@
-// A stream from which nothing is removed. Every acknowledged message must be stored once, at its sequence, on every replica, and
-// must reach the consumer. Conditional writers must form a chain, and read their own writes with direct gets.
+// A stream from which nothing is removed. Every acknowledged message must be stored once, at its
+// sequence, on every replica, and must reach the consumer. Conditional writers must form a chain,
+// and read their own writes with direct gets.
 
 import { type StoredMessage, untilReplicasAgree } from "../support/replica-comparison.ts";
 import {

@@ -1,5 +1,6 @@
-// One simulated run in which an operator works on a healthy cluster. Applications that never retry must see no error, no repeat and no
-// pause of a second. In some runs, the cluster first routes around a partial failure, and leaders step down while a disk is still bad.
+// One simulated run in which an operator works on a healthy cluster. Applications that never retry
+// must see no error, no repeat and no pause of a second. In some runs, the cluster first routes
+// around a partial failure, and leaders step down while a disk is still bad.
 
 import { type DrawnLine, lineOfSeed } from "../../host/drawn-line.ts";
 import { hasLastingFailure } from "../../host/partial-failure.ts";
@@ -22,7 +23,10 @@ export const plannedEvents = [
 type PlannedEvent = (typeof plannedEvents)[number];
 
 const eventsPerRun = 2;
-/** The server that is restarted. Its applications end before it stops, because simulated clients do not move. */
+/**
+ * The server that is restarted. Its applications end before it stops, because simulated clients do
+ * not move.
+ */
 const restarted = 0;
 const spare = 3;
 const ackWaitMillis = 2000;
@@ -124,7 +128,10 @@ export class PlannedRun {
     }
   }
 
-  /** Returns the repair of a bad disk. A partition is repaired here, because it leaves only one server that can serve all clients. */
+  /**
+   * Returns the repair of a bad disk. A partition is repaired here, because it leaves only one
+   * server that can serve all clients.
+   */
   async #failPartially(): Promise<(() => void) | null> {
     const cluster = this.#cluster;
     const { isPartition, repair } = await failLastingly(cluster, {
@@ -241,8 +248,9 @@ export class PlannedRun {
   }
 
   /**
-   * As in nats-server, "current" means no lag, which a replica of a busy stream never reaches if it is farther away than the quorum.
-   * Such a replica must have stored all that the leader had at the previous poll.
+   * As in nats-server, "current" means no lag, which a replica of a busy stream never reaches if it
+   * is farther away than the quorum. Such a replica must have stored all that the leader had at the
+   * previous poll.
    */
   #keepsUp({ name, current, pending, offline }: Replica, sequence: number): boolean {
     const hasFollowed = this.#line !== null && (this.#lastSequenceAt(name) ?? 0) >= sequence;

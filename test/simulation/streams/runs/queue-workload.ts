@@ -1,5 +1,6 @@
-// A work queue or an interest stream with deduplication. Every acknowledged message must reach each consumer and then leave every
-// replica, and every replica must still recognise its id as a duplicate.
+// A work queue or an interest stream with deduplication. Every acknowledged message must reach each
+// consumer and then leave every replica, and every replica must still recognise its id as a
+// duplicate.
 
 import { sequenceOfId } from "../../../support/jetstream/stream-difference.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -69,7 +70,10 @@ export class QueueWorkload implements Workload {
     }
   }
 
-  /** An unreplicated stream syncs the ids of removed messages a second later, so a power cut can lose those of the last second. */
+  /**
+   * An unreplicated stream syncs the ids of removed messages a second later, so a power cut can
+   * lose those of the last second.
+   */
   #mayBeForgotten(sequence: number, id: string): boolean {
     const received = Math.max(...this.#consumers.map((one) => one.receivedMillis.get(id) ?? 0));
     return this.#load.unreplicatedPowerCuts.some(

@@ -1,5 +1,5 @@
-// One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the checks of the workload afterwards.
-// A story says which workload and which faults belong together.
+// One simulated run of a whole cluster: a workload, a few faults drawn from the seed, and the
+// checks of the workload afterwards. A story says which workload and which faults belong together.
 
 import { type DrawnLine, drawLine, lineOfSeed } from "../../host/drawn-line.ts";
 import { hasLastingFailure } from "../../host/partial-failure.ts";
@@ -33,7 +33,10 @@ export interface Plot {
   readonly layout: "one" | "three" | "four" | "gateways" | "leafnodes";
   /** With three servers: some stream has only one replica, at least for a while. */
   readonly hasUnreplicated?: boolean;
-  /** Streams use write caching, about half of them in memory, and each fault waits until the cluster has recovered from the previous one. */
+  /**
+   * Streams use write caching, about half of them in memory, and each fault waits until the cluster
+   * has recovered from the previous one.
+   */
   readonly cachesWrites?: boolean;
 }
 
@@ -205,7 +208,8 @@ export class ClusterRun {
   constructor(seed: number, story: Story, plot: Plot = plots[story]) {
     this.#plot = plot;
     const { layout, workloads } = this.#plot;
-    // Three replicas must be durable whatever the sync interval is. The other stories have unreplicated streams.
+    // Three replicas must be durable whatever the sync interval is. The other stories have
+    // unreplicated streams.
     const isRelaxed = layout === "three" && !plot.hasUnreplicated && seed % 3 === 0;
     const jetStream = {
       ...(isRelaxed && { syncIntervalMillis: relaxedSyncMillis }),

@@ -1,5 +1,6 @@
-// Runs one seed of what operators do with volumes. Copies are taken at different times of a working cluster. Each server then gets its
-// current volume, an older copy, an empty volume or another server's volume, and the servers start in a drawn order.
+// Runs one seed of what operators do with volumes. Copies are taken at different times of a working
+// cluster. Each server then gets its current volume, an older copy, an empty volume or another
+// server's volume, and the servers start in a drawn order.
 
 import { expect } from "bun:test";
 import type { SimulatedRandom } from "../../host/simulated-random.ts";

@@ -1,5 +1,5 @@
-// Servers read messages that are in no cache. The event loop must not wait for the device, and clients must see what they would see
-// with a warm cache.
+// Servers read messages that are in no cache. The event loop must not wait for the device, and
+// clients must see what they would see with a warm cache.
 
 import { describe, expect, test } from "bun:test";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
@@ -21,7 +21,10 @@ const bySequence = (seq: number): Request => [direct, { seq }];
 const subjectOf = (sequence: number): string =>
   sequence % 100 === 0 ? "s.rare.x" : `s.${sequence}`;
 
-/** The number that a message's body begins with, the sequence of an acknowledgement, or the negated status. */
+/**
+ * The number that a message's body begins with, the sequence of an acknowledgement, or the negated
+ * status.
+ */
 function summaryOf({ headers, body }: Received): number {
   if (body.startsWith('{"stream"')) {
     return JSON.parse(body).seq;
@@ -50,7 +53,10 @@ class ColdStream {
     }
   }
 
-  /** Sends the requests in one write, followed by `after`, and collects `count` responses to the former. */
+  /**
+   * Sends the requests in one write, followed by `after`, and collects `count` responses to the
+   * former.
+   */
   send(
     requests: readonly Request[],
     count: number = requests.length,
@@ -85,7 +91,8 @@ class ColdStream {
 }
 
 async function play(config: object, story: (stream: ColdStream) => Promise<void>): Promise<void> {
-  // The simulated page cache does not know the prefetches of the scrubber, and would count its reads as blocking.
+  // The simulated page cache does not know the prefetches of the scrubber, and would count its
+  // reads as blocking.
   const cluster =
     "num_replicas" in config
       ? new StreamCluster(1, [0, 1, 2], { scrubRate: 0 })

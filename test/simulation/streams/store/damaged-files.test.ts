@@ -1,5 +1,5 @@
-// Damages each kind of file that a clustered server writes, in each way, and checks that the server recovers without an operator. The
-// table in docs/internals/storage.md describes the same kinds.
+// Damages each kind of file that a clustered server writes, in each way, and checks that the server
+// recovers without an operator. The table in docs/internals/storage.md describes the same kinds.
 
 import { expect, test } from "bun:test";
 import { untilHealthy } from "../support/server-health.ts";
@@ -38,7 +38,10 @@ const healed: Record<string, FileKind> = {
   "replica progress and consumers": { pattern: /jetstream-cluster\/replicas\// },
 };
 
-/** No peer has a copy of these. The stream of each keeps its messages, and its consumer delivers them again rather than skip them. */
+/**
+ * No peer has a copy of these. The stream of each keeps its messages, and its consumer delivers
+ * them again rather than skip them.
+ */
 const unreplicated: Record<string, FileKind> = {
   "consumer state": { pattern: /R1\/consumers\/C\/state\.\d$/ },
   "initial consumer state": { pattern: /R1\/consumers\/C\/first$/ },
@@ -249,7 +252,8 @@ test.each(Object.entries(harms))(
       await createStream(cluster, "LAST", { num_replicas: 3, max_msgs: 1 });
       const send = async (id: number): Promise<string | undefined> =>
         (await cluster.client(0).request("last", "x".repeat(2000), `Nats-Msg-Id: ${id}\r\n`))?.body;
-      // Each pause ends with a checkpoint of the ids and an empty log. The first checkpoint is in the middle of the file.
+      // Each pause ends with a checkpoint of the ids and an empty log. The first checkpoint is in
+      // the middle of the file.
       for (const ids of [
         Array.from({ length: 30 }, (_item, id) => id),
         Array.from({ length: 9 }, (_item, id) => 30 + id),

@@ -1,5 +1,5 @@
-// A workload that uses every feature that reads from a message store. Any request may fail, but a reply that succeeds or reports
-// "not found" must agree with the acknowledged publishes.
+// A workload that uses every feature that reads from a message store. Any request may fail, but a
+// reply that succeeds or reports "not found" must agree with the acknowledged publishes.
 
 import { expect } from "bun:test";
 import { isStatus, type Received } from "../../host/simulated-client.ts";
@@ -11,7 +11,10 @@ const padding = ` ${"x".repeat(1500)}`;
 const keys = ["a", "b", "c", "d", "e"];
 const second = 1_000_000_000;
 
-/** LOG, COUNT and DEAD never remove a message. KV keeps the last value of each key. MIX may remove any message. */
+/**
+ * LOG, COUNT and DEAD never remove a message. KV keeps the last value of each key. MIX may remove
+ * any message.
+ */
 export const streams: Readonly<Record<string, object>> = {
   LOG: {
     subjects: ["log.*"],

@@ -1,5 +1,5 @@
-// Whole servers run a workload while reads of their message files fail at random. An exception that escapes from a server fails the
-// test.
+// Whole servers run a workload while reads of their message files fail at random. An exception that
+// escapes from a server fails the test.
 
 import { expect, spyOn, test } from "bun:test";
 import { unexpectedErrorText } from "../../../../src/base/input-guard.ts";
@@ -80,8 +80,9 @@ class ReadErrorRun {
   }
 
   /**
-   * A server's cache would soon contain all of these small streams. This makes a lookup fail as if its block had been evicted and could
-   * not be read again, unless the block is unwritten or is the one that the stream used last.
+   * A server's cache would soon contain all of these small streams. This makes a lookup fail as if
+   * its block had been evicted and could not be read again, unless the block is unwritten or is the
+   * one that the stream used last.
    */
   #evictBlocks(): Disposable {
     const { blockOf } = SegmentList.prototype;
@@ -165,7 +166,8 @@ class ReadErrorRun {
     await cluster.ask(0, "mix.schedule.one", "", ({ body }) => /"seq":[1-9]/.exec(body));
     await untilHealthy(cluster, this.#topology === "R3" ? cluster.alive : []);
     await this.#drain();
-    // A replica that was filled from a snapshot does not know `last_ts` if the last message had been removed.
+    // A replica that was filled from a snapshot does not know `last_ts` if the last message had
+    // been removed.
     await cluster.ask(0, "work.a", "last", succeeded);
     await this.#drain();
     const stored = new Map<string, readonly StoredMessage[]>();

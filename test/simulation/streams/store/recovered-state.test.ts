@@ -1,4 +1,5 @@
-// Tests that message IDs and schedules come from the checkpoint after a restart, and that no ID of a removed message is dropped.
+// Tests that message IDs and schedules come from the checkpoint after a restart, and that no ID of
+// a removed message is dropped.
 
 import { expect, spyOn, test } from "bun:test";
 import { ReplicatedStream } from "../../../../src/jetstream/replica/replicated-stream.ts";
@@ -159,7 +160,8 @@ test("saved schedules are not read at a restart, and fire or stay cancelled as t
     `s.${name}`,
     `Nats-Schedule: @every ${every}\r\nNats-Schedule-Target: s.due\r\n`,
   ];
-  // The times are absolute, because the simulated clock can jump to the next timers while a server stops.
+  // The times are absolute, because the simulated clock can jump to the next timers while a server
+  // stops.
   const untilSecond = (second: number): Promise<void> =>
     cluster.pause(second * 1000 - cluster.simulation.time.monotonicMillis());
   const fired = async (): Promise<number> => {
@@ -184,7 +186,10 @@ test("saved schedules are not read at a restart, and fire or stay cancelled as t
   });
 });
 
-/** Makes each step of a recovery that reports progress take 30 ms, and calls `onStep` in a later turn. */
+/**
+ * Makes each step of a recovery that reports progress take 30 ms, and calls `onStep` in a later
+ * turn.
+ */
 function slowRecovery(cluster: StreamCluster, onStep: () => void = () => {}): Disposable {
   const { time } = cluster.simulation;
   return spyOn(RecoveryProgress.prototype, "note").mockImplementation(() => {

@@ -1,5 +1,5 @@
-// Stores that earlier releases wrote open with all their messages, consumer state, message ids and buckets, and accept new writes.
-// test/support/write-release-store.ts generated them.
+// Stores that earlier releases wrote open with all their messages, consumer state, message ids and
+// buckets, and accept new writes. test/support/write-release-store.ts generated them.
 
 import { expect, test } from "bun:test";
 import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";

@@ -1,16 +1,22 @@
-// A rollup and the removals that it causes are separate records, so a crash can keep only the first. Recovery must finish the rest.
+// A rollup and the removals that it causes are separate records, so a crash can keep only the
+// first. Recovery must finish the rest.
 
 import { expect, test } from "bun:test";
 import { createStream, filesOf, overwrite, succeeded } from "../support/stored-files.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const lastBody = "the last message of the write";
-/** The rest of a message's record after its body is no longer than this, and a tombstone is longer. */
+/**
+ * The rest of a message's record after its body is no longer than this, and a tombstone is longer.
+ */
 const trailerBytes = 16;
 
 type Message = readonly [subject: string, rollup: string];
 
-/** Stores three revisions each of a, b and c, then the messages at once, and crashes before the tombstones of the last write. */
+/**
+ * Stores three revisions each of a, b and c, then the messages at once, and crashes before the
+ * tombstones of the last write.
+ */
 async function crashDuring(cluster: StreamCluster, messages: readonly Message[]): Promise<void> {
   await createStream(cluster, "S", { subjects: ["a", "b", "c"], allow_rollup_hdrs: true });
   const consumer = { stream_name: "S", config: { durable_name: "C" } };

@@ -1,4 +1,5 @@
-// Checks that the disk use of every replica follows the data: it levels off under a steady load, and is given back afterwards.
+// Checks that the disk use of every replica follows the data: it levels off under a steady load,
+// and is given back afterwards.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";

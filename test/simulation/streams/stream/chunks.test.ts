@@ -1,5 +1,5 @@
-// Tests on whole servers, with their real stores and storage limits, that publishes give the same replies and the same stream
-// whether a client waits after each one or sends them in bursts.
+// Tests on whole servers, with their real stores and storage limits, that publishes give the same
+// replies and the same stream whether a client waits after each one or sends them in bursts.
 
 import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../../src/config/options/options.ts";
@@ -63,7 +63,8 @@ async function outcomeOf(
 }
 
 test.each(seeds(6))("bursts give what single publishes give: seed %i", async (seed) => {
-  // After a stream has shrunk, the other servers' late reports reserve its space for a moment, so the outcome would depend on time.
+  // After a stream has shrunk, the other servers' late reports reserve its space for a moment, so
+  // the outcome would depend on time.
   using _ = spyOn(AccountResources.prototype, "setElsewhere").mockReturnValue();
   const random = new SimulatedRandom(seed);
   const replicas = seed % 3 === 0 ? 1 : 3;

@@ -1,4 +1,5 @@
-// Tests subjects and filters with so many tokens that any recursion over them would overflow the stack.
+// Tests subjects and filters with so many tokens that any recursion over them would overflow the
+// stack.
 
 import { expect, test } from "bun:test";
 import { untilHealthy } from "../support/server-health.ts";

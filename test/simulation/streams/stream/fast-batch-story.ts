@@ -1,4 +1,5 @@
-// Simulates a publisher of fast batches. If an acknowledgement is missing, it queries what was stored and resends from there.
+// Simulates a publisher of fast batches. If an acknowledgement is missing, it queries what was
+// stored and resends from there.
 
 import { expect } from "bun:test";
 import type { Story, World } from "./feature-stories.ts";

@@ -1,5 +1,5 @@
-// Defines stories that use a stream feature step by step and then check the result. Each runs on a separate stream, whose leader
-// may change meanwhile.
+// Defines stories that use a stream feature step by step and then check the result. Each runs on a
+// separate stream, whose leader may change meanwhile.
 
 import { expect } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
@@ -292,7 +292,10 @@ function batches(): Story {
   };
 }
 
-/** Messages must keep arriving at the delivery subject, which differs from the subjects that they were published on. */
+/**
+ * Messages must keep arriving at the delivery subject, which differs from the subjects that they
+ * were published on.
+ */
 function pushed(): Story {
   const received = new Set<string>();
   let next = 0;
@@ -337,7 +340,10 @@ function pushed(): Story {
   };
 }
 
-/** An ephemeral consumer must exist exactly as long as it is used, and a paused consumer must stay paused. */
+/**
+ * An ephemeral consumer must exist exactly as long as it is used, and a paused consumer must stay
+ * paused.
+ */
 function consumers(): Story {
   const done = new Set<string>();
   let next = 0;

@@ -1,4 +1,5 @@
-// A new replica starts its store at the stream's `first_seq`, so an update must not move that past stored messages.
+// A new replica starts its store at the stream's `first_seq`, so an update must not move that past
+// stored messages.
 
 import { expect, test } from "bun:test";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";

@@ -1,4 +1,5 @@
-// Tests a purge by subject that takes many steps: while all messages await their acknowledgement, and while the leader changes.
+// Tests a purge by subject that takes many steps: while all messages await their acknowledgement,
+// and while the leader changes.
 
 import { expect, test } from "bun:test";
 import { bytesAsLatin1 } from "../../../../src/base/latin1-text.ts";

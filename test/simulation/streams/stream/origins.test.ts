@@ -1,5 +1,5 @@
-// Tests a replicated mirror and a replicated stream with a source. Both must store each message of their origin once and in order,
-// even if leaders are killed or step down.
+// Tests a replicated mirror and a replicated stream with a source. Both must store each message of
+// their origin once and in order, even if leaders are killed or step down.
 
 import { expect, test } from "bun:test";
 import { bytesAsLatin1 } from "../../../../src/base/latin1-text.ts";
@@ -92,7 +92,10 @@ test.each(seeds(2))(
   60_000,
 );
 
-/** Creates a stream and its mirror, led by the same server or by different ones, and stores one message in both. */
+/**
+ * Creates a stream and its mirror, led by the same server or by different ones, and stores one
+ * message in both.
+ */
 async function mirrored(cluster: StreamCluster, areTogether: boolean): Promise<void> {
   await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {
     name: "O",

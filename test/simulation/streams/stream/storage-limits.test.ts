@@ -1,4 +1,5 @@
-// Tests that storage limits apply to messages that are validated before the preceding ones are stored.
+// Tests that storage limits apply to messages that are validated before the preceding ones are
+// stored.
 
 import { expect, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../../src/config/options/options.ts";

@@ -1,4 +1,5 @@
-// Compares wildcard purges with a plain list of subjects on every replica, and bounds the records that they search.
+// Compares wildcard purges with a plain list of subjects on every replica, and bounds the records
+// that they search.
 
 import { describe, expect, test } from "bun:test";
 import type { MessageStore } from "../../../../src/jetstream/store/message-store.ts";

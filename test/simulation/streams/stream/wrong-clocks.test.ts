@@ -1,4 +1,5 @@
-// Messages live for their max_age, and are found by time, although clocks are wrong across restarts and differ between leaders.
+// Messages live for their max_age, and are found by time, although clocks are wrong across restarts
+// and differ between leaders.
 
 import { describe, expect, test } from "bun:test";
 import { localReplicas, messagesOf } from "../support/replica-comparison.ts";

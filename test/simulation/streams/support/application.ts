@@ -1,4 +1,5 @@
-// Runs an application that never retries against the stream S and its consumer w, and records what it notices.
+// Runs an application that never retries against the stream S and its consumer w, and records what
+// it notices.
 
 import { isStatus, type Received, type SimulatedClient } from "../../host/simulated-client.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
@@ -119,7 +120,10 @@ export class Application {
     );
   }
 
-  /** Like the official clients, it pulls again only after its batch, or after a 408 that counts the missing messages. */
+  /**
+   * Like the official clients, it pulls again only after its batch, or after a 408 that counts the
+   * missing messages.
+   */
   #work(message: Received): void {
     if (!isStatus(message)) {
       if (!this.#isStopped) {

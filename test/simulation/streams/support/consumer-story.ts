@@ -1,4 +1,5 @@
-// Provides the steps of a story about one consumer, "C" on stream "S", of a simulated server or cluster.
+// Provides the steps of a story about one consumer, "C" on stream "S", of a simulated server or
+// cluster.
 
 import { isStatus, type Received } from "../../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";

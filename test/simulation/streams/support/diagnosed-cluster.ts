@@ -1,4 +1,5 @@
-// Provides a cluster with one replicated stream, for tests that cause a fault and then consult the doctor command.
+// Provides a cluster with one replicated stream, for tests that cause a fault and then consult the
+// doctor command.
 
 import { expect } from "bun:test";
 import { examineServer } from "../../../../src/doctor/server-examination.ts";

@@ -1,5 +1,5 @@
-// Sets up a large stream with filtered consumers halfway through it, and sends it every kind of request. The table of requests has
-// a row for each route of the JetStream API.
+// Sets up a large stream with filtered consumers halfway through it, and sends it every kind of
+// request. The table of requests has a row for each route of the JetStream API.
 
 import { expect } from "bun:test";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
@@ -12,7 +12,9 @@ import type { StreamCluster } from "./stream-cluster.ts";
 const tenants = 20;
 const batchSize = 500;
 
-/** Half of the messages have subjects of their own. Only the second and the third last are `rare`. */
+/**
+ * Half of the messages have subjects of their own. Only the second and the third last are `rare`.
+ */
 function subjectOf(at: number, size: number): string {
   const tenant = (at >> 1) % tenants;
   if (at === 1 || at === size - 3) {
@@ -44,7 +46,9 @@ export class LargeStream {
     return [...localReplicas(cluster, "S")].find(([at]) => leads(at))?.[1];
   }
 
-  /** `gap` sequences are skipped before each batch, as if their messages had been replaced long ago. */
+  /**
+   * `gap` sequences are skipped before each batch, as if their messages had been replaced long ago.
+   */
   async fill(gap = 0): Promise<void> {
     const { cluster, size } = this;
     await untilHealthy(cluster);
@@ -125,7 +129,10 @@ export class LargeStream {
     );
   }
 
-  /** The names of the stream's servers other than the first, which the clients use, and of a server without a replica. */
+  /**
+   * The names of the stream's servers other than the first, which the clients use, and of a server
+   * without a replica.
+   */
   async peers(): Promise<{ used: string; free: string }> {
     const info = await this.#until("STREAM.INFO.S", '"leader"');
     const { leader, replicas } = JSON.parse(info).cluster;

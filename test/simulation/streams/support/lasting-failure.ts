@@ -1,4 +1,5 @@
-// Causes a partial failure in a cluster of complete servers, and checks that the clients of all servers are served while it lasts.
+// Causes a partial failure in a cluster of complete servers, and checks that the clients of all
+// servers are served while it lasts.
 
 import { spyOn } from "bun:test";
 import { LeadershipTransfer } from "../../../../src/jetstream/control/hosting/leadership-transfer.ts";
@@ -38,7 +39,10 @@ export interface LastingFailure {
   readonly onFailure: (failure: PartialFailure) => void;
 }
 
-/** The victim first leads a new stream, if it has a replica. Returns the failure, which the caller must repair. */
+/**
+ * The victim first leads a new stream, if it has a replica. Returns the failure, which the caller
+ * must repair.
+ */
 export async function failLastingly(
   cluster: WitnessedCluster,
   { servers, victim, cuttable = servers, account = "$G", onFailure }: LastingFailure,

@@ -26,7 +26,10 @@ export async function play(
   });
 }
 
-/** Until the result is disposed of, a short outage replaces the leader of any stream, as a long one does. */
+/**
+ * Until the result is disposed of, a short outage replaces the leader of any stream, as a long one
+ * does.
+ */
 export function withoutGrace(): Disposable {
   const { lose } = Peers.prototype;
   return spyOn(Peers.prototype, "lose").mockImplementation(function (this: Peers, id) {
@@ -66,7 +69,10 @@ export async function elect(cluster: StreamCluster, at: number): Promise<void> {
 export const othersOf = (cluster: StreamCluster, leader: number): readonly number[] =>
   cluster.alive.filter((at) => at !== leader);
 
-/** Publishes through each server during the event, and checks the replies and the stream. Returns the unacknowledged publishes. */
+/**
+ * Publishes through each server during the event, and checks the replies and the stream. Returns
+ * the unacknowledged publishes.
+ */
 export async function publishDuring(
   cluster: StreamCluster,
   servers: readonly number[],

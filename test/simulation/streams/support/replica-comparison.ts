@@ -1,4 +1,5 @@
-// Compares the replicas of a stream: their state and consumers as /jsz reports them, and their messages one by one.
+// Compares the replicas of a stream: their state and consumers as /jsz reports them, and their
+// messages one by one.
 
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
@@ -89,8 +90,9 @@ export async function agreedReplica(cluster: StreamCluster, stream: string): Pro
 }
 
 /**
- * Waits until all replicas have the same state, consumers and messages, and returns the messages. Every message is read from each
- * server's own store. Reading may uncover damage, which the server then has time to repair.
+ * Waits until all replicas have the same state, consumers and messages, and returns the messages.
+ * Every message is read from each server's own store. Reading may uncover damage, which the server
+ * then has time to repair.
  */
 export async function untilReplicasAgree(
   cluster: StreamCluster,

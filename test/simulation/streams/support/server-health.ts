@@ -21,7 +21,10 @@ export async function healthOf(
   return data?.error ?? data?.status ?? "no response";
 }
 
-/** Polls closely, so that the caller continues at the first moment at which all these servers claim to be healthy. */
+/**
+ * Polls closely, so that the caller continues at the first moment at which all these servers claim
+ * to be healthy.
+ */
 export async function untilHealthy(
   cluster: StreamCluster,
   servers: readonly number[] = cluster.alive,
@@ -44,7 +47,10 @@ export async function untilHealthy(
   }
 }
 
-/** The terms of the meta group and of all stream groups on this server. They change with every election. */
+/**
+ * The terms of the meta group and of all stream groups on this server. They change with every
+ * election.
+ */
 export async function termsOf(cluster: StreamCluster, at: number): Promise<string> {
   const subject = `$SYS.REQ.SERVER.${cluster.server(at)?.id}.RAFTZ`;
   const terms: string[] = [];

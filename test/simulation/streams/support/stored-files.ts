@@ -1,4 +1,5 @@
-// Inspects and damages the files of simulated servers, and provides a small stream workload for tests of recovery.
+// Inspects and damages the files of simulated servers, and provides a small stream workload for
+// tests of recovery.
 
 import { expect } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";

@@ -1,5 +1,5 @@
-// Simulates a JetStream cluster of three complete servers, with clients. More servers can be added later, also in other clusters
-// that join the first through gateways or as leaf nodes.
+// Simulates a JetStream cluster of three complete servers, with clients. More servers can be added
+// later, also in other clusters that join the first through gateways or as leaf nodes.
 
 import type { Gradual } from "../../../../src/base/gradual.ts";
 import { defaultClusterOptions } from "../../../../src/config/options/cluster-options.ts";
@@ -33,8 +33,9 @@ type Regions = readonly string[];
 const oneRegion: Regions = names.map(() => "C");
 
 /**
- * How the clusters are joined. The hub of leaf nodes is the cluster H, or else the first. With "domains", each is also a JetStream
- * domain of the same name. A standalone server has no links at all.
+ * How the clusters are joined. The hub of leaf nodes is the cluster H, or else the first. With
+ * "domains", each is also a JetStream domain of the same name. A standalone server has no links at
+ * all.
  */
 export type Joint = "gateways" | "leafnodes" | "domains" | "standalone";
 
@@ -51,7 +52,10 @@ export class StreamCluster {
   readonly #regions: Regions;
   readonly #joint: Joint;
 
-  /** `begun` lists the servers that run from the start. `jetStream` overrides JetStream options on all servers. */
+  /**
+   * `begun` lists the servers that run from the start. `jetStream` overrides JetStream options on
+   * all servers.
+   */
   constructor(
     seed: number,
     begun: readonly number[] = [0, 1, 2],
@@ -136,7 +140,10 @@ export class StreamCluster {
     }
   }
 
-  /** Like `cutOff`, but the other servers see their connections reset at once, while this one sees only silence. */
+  /**
+   * Like `cutOff`, but the other servers see their connections reset at once, while this one sees
+   * only silence.
+   */
   cutOffUnaware(at: number): void {
     for (const other of names.keys()) {
       if (other !== at) {
@@ -199,8 +206,8 @@ export class StreamCluster {
   }
 
   /**
-   * Kills the server and flips one bit in a file that `isMeant` selects, within `text` if the file contains it. Returns the
-   * location.
+   * Kills the server and flips one bit in a file that `isMeant` selects, within `text` if the file
+   * contains it. Returns the location.
    */
   damage(at: number, isMeant: (path: string) => boolean, text = ""): string {
     this.kill(at);

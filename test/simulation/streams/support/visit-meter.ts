@@ -1,5 +1,5 @@
-// Counts the records and subject tree nodes that each callback of a simulation visits. Every visit takes simulated time, so that the
-// servers' turn budgets work as on a real machine.
+// Counts the records and subject tree nodes that each callback of a simulation visits. Every visit
+// takes simulated time, so that the servers' turn budgets work as on a real machine.
 
 import { Pending } from "../../../../src/jetstream/consumer/ack/pending.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
@@ -32,7 +32,9 @@ export const visits: readonly (readonly [object, readonly string[], number?])[] 
 type Method = (this: unknown, ...parameters: unknown[]) => unknown;
 
 export class VisitMeter implements Disposable {
-  /** Since the last `reset`: the most visits of one callback, the stack at that point, and the sum. */
+  /**
+   * Since the last `reset`: the most visits of one callback, the stack at that point, and the sum.
+   */
   longest = 0;
   where = "";
   total = 0;

@@ -1,4 +1,5 @@
-// Provides a cluster of three whose volumes can be copied and mounted, with a workload that remembers what was acknowledged.
+// Provides a cluster of three whose volumes can be copied and mounted, with a workload that
+// remembers what was acknowledged.
 
 import { expect } from "bun:test";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
@@ -159,7 +160,10 @@ export class VolumeCluster extends DiagnosedCluster {
     return true;
   }
 
-  /** While a server is down, the leader keeps a megabyte of its log, so it takes more to make that server need a snapshot. */
+  /**
+   * While a server is down, the leader keeps a megabyte of its log, so it takes more to make that
+   * server need a snapshot.
+   */
   async compactLogs(index: number): Promise<void> {
     if (this.#running.size === three.length) {
       await this.publish(index, 1, compactedBytes);
@@ -224,7 +228,10 @@ export class VolumeCluster extends DiagnosedCluster {
     expect(leaders.length, "meta leaders").toBeLessThanOrEqual(1);
   }
 
-  /** Each server leads in turn. The worker then has every job, and every replica has every other acknowledged message. */
+  /**
+   * Each server leads in turn. The worker then has every job, and every replica has every other
+   * acknowledged message.
+   */
   async expectConsistent(): Promise<void> {
     for (const index of three) {
       await this.lead(index);

@@ -1,5 +1,6 @@
-// What the workloads of a simulated run have in common. Clients are active only in bursts around each fault: an idle cluster is
-// cheap to simulate, and only an idle server trims its Raft log down to a snapshot.
+// What the workloads of a simulated run have in common. Clients are active only in bursts around
+// each fault: an idle cluster is cheap to simulate, and only an idle server trims its Raft log down
+// to a snapshot.
 
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
@@ -29,17 +30,28 @@ export class Load {
   isOver = false;
   /** Added to the configuration of the log, queue and bucket workloads. */
   streamSettings: { readonly storage?: "memory" } = {};
-  /** Limits the clients' pauses. Only a leader with steady traffic delays its commit indexes and its consumers' changes. */
+  /**
+   * Limits the clients' pauses. Only a leader with steady traffic delays its commit indexes and its
+   * consumers' changes.
+   */
   maxPauseMillis: number = Number.POSITIVE_INFINITY;
   /** The power cuts that hit the only copy of the workload's stream. */
   readonly unreplicatedPowerCuts: { readonly millis: number; readonly lastSequence: number }[] = [];
-  /** A fault has delayed messages, so clients of different servers may receive them in another order than they were sent. */
+  /**
+   * A fault has delayed messages, so clients of different servers may receive them in another order
+   * than they were sent.
+   */
   mayDelayMessages = false;
   /** Some servers are at the end of a long or thin line, which has the same effect. */
   hasLine = false;
-  /** A server's monotonic clock has stood still, which voids the guarantees that rest on a lease. */
+  /**
+   * A server's monotonic clock has stood still, which voids the guarantees that rest on a lease.
+   */
   hasClockStopped = false;
-  /** The server that may not know yet that another leader has replaced it. Its info responses can be out of date. */
+  /**
+   * The server that may not know yet that another leader has replaced it. Its info responses can be
+   * out of date.
+   */
   unaware: number | null = null;
   #busyUntil = 0;
   #wake: PromiseWithResolvers<void> = Promise.withResolvers();
@@ -65,7 +77,9 @@ export class Load {
     this.#wake.resolve();
   }
 
-  /** Pauses for up to `maxMillis`, then waits for a burst. Returns false when the load has ended. */
+  /**
+   * Pauses for up to `maxMillis`, then waits for a burst. Returns false when the load has ended.
+   */
   async next(maxMillis: number): Promise<boolean> {
     const { random, time } = this.cluster.simulation;
     await this.cluster.pause(1 + random.below(Math.min(maxMillis, this.maxPauseMillis)));

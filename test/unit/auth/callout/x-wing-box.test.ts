@@ -1,4 +1,5 @@
-// Tests encryption between X-Wing xkeys. The Go nkeys library generated the key and the message in x-wing-message.json.
+// Tests encryption between X-Wing xkeys. The Go nkeys library generated the key and the message in
+// x-wing-message.json.
 
 import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/text.ts";

@@ -17,7 +17,9 @@ function refusalOf(text: string): string | null {
   return decoded.ok ? null : decoded.refusal;
 }
 
-/** Builds a version 1 JWT, in which only the claims are signed and the type is a top-level field. */
+/**
+ * Builds a version 1 JWT, in which only the claims are signed and the type is a top-level field.
+ */
 function formerToken(): string {
   const encode = (value: unknown): string =>
     Buffer.from(JSON.stringify(value)).toString("base64url");

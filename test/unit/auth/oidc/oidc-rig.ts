@@ -1,4 +1,5 @@
-// Runs OIDC logins against a configuration on a simulated machine, with a provider that the test plays.
+// Runs OIDC logins against a configuration on a simulated machine, with a provider that the test
+// plays.
 
 import type { Identity } from "../../../../src/auth/identity.ts";
 import { OidcLogin } from "../../../../src/auth/oidc/oidc-login.ts";
@@ -37,7 +38,8 @@ export class OidcRig implements Disposable {
     this.issuer.nowMillis = () => host.clock.wallMillis();
     this.verifier = new TokenVerifier({
       ...host,
-      // Signatures are checked on real threads, so turns end in real time while the timers stay simulated.
+      // Signatures are checked on real threads, so turns end in real time while the timers stay
+      // simulated.
       timers: {
         after: (millis, action) => host.timers.after(millis, action),
         every: (millis, action) => host.timers.every(millis, action),

@@ -4,7 +4,9 @@ import { ClosingSlots } from "../../../../src/broker/connection/closing-slots.ts
 import type { SlotIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { Loop } from "../../base/loop.ts";
 
-/** Creates slots that each take the given number of steps to close. A step takes one millisecond. */
+/**
+ * Creates slots that each take the given number of steps to close. A step takes one millisecond.
+ */
 function closing(parts: readonly number[]): { loop: Loop; left: number[]; slots: ClosingSlots } {
   const loop = new Loop();
   const left = [...parts];

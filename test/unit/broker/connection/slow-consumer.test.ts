@@ -40,7 +40,9 @@ function openScene(
   return { rig, publisher, slow, healthy };
 }
 
-/** Publishes until the publisher is stalled, at most `max` times. Returns the number of publishes. */
+/**
+ * Publishes until the publisher is stalled, at most `max` times. Returns the number of publishes.
+ */
 function publishUntilSuspended({ publisher }: Scene, max: number): number {
   for (let count = 0; count < max; count++) {
     if (publisher.socket.isPaused) {

@@ -1,4 +1,5 @@
-// Checks that a return address in a reply subject, which a leaf node may have chosen, can name only an inbox.
+// Checks that a return address in a reply subject, which a leaf node may have chosen, can name only
+// an inbox.
 
 import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../src/base/text.ts";

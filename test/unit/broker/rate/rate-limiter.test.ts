@@ -38,7 +38,9 @@ class Scene {
     return client;
   }
 
-  /** The number of messages that the server has taken from each open client, after this much time. */
+  /**
+   * The number of messages that the server has taken from each open client, after this much time.
+   */
   after(millis: number): readonly number[] {
     this.rig.time.advance(millis);
     const { clients } = this.rig.broker.connections;

@@ -59,7 +59,8 @@ describe.each(fabrics)("a non-client session over %s", (_name, makeFabric) => {
     expect(connections.findClient(1)).toBeUndefined();
     expect(rig.broker.status()).toMatchObject({ connections: 0, totalConnections: 0 });
     expect(rig.broker.sendLameDuck(1)).toBe("no such client id");
-    // The session does not count towards the client limit, so one client can still connect and a lower limit does not close it.
+    // The session does not count towards the client limit, so one client can still connect and a
+    // lower limit does not close it.
     expect(rig.client().say("PING\r\n")).toBe("PONG\r\n");
     rig.broker.applyLimits({ ...rig.broker.limits, maxConnections: 1 });
     expect(connections.open.size).toBe(2);

@@ -39,7 +39,9 @@ const stream = (imported: string): string =>
 const files: Observe = (servers) =>
   Promise.resolve([...servers.simulation.machine(ip(0)).disk.files()].map(([path]) => path).join());
 
-/** User b sends a request to `s`. User a replies twice after `millis`. Returns what both received. */
+/**
+ * User b sends a request to `s`. User a replies twice after `millis`. Returns what both received.
+ */
 function answeredTwice(millis: number): Observe {
   return async (servers) => {
     const [responder, requester] = [dial(servers, 4222), dial(servers, 4222)];

@@ -1,4 +1,5 @@
-// Lists every key of the configuration schema, and finds out which fields of the options a key sets.
+// Lists every key of the configuration schema, and finds out which fields of the options a key
+// sets.
 
 import { createAccount, createCurve, createUser } from "@nats-io/nkeys";
 import { atOnce } from "../../../../src/base/gradual.ts";
@@ -18,8 +19,8 @@ const issuer = (inner: string): string =>
 const remote = (inner: string): string => `leafnodes { remotes: [{ url: "ws://h:1", ${inner} }] }`;
 
 /**
- * For each table of keys: the path of one block that it reads, and a valid configuration with `@` inside that block.
- * A table that reads several blocks, such as `tls`, is listed once.
+ * For each table of keys: the path of one block that it reads, and a valid configuration with `@`
+ * inside that block. A table that reads several blocks, such as `tls`, is listed once.
  */
 export const blocks: Readonly<Record<string, string>> = {
   "": "@",
@@ -127,7 +128,10 @@ function tablesOf({ $ref, anyOf = [], items, additionalProperties }: Schema): re
 
 export const allTables: readonly string[] = Object.keys(schema.$defs ?? {});
 
-/** The name of the table that reads the block at this path; "" for the top level or if there is none. */
+/**
+ * The name of the table that reads the block at this path; "" for the top level or if there is
+ * none.
+ */
 export function tableAt(path: string): string {
   let table = "";
   for (const key of path === "" ? [] : path.split(".")) {

@@ -1,5 +1,5 @@
-// Every key of the configuration schema must have a demonstrated effect, or tell the user that it has none. A new key needs
-// a probe in this directory or a row in tested-elsewhere.ts.
+// Every key of the configuration schema must have a demonstrated effect, or tell the user that it
+// has none. A new key needs a probe in this directory or a row in tested-elsewhere.ts.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

@@ -59,7 +59,10 @@ const files: Observe = async (servers) => {
     .join();
 };
 
-/** Whether a message that was acknowledged just before a power failure is still there, in five tries. */
+/**
+ * Whether a message that was acknowledged just before a power failure is still there, in five
+ * tries.
+ */
 const survivesPowerLoss: Observe = async (servers) => {
   await client(stream("S"))(servers);
   for (let round = 0; round < 5; round++) {
@@ -71,7 +74,10 @@ const survivesPowerLoss: Observe = async (servers) => {
   return client(pub("$JS.API.STREAM.INFO.S", "", "r"))(servers);
 };
 
-/** Whether the first publish to each of many streams is acknowledged within the time of a few syncs. Later ones would share a sync. */
+/**
+ * Whether the first publish to each of many streams is acknowledged within the time of a few syncs.
+ * Later ones would share a sync.
+ */
 const acknowledgedAtOnce: Observe = async (servers) => {
   const names = Array.from({ length: 100 }, (_, index) => `S${index}`);
   const publishes = names.map((name) => pub(name, "x", "r")).join("");

@@ -39,7 +39,10 @@ const hubAt1: Observe = start(1, "leafnodes { port: 7422 }", 1500);
 const reaches = (index: number): Observe =>
   listening(index, [`${connect()}SUB s 1\r\n`], say(pub("s")));
 
-/** Starts a server that never answers at ip(1), and reports how often `port` is dialled during the 20 s after `skipMillis`. */
+/**
+ * Starts a server that never answers at ip(1), and reports how often `port` is dialled during the
+ * 20 s after `skipMillis`.
+ */
 function dials(port: number, skipMillis: number, first: Observe = logAfter(0)): Observe {
   return async (servers) => {
     const { network } = servers.at(0).host;
@@ -76,7 +79,10 @@ const firstChoices: Observe = async (servers) => {
   return choices;
 };
 
-/** The keys that all three blocks have. Their write limits and pings are tested in link-listener.test.ts. */
+/**
+ * The keys that all three blocks have. Their write limits and pings are tested in
+ * link-listener.test.ts.
+ */
 function listenerProbes(block: string, more: string): readonly Probe<Observe>[] {
   const config = (inner: string): string => `${block} { ${more} ${inner} }`;
   return [

@@ -4,7 +4,9 @@ import type { Socket } from "../../../../src/ports/network.ts";
 import { type ConfiguredServers, ip } from "../../../simulation/cluster/configured-servers.ts";
 
 export interface Probe<Observer> {
-  /** "block: key key ...". The block is a path of `blocks`; without a colon the keys are top-level. */
+  /**
+   * "block: key key ...". The block is a path of `blocks`; without a colon the keys are top-level.
+   */
   readonly keys: string;
   /** The part between « and » contains the keys. The control run leaves it out. */
   readonly config: string;
@@ -29,7 +31,10 @@ export type Step = string | number;
 
 const stepMillis = 100;
 
-/** Follows the steps on a socket, and returns all that it received, with "CLOSED" if the other side closed it. */
+/**
+ * Follows the steps on a socket, and returns all that it received, with "CLOSED" if the other side
+ * closed it.
+ */
 export class Conversation {
   received = "";
   #unsent: Uint8Array = new Uint8Array(0);
@@ -138,7 +143,10 @@ export function logAfter(millis: number): Observe {
   };
 }
 
-/** A first client follows `steps` on server `index` and stays connected while `meanwhile` runs. Returns what it received. */
+/**
+ * A first client follows `steps` on server `index` and stays connected while `meanwhile` runs.
+ * Returns what it received.
+ */
 export function listening(index: number, steps: readonly Step[], meanwhile: Observe): Observe {
   return async (servers) => {
     const listener = dial(servers, 4222, index);

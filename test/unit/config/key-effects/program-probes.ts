@@ -100,7 +100,10 @@ const websocket = (inner: string): string =>
 const byWebsocket = (inner: string): string =>
   `leafnodes { dial_timeout: "15s", remotes: [{ url: "ws://127.0.0.1:PORT", ${inner} }] }`;
 
-/** Connects without sending anything. Returns the first line that it is sent, "closed", or "silent" after `millis`. */
+/**
+ * Connects without sending anything. Returns the first line that it is sent, "closed", or "silent"
+ * after `millis`.
+ */
 function firstEvent(port: number, millis: number): Promise<string> {
   const socket = connect({ host: "127.0.0.1", port, timeout: millis });
   let text = "";

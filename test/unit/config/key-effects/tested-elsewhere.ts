@@ -1,7 +1,10 @@
-// Keys whose effect another test shows. every-key.test.ts checks that the test exists, and that its file sets the key or
-// the option field that the key is decoded into.
+// Keys whose effect another test shows. every-key.test.ts checks that the test exists, and that its
+// file sets the key or the option field that the key is decoded into.
 
-/** `keys` as in a probe, the test file without "test/" and ".test.ts", and the beginning of the test's name. */
+/**
+ * `keys` as in a probe, the test file without "test/" and ".test.ts", and the beginning of the
+ * test's name.
+ */
 export type Pointer = readonly [keys: string, file: string, name: string];
 
 const log = "unit/host/logging/console-log";

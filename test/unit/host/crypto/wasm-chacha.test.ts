@@ -1,5 +1,6 @@
-// Checks both builds of the cipher module against published vectors. The AEAD vectors of RFC 8439 all have associated data, which
-// the module does not take, so its two parts are checked separately.
+// Checks both builds of the cipher module against published vectors. The AEAD vectors of RFC 8439
+// all have associated data, which the module does not take, so its two parts are checked
+// separately.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

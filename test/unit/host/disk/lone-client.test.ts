@@ -13,7 +13,10 @@ class Stage {
     this.now += 1000;
   }
 
-  /** One publish and its sync, which takes `millis`. Returns whether the sync ran on the main thread. */
+  /**
+   * One publish and its sync, which takes `millis`. Returns whether the sync ran on the main
+   * thread.
+   */
   publish(millis = 0.3, bytes = 1024): boolean {
     this.lone.onRead(publisher, bytes);
     const isBlocking = this.lone.onSyncStarted(this.now);

@@ -1,4 +1,5 @@
-// Tests which TCP options a link gets during an outage and after it, on kernels with and without a limit for the back-off.
+// Tests which TCP options a link gets during an outage and after it, on kernels with and without a
+// limit for the back-off.
 
 import { afterEach, beforeEach, expect, jest, test } from "bun:test";
 import { Retransmissions } from "../../../../src/host/network/retransmissions.ts";

@@ -1,4 +1,5 @@
-// Tests the choice of credentials as a pure function. The default addresses are only compared as text, and never contacted.
+// Tests the choice of credentials as a pure function. The default addresses are only compared as
+// text, and never contacted.
 
 import { expect, test } from "bun:test";
 import { defaultTieredStorageOptions } from "../../../../src/config/options/tiered-storage-options.ts";

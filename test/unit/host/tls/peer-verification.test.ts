@@ -1,4 +1,5 @@
-// Certificate rules, checked with real handshakes on both sides of a connection and with both TLS versions.
+// Certificate rules, checked with real handshakes on both sides of a connection and with both TLS
+// versions.
 
 import { afterEach, describe, expect, test } from "bun:test";
 import { createHash, X509Certificate } from "node:crypto";
@@ -88,7 +89,9 @@ async function accepting(settings: TlsSettings, options: ConnectionOptions) {
   return { outcome: await outcome.promise, received, session, peerPort: plain?.remotePort };
 }
 
-/** Dials a server that presents `shown`, through a relay that may change the server's first flight. */
+/**
+ * Dials a server that presents `shown`, through a relay that may change the server's first flight.
+ */
 async function dialling(
   settings: TlsSettings,
   shown: Issued,

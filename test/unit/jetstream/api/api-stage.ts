@@ -1,5 +1,5 @@
-// Provides a test fixture for the JetStream API: one account with an engine of plain maps, an account client that records its
-// calls, a fixed clock, and turns that the test ends.
+// Provides a test fixture for the JetStream API: one account with an engine of plain maps, an
+// account client that records its calls, a fixed clock, and turns that the test ends.
 
 import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
 import { Scheduler } from "../../../../src/base/scheduler.ts";
@@ -339,7 +339,10 @@ export class Stage {
     this.router.open(this.system);
   }
 
-  /** Returns the reply to a request, or null if there is none yet. Throws if the subject has no subscriber. */
+  /**
+   * Returns the reply to a request, or null if there is none yet. Throws if the subject has no
+   * subscriber.
+   */
   ask(
     subject: string,
     body: string | Uint8Array = "",

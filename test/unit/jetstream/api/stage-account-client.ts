@@ -1,4 +1,5 @@
-// Provides an account client for API tests that records what the API sends, and builds incoming messages.
+// Provides an account client for API tests that records what the API sends, and builds incoming
+// messages.
 
 import type { Answers } from "../../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";

@@ -12,7 +12,10 @@ import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
 
-/** Validates the last stream in a cluster that has the others: as an update if one of them has its name. */
+/**
+ * Validates the last stream in a cluster that has the others: as an update if one of them has its
+ * name.
+ */
 function refusal(
   limits: Partial<AccountUsageLimits>,
   streams: readonly Partial<StreamConfig>[],

@@ -1,4 +1,5 @@
-// Builds version 1 backups as nats-server did: a tar archive of message blocks with their checksums.
+// Builds version 1 backups as nats-server did: a tar archive of message blocks with their
+// checksums.
 
 import { S2StreamWriter } from "../../../../src/formats/s2-stream.ts";
 import { PlainHighwayHash } from "../../../reference/plain-highway-hash.ts";
@@ -52,7 +53,10 @@ function record(entry: BlockEntry, hash: PlainHighwayHash): Uint8Array {
   return bytes;
 }
 
-/** Builds a tar archive of regular files. A name that is too long for the header gets an extended header. */
+/**
+ * Builds a tar archive of regular files. A name that is too long for the header gets an extended
+ * header.
+ */
 export function tarOf(
   files: readonly (readonly [name: string, content: Uint8Array | string])[],
 ): Uint8Array {

@@ -1,5 +1,6 @@
-// Runs random scenarios on two consumers, one of which handles every message and acknowledgement alone, and requires that their
-// clients receive the same messages and that they persist the same state.
+// Runs random scenarios on two consumers, one of which handles every message and acknowledgement
+// alone, and requires that their clients receive the same messages and that they persist the same
+// state.
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";

@@ -1,4 +1,5 @@
-// Tests that a consumer's number of pending messages stays exact through every kind of removal, without being counted again.
+// Tests that a consumer's number of pending messages stays exact through every kind of removal,
+// without being counted again.
 
 import { expect, spyOn, test } from "bun:test";
 import { Cursor } from "../../../../src/jetstream/consumer/cursor.ts";

@@ -1,5 +1,5 @@
-// Compares pull consumers with a simple model, and with a replica, over random sequences of publishes, pulls, acknowledgements,
-// timeouts, removals and restarts. A failure reports its seed.
+// Compares pull consumers with a simple model, and with a replica, over random sequences of
+// publishes, pulls, acknowledgements, timeouts, removals and restarts. A failure reports its seed.
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../../src/base/gradual.ts";

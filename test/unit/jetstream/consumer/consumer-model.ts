@@ -1,4 +1,5 @@
-// Implements a simple model of a pull consumer with maps, lists and linear scans. The real consumer must agree with it.
+// Implements a simple model of a pull consumer with maps, lists and linear scans. The real consumer
+// must agree with it.
 
 export interface ModelMessage {
   readonly sequence: number;

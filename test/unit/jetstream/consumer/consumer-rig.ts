@@ -1,5 +1,6 @@
-// Provides a test rig for one consumer on a real memory stream (stream-rig.ts), with clients that pull, receive and acknowledge.
-// The test advances the time, and the consumer's saved state survives a restart.
+// Provides a test rig for one consumer on a real memory stream (stream-rig.ts), with clients that
+// pull, receive and acknowledge. The test advances the time, and the consumer's saved state
+// survives a restart.
 
 import type { JobQueue } from "../../../../src/base/scheduler.ts";
 import type { PassingMessage } from "../../../../src/broker/message.ts";
@@ -226,7 +227,9 @@ export class ConsumerRig {
     this.start();
   }
 
-  /** Replaces the consumer with a new one on the current stream, starting from a replica's snapshot. */
+  /**
+   * Replaces the consumer with a new one on the current stream, starting from a replica's snapshot.
+   */
   takeOver(snapshot: Uint8Array): void {
     void this.consumer.stop();
     this.journal = this.#open({ snapshot, changes: [] });

@@ -10,7 +10,10 @@ import type { StreamListener } from "../../../../src/jetstream/stream/stream-lis
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
 import { plainConfig, StreamRig } from "../stream/stream-rig.ts";
 
-/** Every second message matches. `steps` are the jobs of the background, which takes one step per call. */
+/**
+ * Every second message matches. `steps` are the jobs of the background, which takes one step per
+ * call.
+ */
 function open(messages: number): { stream: FakeStream; cursor: Cursor; steps: Step[] } {
   const steps: Step[] = [];
   const scans = new Scans({

@@ -1,5 +1,5 @@
-// Tests dead letters: a message that a consumer gives up on is stored on the subject named in the consumer's metadata, and is
-// settled only after that.
+// Tests dead letters: a message that a consumer gives up on is stored on the subject named in the
+// consumer's metadata, and is settled only after that.
 
 import { describe, expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";

@@ -1,4 +1,5 @@
-// Tests priority groups of pull consumers with the overflow, pinned client and prioritized policies.
+// Tests priority groups of pull consumers with the overflow, pinned client and prioritized
+// policies.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig, seconds } from "./consumer-rig.ts";

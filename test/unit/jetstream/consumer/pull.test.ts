@@ -1,4 +1,5 @@
-// Tests pull consumers: requests, the messages that they receive, and the statuses sent when there are none.
+// Tests pull consumers: requests, the messages that they receive, and the statuses sent when there
+// are none.
 
 import { expect, test } from "bun:test";
 import { headerBlock } from "../../../../src/protocol/headers.ts";

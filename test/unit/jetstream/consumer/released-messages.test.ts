@@ -1,9 +1,13 @@
-// Checks when an interest stream removes a message that reached `max_deliver`. The expectations are those of nats-server 2.15.1.
+// Checks when an interest stream removes a message that reached `max_deliver`. The expectations are
+// those of nats-server 2.15.1.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig, type Received, seconds } from "./consumer-rig.ts";
 
-/** Stores three messages, lets the first reach `max_deliver`, and returns the delivery of the second. */
+/**
+ * Stores three messages, lets the first reach `max_deliver`, and returns the delivery of the
+ * second.
+ */
 function secondAfterGivingUp(rig: ConsumerRig): Received | undefined {
   const inbox = rig.start().store(3).inbox("in");
   rig.pull(inbox, { batch: 1 });

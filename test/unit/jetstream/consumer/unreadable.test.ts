@@ -1,4 +1,5 @@
-// Tests temporary disk read errors. A consumer must wait for the disk to recover and skip no message.
+// Tests temporary disk read errors. A consumer must wait for the disk to recover and skip no
+// message.
 
 import { expect, test } from "bun:test";
 import { ConsumerRig } from "./consumer-rig.ts";

@@ -1,5 +1,5 @@
-// Tests the byte formats that consumers parse and write: acknowledgement subjects and bodies, pull requests, and saved state.
-// Parsing must not throw on any input.
+// Tests the byte formats that consumers parse and write: acknowledgement subjects and bodies, pull
+// requests, and saved state. Parsing must not throw on any input.
 
 import { expect, test } from "bun:test";
 import {
@@ -188,7 +188,9 @@ test("arbitrary acknowledgement and request payloads never throw", () => {
 
 const clock = { now: 5000, wallMillis: 1_795_390_340_000, streamDurable: 0 };
 
-/** Returns a ledger that has had every kind of change, with its snapshot and the changes after it. */
+/**
+ * Returns a ledger that has had every kind of change, with its snapshot and the changes after it.
+ */
 function lived(): { ledger: ConsumerLedger; snapshot: Uint8Array; changes: Uint8Array } {
   const ledger = new ConsumerLedger();
   ledger.startAt(1);

@@ -1,4 +1,5 @@
-// Checks the failover timings against the values of modules that timing.ts cannot import. Loading timing.ts asserts its own order.
+// Checks the failover timings against the values of modules that timing.ts cannot import. Loading
+// timing.ts asserts its own order.
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,5 @@
-// Pins the bytes of the meta group's entries and messages, which servers of earlier releases must be able to read.
+// Pins the bytes of the meta group's entries and messages, which servers of earlier releases must
+// be able to read.
 
 import { expect, test } from "bun:test";
 import { encodeMetaEntry, readMetaEntry } from "../../../../src/jetstream/meta-group/meta-entry.ts";

@@ -116,7 +116,8 @@ test("a replica that may have lost its vote is replaced by a new one on the same
 
 test("the state round-trips, and invalid bytes are rejected", () => {
   const state = stateOf(server("a"), server("b"), stream, moved, released);
-  // Treat the changes as handled. They are not encoded, because every stream of a restored state is examined anyway.
+  // Treat the changes as handled. They are not encoded, because every stream of a restored state is
+  // examined anyway.
   state.changed.clear();
   const bytes = state.encode();
   expect(MetaState.decode(bytes)).toEqual(state);

@@ -30,7 +30,10 @@ test("the digest changes with every bit of a message, but not with its position 
   expect(digestOf(new Uint8Array(41).fill(9, 0, 5), 5)).toBe(original);
 });
 
-/** A replica with the sequences from `first` to `last`, in which the message at `altered` has other content. */
+/**
+ * A replica with the sequences from `first` to `last`, in which the message at `altered` has other
+ * content.
+ */
 function replica(first: number, last: number, altered = 0): readonly Checkpoint[] {
   const digest = new MessageDigest();
   const ranges = {

@@ -17,7 +17,10 @@ function message(sequence: number): Uint8Array {
   return bytes;
 }
 
-/** The blocks have the sequences 1 to 6. The odd ones have the subject `ü.1`, and the even ones `ü.0`. */
+/**
+ * The blocks have the sequences 1 to 6. The odd ones have the subject `ü.1`, and the even ones
+ * `ü.0`.
+ */
 function replayed(entries: readonly Uint8Array[]): { replay: StreamReplay; retained: number[] } {
   const replay = new StreamReplay();
   for (const one of entries) {

@@ -1,4 +1,5 @@
-// A rig for a stream whose entries, and those of its consumers, are committed when the test says so.
+// A rig for a stream whose entries, and those of its consumers, are committed when the test says
+// so.
 
 import { LogCommitter } from "../../../../src/jetstream/replica/log/log-committer.ts";
 import type { CommitRefusal } from "../../../../src/jetstream/stream/committer.ts";
@@ -14,7 +15,10 @@ export class ManualCommitRig extends StreamRig {
   mayWait = false;
   readonly log: { refusal: CommitRefusal | null; append(entry: Uint8Array): number };
 
-  /** If `takesChanges` is false, each change gets its own entry, as in a group with a member of an earlier release. */
+  /**
+   * If `takesChanges` is false, each change gets its own entry, as in a group with a member of an
+   * earlier release.
+   */
   constructor(config: Partial<StreamConfig> = {}, takesChanges = true) {
     super(config);
     this.stream.stop();

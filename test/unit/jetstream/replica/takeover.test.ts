@@ -1,4 +1,5 @@
-// Tests a stream taken over by a server that never led it, with a store built only from log entries.
+// Tests a stream taken over by a server that never led it, with a store built only from log
+// entries.
 
 import { expect, test } from "bun:test";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";

@@ -1,4 +1,5 @@
-// Read errors at random moments: none escapes as an exception, and the stream keeps its limits once the disk has recovered.
+// Read errors at random moments: none escapes as an exception, and the stream keeps its limits once
+// the disk has recovered.
 
 import { expect, test } from "bun:test";
 import { TextBytes } from "../../../../src/base/text-bytes.ts";
@@ -68,7 +69,8 @@ for (const kind of ["an unreplicated", "a replicated"]) {
       const replicated = kind === "a replicated" ? new ManualCommitRig(config) : null;
       const rig = replicated ?? new StreamRig(config);
       const { store } = rig;
-      // A replica whose disk works applies the same removals earlier, and sees them proposed more than once.
+      // A replica whose disk works applies the same removals earlier, and sees them proposed more
+      // than once.
       endFollowing(rig.stream);
       for (let step = 0; step < 150; step++) {
         store.isUnreadable = random.below(3) === 0;

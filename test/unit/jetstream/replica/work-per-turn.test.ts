@@ -1,5 +1,6 @@
-// An update that removes most of a large stream does a bounded amount of work in each turn, whether its entries are applied at once
-// or committed later, and is confirmed only when the removal is complete.
+// An update that removes most of a large stream does a bounded amount of work in each turn, whether
+// its entries are applied at once or committed later, and is confirmed only when the removal is
+// complete.
 
 import { describe, expect, test } from "bun:test";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
@@ -17,7 +18,10 @@ const maxExpired = 5000;
 const maxExamined = 2100;
 const second = 1_000_000_000n;
 
-/** An update, the number of messages that it keeps, and the most that it may remove in one turn of an unreplicated stream. */
+/**
+ * An update, the number of messages that it keeps, and the most that it may remove in one turn of
+ * an unreplicated stream.
+ */
 const updates: readonly (readonly [string, Partial<StreamConfig>, number, number])[] = [
   ["max_msgs", { maxMessages: 7 }, 7, maxRemovalsPerStep],
   ["max_bytes", { maxBytes: 7 * 36 }, 7, maxRemovalsPerStep],
@@ -47,7 +51,9 @@ function fill(rig: StreamRig): void {
   rig.time.turn();
 }
 
-/** Returns a function that gives the number of subjects and messages that scans have visited so far. */
+/**
+ * Returns a function that gives the number of subjects and messages that scans have visited so far.
+ */
 function countExamined({ store }: StreamRig): () => number {
   let examined = 0;
   const [eachSubject, next] = [store.eachSubject.bind(store), store.next.bind(store)];

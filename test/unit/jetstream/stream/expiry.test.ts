@@ -114,7 +114,8 @@ describe("Nats-TTL", () => {
     };
     const remove = rig.store.remove.bind(rig.store);
     rig.store.remove = (sequence, erases): boolean => {
-      // The first message expires alone, because each is one microsecond newer than the previous one.
+      // The first message expires alone, because each is one microsecond newer than the previous
+      // one.
       if (sequence === 2) {
         rig.time.endOfTurn(look);
       }

@@ -24,7 +24,10 @@ function filledRig(): StreamRig {
   return rig;
 }
 
-/** Runs turns until `isDone`, with one publish in each. Returns the number of messages removed in each turn. */
+/**
+ * Runs turns until `isDone`, with one publish in each. Returns the number of messages removed in
+ * each turn.
+ */
 function turnsUntil(rig: StreamRig, isDone: () => boolean): number[] {
   const removed: number[] = [];
   const look = (before: number): void => {

@@ -1,5 +1,5 @@
-// Implements a fake origin stream for mirrors and sources. The test scripts its responses to consumer requests and its
-// deliveries.
+// Implements a fake origin stream for mirrors and sources. The test scripts its responses to
+// consumer requests and its deliveries.
 
 import { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";

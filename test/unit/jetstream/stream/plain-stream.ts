@@ -1,5 +1,5 @@
-// Implements a simple, slow model of a stream: a list of messages with the rules applied in order. It shares no code with the
-// stream that it is compared to.
+// Implements a simple, slow model of a stream: a list of messages with the rules applied in order.
+// It shares no code with the stream that it is compared to.
 
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 
@@ -110,7 +110,9 @@ export class PlainStream {
     }
   }
 
-  /** Message ids are recovered from the stored messages, so the ids of removed messages are lost. */
+  /**
+   * Message ids are recovered from the stored messages, so the ids of removed messages are lost.
+   */
   restart(): void {
     const sequences = new Set(this.messages.map(({ sequence }) => sequence));
     this.#ids = this.#ids.filter(({ sequence }) => sequences.has(sequence));

@@ -1,5 +1,5 @@
-// Provides the test rigs for streams: real streams in one account of the plain fabric, with a client that publishes and collects
-// the responses. The test advances the time.
+// Provides the test rigs for streams: real streams in one account of the plain fabric, with a
+// client that publishes and collects the responses. The test advances the time.
 
 import { utf8Bytes } from "../../../../src/base/text.ts";
 import type { TextBytes } from "../../../../src/base/text-bytes.ts";
@@ -182,7 +182,9 @@ export class BreakableStore extends MemoryStore {
 /** The interval at which interest changes are reported. */
 const turnMillis = 50;
 
-/** An account in which a test opens streams. Their writes become durable at the end of each turn. */
+/**
+ * An account in which a test opens streams. Their writes become durable at the end of each turn.
+ */
 export class AccountRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
@@ -282,7 +284,10 @@ export class AccountRig {
     return this.send(subject, body, headers)[0]?.body ?? "";
   }
 
-  /** Publishes, ends the turn, and returns the bodies of all responses. `reply` replaces the new inbox. */
+  /**
+   * Publishes, ends the turn, and returns the bodies of all responses. `reply` replaces the new
+   * inbox.
+   */
   repliesTo(subject: string, headers: Headers, body = "", reply = ""): readonly string[] {
     const heard: Answer[] = [];
     using _subscription = this.#request({ subject, body, headers, reply }, heard);
@@ -311,7 +316,10 @@ export class AccountRig {
     return subscription;
   }
 
-  /** Publishes messages as one chunk from a client. Each reply goes to a separate inbox, and "" requests no reply. */
+  /**
+   * Publishes messages as one chunk from a client. Each reply goes to a separate inbox, and ""
+   * requests no reply.
+   */
   askTogether(publishes: readonly TogetherPublished[]): void {
     for (const { subject, body, headers = {}, reply } of publishes) {
       const entries = Object.entries(headers);

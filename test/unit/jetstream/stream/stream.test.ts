@@ -415,7 +415,8 @@ test("a message that replaces all others removes them in one operation", () => {
   const { store } = rig;
   const kept: number[] = [];
   store.removeBelow = (first): number => {
-    // Record how many messages each call keeps. If it keeps any, the store must examine the removed ones.
+    // Record how many messages each call keeps. If it keeps any, the store must examine the removed
+    // ones.
     kept.push(store.state.lastSequence - first + 1);
     return MemoryStore.prototype.removeBelow.call(store, first);
   };

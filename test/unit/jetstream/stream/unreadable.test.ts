@@ -1,4 +1,5 @@
-// Tests temporary disk read errors. No message may be treated as deleted, and publishes must still be accepted.
+// Tests temporary disk read errors. No message may be treated as deleted, and publishes must still
+// be accepted.
 
 import { expect, test } from "bun:test";
 import type { ApiError } from "../../../../src/jetstream/api-error.ts";

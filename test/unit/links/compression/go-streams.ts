@@ -1,4 +1,5 @@
-// Contains streams written by the Go S2 library in each of its modes, as nats-server sends them on its links.
+// Contains streams written by the Go S2 library in each of its modes, as nats-server sends them on
+// its links.
 
 export interface GoStream {
   readonly name: string;

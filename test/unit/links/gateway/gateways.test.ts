@@ -1,4 +1,5 @@
-// Tests gateways against fake servers of other clusters: which are accepted, which are dialled, and which messages cross.
+// Tests gateways against fake servers of other clusters: which are accepted, which are dialled, and
+// which messages cross.
 
 import { describe, expect, test } from "bun:test";
 import {

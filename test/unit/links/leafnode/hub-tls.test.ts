@@ -1,4 +1,5 @@
-// What a leaf node sends to a hub, and accepts from it, before the TLS handshake; and what link ports log of bad input.
+// What a leaf node sends to a hub, and accepts from it, before the TLS handshake; and what link
+// ports log of bad input.
 
 import { describe, expect, spyOn, test } from "bun:test";
 import { emptyLinkInfo, linkInfoLine } from "../../../../src/protocol/server-info.ts";

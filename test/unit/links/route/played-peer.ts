@@ -1,4 +1,5 @@
-// Implements a fake cluster peer that sends scripted lines and records what it receives. It responds to PING automatically.
+// Implements a fake cluster peer that sends scripted lines and records what it receives. It
+// responds to PING automatically.
 
 import {
   emptyLinkConnect,

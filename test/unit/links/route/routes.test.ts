@@ -1,4 +1,5 @@
-// Tests routes against fake peers: which are accepted, how peers are advertised, and how interest propagates.
+// Tests routes against fake peers: which are accepted, how peers are advertised, and how interest
+// propagates.
 
 import { describe, expect, test } from "bun:test";
 import { defaultOptions, emptyAccount } from "../../../../src/config/options/options.ts";

@@ -1,5 +1,5 @@
-// Tests traced messages over routes: how they are forwarded, and the trace events for a peer without tracing support and for
-// messages that come from one.
+// Tests traced messages over routes: how they are forwarded, and the trace events for a peer
+// without tracing support and for messages that come from one.
 
 import { expect, test } from "bun:test";
 import type { AccountOptions, Options } from "../../../../src/config/options/options.ts";

@@ -150,7 +150,8 @@ describe("sealers", () => {
         } catch (failure) {
           expect(failure).toBeInstanceOf(SealError);
         }
-        // If the flags now say "plaintext", the result is garbage that the log's checksum rejects. It is never the secret.
+        // If the flags now say "plaintext", the result is garbage that the log's checksum rejects.
+        // It is never the secret.
         expect(opened === null || !isIn(text("secret"), opened)).toBe(true);
       }
       for (let length = 0; length < sealed.length; length++) {

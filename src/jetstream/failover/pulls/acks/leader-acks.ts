@@ -1,5 +1,6 @@
-// Keeps one consumer's deliveries and acknowledgements correct across a change of leader. A former leader passes on what it may not have
-// committed or sent, and a new leader accepts the acknowledgements of deliveries that its log lacks.
+// Keeps one consumer's deliveries and acknowledgements correct across a change of leader. A former
+// leader passes on what it may not have committed or sent, and a new leader accepts the
+// acknowledgements of deliveries that its log lacks.
 
 import { type PassingMessage, replyOf } from "../../../../broker/message.ts";
 import { type AckNumbers, ackPrefix } from "../../../consumer/ack/ack-subject.ts";
@@ -38,7 +39,8 @@ export class LeaderAcks implements AckFailover {
     const { now } = this.#core;
     this.#resetAt = millis;
     this.#lost = null;
-    // Soon after a creation or reset, an acknowledgement may be for the consumer's earlier state, so it proves nothing.
+    // Soon after a creation or reset, an acknowledgement may be for the consumer's earlier state,
+    // so it proves nothing.
     this.#restoresUntil = now - millis > lostDeliveryMillis ? now + lostDeliveryMillis : 0;
   }
 
@@ -133,7 +135,10 @@ export class LeaderAcks implements AckFailover {
     this.#recent?.unconfirmed.delete(reply);
   }
 
-  /** Returns null if the consumer has no other replica, or if another server would repeat the acknowledgement. */
+  /**
+   * Returns null if the consumer has no other replica, or if another server would repeat the
+   * acknowledgement.
+   */
   #recentFor(ack: PassingMessage): RecentAcks | null {
     const { stateStore, deps } = this.#core;
     if (stateStore.lease === undefined || deps.stream.accountClient.sourceOf?.(ack) === "route") {
@@ -150,7 +155,8 @@ export class LeaderAcks implements AckFailover {
   passOn(): void {
     const { deps, sender, ackNames, now } = this.#core;
     const { reporter } = deps;
-    // The next leader may commit the records of these deliveries, and would then wait for the ack wait.
+    // The next leader may commit the records of these deliveries, and would then wait for the ack
+    // wait.
     const unsent = sender.deferred?.all ?? [];
     if (reporter !== undefined && unsent.length > 0) {
       const { term } = reporter;

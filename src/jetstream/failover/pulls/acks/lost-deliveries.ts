@@ -1,11 +1,15 @@
-// Keeps the acknowledgements of deliveries that a failed leader had sent but not replicated. They arrive in any order, and possibly while
-// the consumer is still counting. When it reaches such a message, it records the delivery instead of sending it again.
+// Keeps the acknowledgements of deliveries that a failed leader had sent but not replicated. They
+// arrive in any order, and possibly while the consumer is still counting. When it reaches such a
+// message, it records the delivery instead of sending it again.
 
 import type { Cursor } from "../../../consumer/cursor.ts";
 import type { ConsumerLedger } from "../../../consumer/state/consumer-ledger.ts";
 import { MessageView } from "../../../store/message-view.ts";
 
-/** The acknowledgements of unreplicated deliveries that a consumer keeps on a new leader. Further messages are delivered again. */
+/**
+ * The acknowledgements of unreplicated deliveries that a consumer keeps on a new leader. Further
+ * messages are delivered again.
+ */
 const maxLostDeliveries = 2048;
 
 export interface EarlyAck {
@@ -49,7 +53,10 @@ export class LostDeliveries {
     return this.#consumer.ledger.deliveredConsumer + 1;
   }
 
-  /** Applies the acknowledgements of exactly the deliveries that the consumer would make next. Call it before each delivery. */
+  /**
+   * Applies the acknowledgements of exactly the deliveries that the consumer would make next. Call
+   * it before each delivery.
+   */
   restore(): void {
     const { ledger, cursor, now } = this.#consumer;
     if (now >= this.#untilMillis) {

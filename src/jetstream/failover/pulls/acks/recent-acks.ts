@@ -1,5 +1,6 @@
-// Remembers the acknowledgements that a replicated consumer has received directly, until they are committed. No other server can repeat
-// them, so a leader that is replaced sends them to its successor.
+// Remembers the acknowledgements that a replicated consumer has received directly, until they are
+// committed. No other server can repeat them, so a leader that is replaced sends them to its
+// successor.
 
 import { textOfBytes, utf8Bytes } from "../../../../base/text.ts";
 import type { Lease } from "../../../../replication/lease.ts";
@@ -7,7 +8,10 @@ import type { LeaderNotice, LeaderNotices } from "../../../stream/receiver-state
 import { ackLoggedMillis, recentAckMillis } from "../../timing.ts";
 import { repeatedAck } from "../repeated-ack.ts";
 
-/** The acknowledgements of one consumer that a former leader sends to its successor. The messages of earlier ones are delivered again. */
+/**
+ * The acknowledgements of one consumer that a former leader sends to its successor. The messages of
+ * earlier ones are delivered again.
+ */
 const maxRecentAcks = 8192;
 /**
  * The fields of a record: the time, the first stream sequence, the number of sequences, the
@@ -41,7 +45,10 @@ export class RecentAcks {
     this.#newer.push(now, first, count, consumerSequence, isTerm ? 1 : 0);
   }
 
-  /** `prefix` begins the consumer's acknowledgement subjects. Returns null if there is nothing to send. */
+  /**
+   * `prefix` begins the consumer's acknowledgement subjects. Returns null if there is nothing to
+   * send.
+   */
   notices(prefix: string, stoppedMillis: number): LeaderNotices | null {
     const records = this.#older.concat(this.#newer);
     const lastMillis = records.at(-recordLength);

@@ -1,5 +1,6 @@
-// Keeps a new watch alive if its leader fails before the consumer is in the log. The leader announces the consumer to the other
-// replicas without a log entry or a sync, and they hand it to the next leader.
+// Keeps a new watch alive if its leader fails before the consumer is in the log. The leader
+// announces the consumer to the other replicas without a log entry or a sync, and they hand it to
+// the next leader.
 
 import { hasFeature } from "../../../../formats/peer-features.ts";
 import { VarintReader } from "../../../../formats/varint-reader.ts";
@@ -15,7 +16,10 @@ import { snapshotOf } from "../../../consumer/state/consumer-state.ts";
 import type { LoggedConsumer } from "../../../consumer/state/consumer-store.ts";
 import { maxAnnouncementSeconds } from "../../timing.ts";
 
-/** Consumers that a follower remembers for one stream until they are logged. It ignores further announcements. */
+/**
+ * Consumers that a follower remembers for one stream until they are logged. It ignores further
+ * announcements.
+ */
 const maxAnnouncedConsumers = 4096;
 
 /**
@@ -107,7 +111,10 @@ export class AnnouncedConsumers {
     this.#announced.clear();
   }
 
-  /** Call this once a second. A new leader may have missed an announcement that this replica has received. */
+  /**
+   * Call this once a second. A new leader may have missed an announcement that this replica has
+   * received.
+   */
   maintain(): void {
     const group = this.#deps.group();
     for (const [name, announcement] of this.#announced) {

@@ -1,5 +1,6 @@
-// Gives a new leader the best copy of the receiver state that the other replicas have. Raft elects a replica by its log, so the winner
-// may have restarted, or missed the last reports of its predecessor.
+// Gives a new leader the best copy of the receiver state that the other replicas have. Raft elects
+// a replica by its log, so the winner may have restarted, or missed the last reports of its
+// predecessor.
 
 import type { Gradual } from "../../../../base/gradual.ts";
 import { Timer } from "../../../../base/timer.ts";
@@ -64,7 +65,8 @@ export class CopyFetch implements Disposable {
     const { group, clock, copy } = this.#deps;
     const { request } = copy;
     const peers = group.peers.filter((peer) => hasFeature(group.levelOf(peer), "pullOrigins"));
-    // A failed leader does not respond. But the first response may be outdated, and after a transfer the best copy is the former leader's.
+    // A failed leader does not respond. But the first response may be outdated, and after a
+    // transfer the best copy is the former leader's.
     const awaitsAll = group.isTransferee || !request.isComplete;
     this.#needed = Math.min(peers.length, awaitsAll ? peers.length : group.quorum - 1);
     if (this.#needed === 0 || copy.isExactIn(group.term)) {

@@ -1,5 +1,5 @@
-// Keeps a replica's copy of the receiver state that the stream's leader reports. The replica continues from
-// it if it becomes the leader.
+// Keeps a replica's copy of the receiver state that the stream's leader reports. The replica
+// continues from it if it becomes the leader.
 
 import { hasFeature } from "../../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
@@ -8,8 +8,9 @@ import { minCheckpointedPullMillis, minPullSettleMillis } from "../../timing.ts"
 import { type CopyPart, type CopyRequest, encodeReport, type Report } from "./receiver-report.ts";
 
 /**
- * A copy is "incomplete" until a listing of the whole state begins, and again after a missed report. It is "final" after the last report
- * of a handover, and otherwise "complete", which means that it lacks only what the leader has not reported yet.
+ * A copy is "incomplete" until a listing of the whole state begins, and again after a missed
+ * report. It is "final" after the last report of a handover, and otherwise "complete", which means
+ * that it lacks only what the leader has not reported yet.
  */
 type Quality = "incomplete" | "complete" | "final";
 
@@ -21,7 +22,9 @@ export class ReceiverCopy {
   #quality: Quality = "incomplete";
   /** False for the copy of another replica, to which late reports cannot be applied. */
   #hasReportIds = true;
-  /** The result of `longPulls`, and the highest report id that it has seen. Ids grow within a term. */
+  /**
+   * The result of `longPulls`, and the highest report id that it has seen. Ids grow within a term.
+   */
   #longPulls: readonly OpenPull[] = [];
   #seenId = 0;
   #isReviewDue = false;
@@ -105,8 +108,9 @@ export class ReceiverCopy {
   }
 
   /**
-   * The requests that have no expiry, or that were open at the last call and do not expire soon. A busy consumer's other requests would
-   * have ended before they were written. Returns the same array while they are unchanged.
+   * The requests that have no expiry, or that were open at the last call and do not expire soon. A
+   * busy consumer's other requests would have ended before they were written. Returns the same
+   * array while they are unchanged.
    */
   longPulls(nowMillis: number): readonly OpenPull[] {
     if (!this.#isReviewDue) {
@@ -161,7 +165,8 @@ export class ReceiverCopy {
   take({ term, paths }: ReplicaGroup): (consumer: string) => Inheritance {
     const isExact = this.isExactIn(term);
     const settleMillis = isExact ? 0 : minPullSettleMillis + 2 * paths.maxAwaitedDelayMillis;
-    // A leader that has failed may return with newer requests for a continued reply subject, so only its predecessors stay outdated.
+    // A leader that has failed may return with newer requests for a continued reply subject, so
+    // only its predecessors stay outdated.
     const all = this.#states
       .values()
       .map((state) =>

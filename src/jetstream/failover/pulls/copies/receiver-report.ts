@@ -1,5 +1,5 @@
-// Encodes the messages in which a leader reports the receiver state of its consumers. Times travel relative to the moment of sending,
-// so the servers' clocks need not agree.
+// Encodes the messages in which a leader reports the receiver state of its consumers. Times travel
+// relative to the moment of sending, so the servers' clocks need not agree.
 
 import { concatBytes } from "../../../../base/bytes.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../../../base/latin1-text.ts";
@@ -49,7 +49,10 @@ export interface Report {
   readonly changes: readonly ReportedChange[];
 }
 
-/** A new leader asks a follower for a better copy than its own, which ends with the report that has this term and serial. */
+/**
+ * A new leader asks a follower for a better copy than its own, which ends with the report that has
+ * this term and serial.
+ */
 export interface CopyRequest {
   readonly kind: "copyRequest";
   readonly term: number;

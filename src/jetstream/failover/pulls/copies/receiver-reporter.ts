@@ -1,5 +1,6 @@
-// Reports the receiver state of a leader's consumers to the other replicas, outside the Raft log, so that no pull request waits for a disk.
-// It sends changes while it leads, and the whole state when a follower lacks it or the leadership is handed over.
+// Reports the receiver state of a leader's consumers to the other replicas, outside the Raft log,
+// so that no pull request waits for a disk. It sends changes while it leads, and the whole state
+// when a follower lacks it or the leadership is handed over.
 
 import { assert } from "../../../../base/assert.ts";
 import type { PassingMessage } from "../../../../broker/message.ts";
@@ -24,7 +25,10 @@ import {
 const burstReports = 8;
 /** The pull requests and other states in one report to the followers. */
 const maxReportChanges = 256;
-/** A follower for which this many bytes of reports are queued gets no more. It gets the whole state later. */
+/**
+ * A follower for which this many bytes of reports are queued gets no more. It gets the whole state
+ * later.
+ */
 const maxQueuedReportBytes = 16 * 1024 * 1024;
 
 export interface ReceiverReporterDeps {
@@ -99,7 +103,10 @@ export class ReceiverReporter implements Reporter {
     this.#list(null);
   }
 
-  /** The consumers must be suspended. `onSent` is not called if the leadership ends first, or the handover is abandoned. */
+  /**
+   * The consumers must be suspended. `onSent` is not called if the leadership ends first, or the
+   * handover is abandoned.
+   */
   handOver(onSent: () => void): void {
     this.#list(onSent);
   }
@@ -120,7 +127,10 @@ export class ReceiverReporter implements Reporter {
     this.#hasEnded = true;
   }
 
-  /** A leader that may have been replaced reports no new item, because it could not tell whether the followers took it. */
+  /**
+   * A leader that may have been replaced reports no new item, because it could not tell whether the
+   * followers took it.
+   */
   changed(item: Reportable, isUrgent: boolean): void {
     if (item.reportId === 0 && !item.hasState) {
       this.#urgent.delete(item);
@@ -140,7 +150,10 @@ export class ReceiverReporter implements Reporter {
     this.#deps.stream.accountClient.writeOrder?.flushLast(link);
   }
 
-  /** The report includes earlier changes, so that the followers do not have both a worker's finished request and its next one. */
+  /**
+   * The report includes earlier changes, so that the followers do not have both a worker's finished
+   * request and its next one.
+   */
   turnEnded(): void {
     while (this.#arrived.length > 0) {
       const open = this.#arrived.splice(0, maxReportChanges).filter((one) => this.#urgent.has(one));

@@ -1,10 +1,14 @@
-// Remembers the reply subjects whose pull requests have continued on this leader or an earlier one. A former leader that was frozen or cut
-// off can return minutes later with its own copies of those requests, which must not be served a second time.
+// Remembers the reply subjects whose pull requests have continued on this leader or an earlier one.
+// A former leader that was frozen or cut off can return minutes later with its own copies of those
+// requests, which must not be served a second time.
 
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import { anyTerm, type ContinuedReply, type Reportable } from "../../../stream/receiver-state.ts";
 
-/** A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then forgets the oldest. */
+/**
+ * A consumer remembers this many continued reply subjects for each of its `max_waiting`, and then
+ * forgets the oldest.
+ */
 const maxContinuedPerWaiting = 2;
 
 interface Continued extends Reportable {
@@ -75,7 +79,10 @@ export class ContinuedReplies {
     return this.#byReply.values();
   }
 
-  /** A successor of an older release knows no terms, so it gets only the reply subjects for which it may ignore all former leaders. */
+  /**
+   * A successor of an older release knows no terms, so it gets only the reply subjects for which it
+   * may ignore all former leaders.
+   */
   get forOlderPeers(): readonly ContinuedReply[] {
     const { now } = this.#core;
     return Array.from(this.#byReply.values(), ({ state }) => state).filter(

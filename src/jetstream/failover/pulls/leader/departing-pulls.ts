@@ -1,4 +1,5 @@
-// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so that it arrives there once.
+// Decides how each open pull request reaches the next leader when a consumer's leadership ends, so
+// that it arrives there once.
 
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
@@ -68,7 +69,8 @@ export class DepartingPulls {
     if (reporter === undefined || fence?.isSuspended || !mayBeReplaced(reporter)) {
       return this.#orphaned;
     }
-    // This leader was frozen, and a successor has served the requests that entry servers have resumed.
+    // This leader was frozen, and a successor has served the requests that entry servers have
+    // resumed.
     const isForwarded = request.backup === "entryServer";
     const arrivedBeforePause = request.pausedSince !== reporter.pausedSince();
     if (arrivedBeforePause) {
@@ -78,7 +80,8 @@ export class DepartingPulls {
     if (!isForwarded) {
       return isReported || request.isInherited ? this.#orphaned : this.#late;
     }
-    // The request is sent on only if its client leaves the entry server, which must be known in order to check that.
+    // The request is sent on only if its client leaves the entry server, which must be known in
+    // order to check that.
     const { entry } = request.origin;
     if (entry === noEntry || entry === unknownEntry || request.isInherited) {
       return null;

@@ -1,6 +1,7 @@
-// Indexes a leader's pull requests by reply subject, and gives each its origin: its entry server, and how much the client expects beyond
-// that server's tally. If a client still expects 6 messages when it moves to another server and requests 10 more, that server counts 10
-// and 6 are uncounted. After a failure, tally-correction.ts adds them again.
+// Indexes a leader's pull requests by reply subject, and gives each its origin: its entry server,
+// and how much the client expects beyond that server's tally. If a client still expects 6 messages
+// when it moves to another server and requests 10 more, that server counts 10 and 6 are uncounted.
+// After a failure, tally-correction.ts adds them again.
 
 import type { Clock } from "../../../../ports/clock.ts";
 import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
@@ -14,7 +15,10 @@ import {
 import type { Owed } from "../resumed-pull.ts";
 import { atLeast, atMost, nothing, owedTo } from "./owed.ts";
 
-/** A new request is compared with this many earlier ones of its reply subject. An entry server remembers no more. */
+/**
+ * A new request is compared with this many earlier ones of its reply subject. An entry server
+ * remembers no more.
+ */
 const maxComparedPulls = 512;
 const minSweptPulls = 4;
 
@@ -33,8 +37,9 @@ export function uncountedOf({ uncounted, uncountedBytes }: PullOrigin): Owed {
 }
 
 /**
- * The requests of one reply subject form a chain through `PullRequest.older`. A request is *live* while its client expects messages for it.
- * The others are unlinked when the chain is next read, so that ending a request costs nothing here.
+ * The requests of one reply subject form a chain through `PullRequest.older`. A request is *live*
+ * while its client expects messages for it. The others are unlinked when the chain is next read, so
+ * that ending a request costs nothing here.
  */
 export class InboxRequests {
   readonly #deps: InboxRequestsDeps;
@@ -51,11 +56,15 @@ export class InboxRequests {
   /** Returns the reply subject's open requests, oldest first. */
   openOf(reply: string): readonly PullRequest[] {
     const open = liveChainOf(this.#lastAdded.get(reply)).filter(({ isOpen }) => isOpen);
-    // Copies were added in the order of the previous leader's queue, which is not that of their arrival.
+    // Copies were added in the order of the previous leader's queue, which is not that of their
+    // arrival.
     return open.reverse().sort((one, other) => one.origin.ordinal - other.origin.ordinal);
   }
 
-  /** Adds a request that a client has sent or its entry server has resumed, and computes its origin. See `PullOrigin.entry`. */
+  /**
+   * Adds a request that a client has sent or its entry server has resumed, and computes its origin.
+   * See `PullOrigin.entry`.
+   */
   add(request: PullRequest, entry: string): void {
     const lastAdded = this.#lastAdded.get(request.reply);
     const previous = firstLive(lastAdded);
@@ -108,7 +117,10 @@ export class InboxRequests {
     return (this.openOf(lastAdded.reply).at(-1) ?? lastAdded).origin;
   }
 
-  /** The client has left the other entry servers, whose tallies now miss deliveries. The followers need exact copies of their requests. */
+  /**
+   * The client has left the other entry servers, whose tallies now miss deliveries. The followers
+   * need exact copies of their requests.
+   */
   #markOthersAsMixed(entry: string, earlier: readonly PullRequest[]): void {
     for (const request of earlier) {
       if (!mayHaveEnteredAt(entry, request) && request.inboxOrigins === "single") {
@@ -118,7 +130,10 @@ export class InboxRequests {
     }
   }
 
-  /** Drops the requests that are no longer live. It runs when the size has doubled, so its cost per request is constant. */
+  /**
+   * Drops the requests that are no longer live. It runs when the size has doubled, so its cost per
+   * request is constant.
+   */
   #sweep(): void {
     this.#size = 0;
     for (const [reply, lastAdded] of this.#lastAdded) {
@@ -163,7 +178,8 @@ function uncountedBy(entry: string, earlier: readonly PullRequest[]): Owed {
     // The tally has subtracted every delivery and stopped at zero, where it also forgets its bytes.
     return owed;
   }
-  // A delivery reduces the tally and what the client expects alike, so the difference stays. Requests through other servers can raise it.
+  // A delivery reduces the tally and what the client expects alike, so the difference stays.
+  // Requests through other servers can raise it.
   const ofOthers = owedTo(earlier.filter((request) => !mayHaveEnteredAt(entry, request)));
   return atLeast(atMost(before, owed), ofOthers);
 }

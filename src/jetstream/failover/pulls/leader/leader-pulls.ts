@@ -1,5 +1,5 @@
-// Connects one pull consumer to failover. It records where each request came from, passes inherited and resumed requests to the takeover,
-// and sends the open ones on when the leadership ends.
+// Connects one pull consumer to failover. It records where each request came from, passes inherited
+// and resumed requests to the takeover, and sends the open ones on when the leadership ends.
 
 import type { PassingMessage } from "../../../../broker/message.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
@@ -81,8 +81,9 @@ export class LeaderPulls implements PullFailover, ParkListener {
     if (!mayBeReplaced(this.#core.deps.reporter)) {
       return isForwarded && !isOfHub(message);
     }
-    // No tally counts a hub's request, but its sender repeats it if it has waited for a paused leader. After a pause, this server may
-    // also have routed a request to its successor, and is then the entry server itself.
+    // No tally counts a hub's request, but its sender repeats it if it has waited for a paused
+    // leader. After a pause, this server may also have routed a request to its successor, and is
+    // then the entry server itself.
     return isForwarded || this.#hasSuccessor;
   }
 
@@ -102,7 +103,8 @@ export class LeaderPulls implements PullFailover, ParkListener {
     if (!this.#receiver.admit(request, wanted, this.#core.now)) {
       return "dropped";
     }
-    // The requests of a dead host can stay parked for minutes, and must not displace those that are served at once.
+    // The requests of a dead host can stay parked for minutes, and must not displace those that are
+    // served at once.
     if (this.parking.isFull && takeover.wouldPark(request.reply, resumption)) {
       this.#receiver.rejectAsFull(request);
       return "dropped";
@@ -119,7 +121,10 @@ export class LeaderPulls implements PullFailover, ParkListener {
     }
   }
 
-  /** The sender of a request that crossed a leaf node link forgets it at the next PONG (../unconfirmed-pulls.ts), so the followers need it first. */
+  /**
+   * The sender of a request that crossed a leaf node link forgets it at the next PONG
+   * (../unconfirmed-pulls.ts), so the followers need it first.
+   */
   onFirstAttempt(request: PullRequest, message: PassingMessage): void {
     const { accountClient, deps } = this.#core;
     if (deps.reporter === undefined || !request.hasState) {
@@ -140,7 +145,8 @@ export class LeaderPulls implements PullFailover, ParkListener {
 
   onUnparked(request: PullRequest, outcome: ParkOutcome): void {
     if (outcome === "abandoned") {
-      // The client may be connected to a former leader that is still cut off, whose requests are then not outdated.
+      // The client may be connected to a former leader that is still cut off, whose requests are
+      // then not outdated.
       this.#takeover?.continued.forget(request.reply);
     } else {
       this.#takeover?.onContinued(request.reply);

@@ -1,5 +1,5 @@
-// Lets an ordered pull consumer continue its sequences after a failure of its leader. The log has its position only with a delay, but
-// the entry server or the followers know the last delivery.
+// Lets an ordered pull consumer continue its sequences after a failure of its leader. The log has
+// its position only with a delay, but the entry server or the followers know the last delivery.
 
 import { bigNanosPerMilli } from "../../../../base/time-units.ts";
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
@@ -7,7 +7,9 @@ import type { LastDelivery, Reportable } from "../../../stream/receiver-state.ts
 
 export class OrderedPosition implements Reportable {
   reportId = 0;
-  /** When the consumer was last created or reset. Earlier deliveries say nothing about its position. */
+  /**
+   * When the consumer was last created or reset. Earlier deliveries say nothing about its position.
+   */
   resetAt: number = Number.NEGATIVE_INFINITY;
   readonly #core: ConsumerCore;
 

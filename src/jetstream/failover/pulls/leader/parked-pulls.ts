@@ -1,5 +1,7 @@
-// Keeps the pull requests that cannot be served yet after a server has failed or begun to stop: their entry server may still correct them, or their client
-// is reconnecting or still connected to a silent server. A request returns to the queue when its time has come and its reply subject has a subscriber.
+// Keeps the pull requests that cannot be served yet after a server has failed or begun to stop:
+// their entry server may still correct them, or their client is reconnecting or still connected to
+// a silent server. A request returns to the queue when its time has come and its reply subject has
+// a subscriber.
 
 import { assert } from "../../../../base/assert.ts";
 import { backoffMillis } from "../../../../base/backoff.ts";
@@ -124,7 +126,8 @@ export class ParkedPulls {
       return null;
     }
     if (accountClient.isBehindQuietLink?.(reply)) {
-      // Deliveries to a dead host would keep jobs from the other workers. Its clients need minutes to notice and reconnect.
+      // Deliveries to a dead host would keep jobs from the other workers. Its clients need minutes
+      // to notice and reconnect.
       const expiresAt = requests.reduce((max, one) => Math.max(max, one.expiresAt), wakeAt);
       parked.abandonAt = Math.min(expiresAt + maxReconnectMillis, wakeAt + maxOrphanMillis);
       this.subscribedAt = now;

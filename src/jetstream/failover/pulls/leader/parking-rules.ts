@@ -1,5 +1,5 @@
-// Decides when a queued pull request is parked because its client is reconnecting, where nats-server would drop it. `ParkedPulls` keeps
-// the request until the client returns.
+// Decides when a queued pull request is parked because its client is reconnecting, where
+// nats-server would drop it. `ParkedPulls` keeps the request until the client returns.
 
 import { hasReturnAddress } from "../../../../broker/imports/return-address.ts";
 import { standbySubject } from "../../../../subjects/reserved.ts";
@@ -20,7 +20,10 @@ export class ParkingRules implements PullParking {
   readonly #listener: ParkListener;
   /** Created on first use, because most consumers never park a request. */
   #parked: ParkedPulls | null = null;
-  /** Whether any stopping server has standby subscriptions for its reconnecting clients. It is cached, because each delivery needs it. */
+  /**
+   * Whether any stopping server has standby subscriptions for its reconnecting clients. It is
+   * cached, because each delivery needs it.
+   */
   #hasStandbys = false;
   #standbyCheckedAt = Number.NEGATIVE_INFINITY;
 
@@ -48,7 +51,10 @@ export class ParkingRules implements PullParking {
     return this.#hasStandbys && !this.isFull && accountClient.isOnStandby?.(reply) === true;
   }
 
-  /** A request that came through a service import is checked regularly, because its reply subject disappears with its entry server. */
+  /**
+   * A request that came through a service import is checked regularly, because its reply subject
+   * disappears with its entry server.
+   */
   nextCheckOf({ reply, due }: PullRequest, now: number): number {
     return hasReturnAddress(reply) ? Math.min(due, now + importCheckMillis) : due;
   }
@@ -91,7 +97,10 @@ export class ParkingRules implements PullParking {
     this.ensureParked().add(request, minParkedMillis);
   }
 
-  /** After a reconnect, nats.js repeats its request for one message on the same reply subject, and would discard a second message. */
+  /**
+   * After a reconnect, nats.js repeats its request for one message on the same reply subject, and
+   * would discard a second message.
+   */
   closeIfRepeatedBy({ reply, left }: PullRequest): void {
     const parked = this.#parked?.find(reply);
     const former = parked?.length === 1 ? parked[0] : undefined;

@@ -1,5 +1,6 @@
-// Continues a consumer's pull requests on a new leader. Up to three servers send their view of the same request, in any order, and this
-// file merges them by reply subject so that the request is served once.
+// Continues a consumer's pull requests on a new leader. Up to three servers send their view of the
+// same request, in any order, and this file merges them by reply subject so that the request is
+// served once.
 
 import { unreachable } from "../../../../base/assert.ts";
 import { utf8Bytes } from "../../../../base/text.ts";
@@ -36,7 +37,10 @@ export interface PullTakeoverDeps {
    */
   readonly parked: () => ParkedPulls;
   readonly inboxes: () => InboxRequests;
-  /** How long a copy is parked so that a better view can replace it. It is 0 after a handover, whose copies are exact. */
+  /**
+   * How long a copy is parked so that a better view can replace it. It is 0 after a handover, whose
+   * copies are exact.
+   */
   readonly settleMillis: number;
 }
 
@@ -63,7 +67,10 @@ export class PullTakeover {
     this.continued = new ContinuedReplies(deps.core);
   }
 
-  /** Continues a request from this replica's copy. One that has just expired is continued too, so that its client gets a status. */
+  /**
+   * Continues a request from this replica's copy. One that has just expired is continued too, so
+   * that its client gets a status.
+   */
   inherit(pull: OpenPull): void {
     const { core, settleMillis } = this.#deps;
     const { now } = core;
@@ -134,7 +141,10 @@ export class PullTakeover {
     this.continued.add(reply, this.#deps.settleMillis > 0 ? maxOrphanMillis : 0);
   }
 
-  /** A stopping entry server has sent the final status of a request that came through a service import. */
+  /**
+   * A stopping entry server has sent the final status of a request that came through a service
+   * import.
+   */
   onEndedByEntry(reply: string): void {
     // The reply subject of an import belongs to one request, which must not get a second status.
     if (hasReturnAddress(reply)) {
@@ -172,7 +182,10 @@ export class PullTakeover {
     }
   }
 
-  /** A tally describes all resumed requests of its reply subject, so the first of them makes the whole correction. */
+  /**
+   * A tally describes all resumed requests of its reply subject, so the first of them makes the
+   * whole correction.
+   */
   #replaceableBy(reply: string, { isFirst, isIdle, tally }: Resumption): readonly PullRequest[] {
     const inboxes = this.#deps.inboxes();
     if (isFirst) {

@@ -1,6 +1,7 @@
-// Corrects a new leader's copies of one reply subject's pull requests with a tally, which is the entry server's count of what the client
-// still expects. The resumed requests normally replace the copies. But a tally lacks the requests that took another way, and that much of
-// the copies must stay (docs/internals/handover.md#what-a-tally-lacks).
+// Corrects a new leader's copies of one reply subject's pull requests with a tally, which is the
+// entry server's count of what the client still expects. The resumed requests normally replace the
+// copies. But a tally lacks the requests that took another way, and that much of the copies must
+// stay (docs/internals/handover.md#what-a-tally-lacks).
 
 import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import { noEntry, type PullOrigin, unknownEntry } from "../../../stream/receiver-state.ts";
@@ -10,7 +11,10 @@ import { mayHaveEnteredAt, uncountedOf } from "./inbox-requests.ts";
 import { atMost, minus, nothing, owedTo, plus } from "./owed.ts";
 
 export interface TallyEvidence {
-  /** Null from an older release, and for a service import. The resumed request then stands for the whole tally. */
+  /**
+   * Null from an older release, and for a service import. The resumed request then stands for the
+   * whole tally.
+   */
   readonly tally: ResumedTally | null;
   /** The entry server saw no delivery shortly before the failure. */
   readonly isIdle: boolean;
@@ -27,9 +31,9 @@ export interface Correction {
 }
 
 /**
- * `open` lists the leader's requests of the reply subject, oldest first. `resumed` is the request that carried the tally, and may be
- * reduced too. If the amount is uncertain, the larger one wins, because a client that gets too few
- * messages may wait forever.
+ * `open` lists the leader's requests of the reply subject, oldest first. `resumed` is the request
+ * that carried the tally, and may be reduced too. If the amount is uncertain, the larger one wins,
+ * because a client that gets too few messages may wait forever.
  */
 export function applyTally(
   open: readonly PullRequest[],
@@ -50,7 +54,8 @@ export function applyTally(
   } else if (tally !== null) {
     lacking = lackingInCluster(tally, newest, open);
   }
-  // The copies of an idle inbox have missed no delivery, so the client expects at least what they request.
+  // The copies of an idle inbox have missed no delivery, so the client expects at least what they
+  // request.
   const minMessages = isIdle && tallied.bytes === 0 ? copied.messages - tallied.messages : 0;
   lacking = { ...lacking, messages: Math.max(lacking.messages, minMessages) };
 
@@ -60,7 +65,8 @@ export function applyTally(
   }
   const kept = shrinkTo(atMost(lacking, copied), counted);
   for (const copy of kept) {
-    // The origin of the next request is computed from the newest one, which must therefore outlast its copy.
+    // The origin of the next request is computed from the newest one, which must therefore outlast
+    // its copy.
     copy.origin = newest;
   }
   return { kept, replaced: counted.slice(kept.length) };
@@ -73,14 +79,16 @@ function isCountedBy(tally: ResumedTally | null, request: PullRequest): boolean 
   if (tally.entry !== unknownEntry) {
     return mayHaveEnteredAt(tally.entry, request);
   }
-  // A gateway hides the entry server, so any forwarded request may be from there. The exception is a new one of a client that has left it.
+  // A gateway hides the entry server, so any forwarded request may be from there. The exception is
+  // a new one of a client that has left it.
   const isFromNewServer = tally.hasMoved && !request.isCopy;
   return request.origin.entry !== noEntry && !isFromNewServer;
 }
 
 /**
- * The previous leader knew the entry server, and recorded in the newest origin how much its tally lacks. Earlier requests of other servers
- * stay anyway, and cover a part of that: if 6 messages are uncounted and such a request still wants 4, then 2 are lacking.
+ * The previous leader knew the entry server, and recorded in the newest origin how much its tally
+ * lacks. Earlier requests of other servers stay anyway, and cover a part of that: if 6 messages are
+ * uncounted and such a request still wants 4, then 2 are lacking.
  */
 function lackingInCluster(
   tally: ResumedTally,
@@ -98,8 +106,9 @@ function lackingInCluster(
 }
 
 /**
- * The previous leader could not see whether the client changed servers behind the gateway. It has, if the tally has seen fewer requests
- * than that leader or began later. The tally then replaces only its own requests that were old enough to have a copy.
+ * The previous leader could not see whether the client changed servers behind the gateway. It has,
+ * if the tally has seen fewer requests than that leader or began later. The tally then replaces
+ * only its own requests that were old enough to have a copy.
  */
 function lackingBehindGateway(
   tally: ResumedTally,
@@ -108,7 +117,8 @@ function lackingBehindGateway(
   settleMillis: number,
 ): Owed {
   const hasMissedRequests = tally.count < newest.ordinal;
-  // The tally's start travels as an age, so it seems later by the time that the resumed request took to arrive.
+  // The tally's start travels as an age, so it seems later by the time that the resumed request
+  // took to arrive.
   const beganLater = tally.sinceAt > newest.sinceAt + maxResumeDelayMillis + settleMillis;
   return hasMissedRequests || beganLater ? minus(copied, tally.reported) : nothing;
 }
@@ -118,8 +128,8 @@ function isOnlyRequestOfMovedClient(resumed: PullRequest, tally: ResumedTally | 
 }
 
 /**
- * Returns the oldest requests that add up to the amount, and resizes the last of them to fit. When either the messages or the bytes are
- * used up, that request gets the whole rest of the other.
+ * Returns the oldest requests that add up to the amount, and resizes the last of them to fit. When
+ * either the messages or the bytes are used up, that request gets the whole rest of the other.
  */
 function shrinkTo(amount: Owed, requests: readonly PullRequest[]): readonly PullRequest[] {
   let { messages, bytes } = amount;

@@ -1,5 +1,5 @@
-// Checks the headers with which a publisher states its expectations or requests a rollup. A message with such headers is always a run
-// of one, so these rules only reject it or not.
+// Checks the headers with which a publisher states its expectations or requests a rollup. A message
+// with such headers is always a run of one, so these rules only reject it or not.
 
 import { goQuote } from "../../../../formats/go-quote.ts";
 import type { Clock } from "../../../../ports/clock.ts";
@@ -64,7 +64,10 @@ export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView):
   return apiErrors.streamWrongLastMsgId(view.lastMessageId);
 }
 
-/** A retained MQTT message may have waited in a partition, while its publisher moved to another server and published a newer one. */
+/**
+ * A retained MQTT message may have waited in a partition, while its publisher moved to another
+ * server and published a newer one.
+ */
 export function lateRetainedRefusal(
   draft: MessageDraft,
   view: StreamView,
@@ -86,7 +89,8 @@ export function lateRetainedRefusal(
   if (last === null) {
     return null;
   }
-  // A clock that was ahead must not make a message seem later than its own storing, or than the present.
+  // A clock that was ahead must not make a message seem later than its own storing, or than the
+  // present.
   const statedMillis = last.headers.number(natsHeader.mqttRetainedAt) ?? 0;
   const lastMillis = Math.min(statedMillis, message.timeMicros / 1000);
   return lastMillis > atMillis && lastMillis <= clock.wallMillis()
@@ -98,7 +102,10 @@ export function mayRollUp(config: StreamConfig): boolean {
   return config.allowRollup && !config.denyPurge;
 }
 
-/** Sets the draft's rollup. If rollups are not allowed, one from the server or an origin is ignored instead of rejected. */
+/**
+ * Sets the draft's rollup. If rollups are not allowed, one from the server or an origin is ignored
+ * instead of rejected.
+ */
 export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   const requested = draft.headers.text(natsHeader.rollup).toLowerCase();
   if (requested === "") {
@@ -121,8 +128,9 @@ const message: MessageView = new MessageView();
 const lastHeaders: NatsHeaders = new NatsHeaders();
 
 /**
- * Reads the last message of a subject, which may be stored, in flight or staged, for the rules that depend on its contents. Returns
- * null if there is none. The result is valid until the next call. Throws UnreadableError.
+ * Reads the last message of a subject, which may be stored, in flight or staged, for the rules that
+ * depend on its contents. Returns null if there is none. The result is valid until the next call.
+ * Throws UnreadableError.
  */
 export function lastMessageOf(
   subject: string,

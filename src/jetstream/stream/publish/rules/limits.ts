@@ -1,4 +1,5 @@
-// Defines the admission rules for sizes and limits: those of a message, a stream, an account and the server.
+// Defines the admission rules for sizes and limits: those of a message, a stream, an account and
+// the server.
 
 import { utf8Text } from "../../../../base/bytes.ts";
 import type { RejectionCause } from "../../../../base/recent-rejections.ts";
@@ -14,8 +15,9 @@ import { natsHeader } from "../nats-headers.ts";
 import { maxHeaderBytes } from "./headers.ts";
 
 /**
- * The result of a rule: the error for the first message of a run, or the number of leading messages that would each be admitted
- * after the ones before them. A rule may count too few, because the rest start the next run. 0 ends the admission without an error.
+ * The result of a rule: the error for the first message of a run, or the number of leading messages
+ * that would each be admitted after the ones before them. A rule may count too few, because the
+ * rest start the next run. 0 ends the admission without an error.
  */
 export type Admitted = number | ApiError;
 
@@ -31,7 +33,10 @@ const tooManyOfSubject: ApiError = apiErrors.streamStoreFailed(
   "maximum messages per subject exceeded",
 );
 
-/** The errors that the diagnosis reports. `tooManyOfSubject` is not among them, because applications use it as a lock. */
+/**
+ * The errors that the diagnosis reports. `tooManyOfSubject` is not among them, because applications
+ * use it as a lock.
+ */
 export const causeOfError: ReadonlyMap<ApiError, RejectionCause> = new Map([
   [apiErrors.insufficientResources, "serverStorage"],
   [apiErrors.accountResourcesExceeded, "accountStorage"],
@@ -81,7 +86,10 @@ export function sequenceRule(draft: MessageDraft, view: StreamView): Admitted {
   return left > 0 ? left : usedUp;
 }
 
-/** Checks the storage limits of the account and the server. Removals in flight are only counted when space is short. */
+/**
+ * Checks the storage limits of the account and the server. Removals in flight are only counted when
+ * space is short.
+ */
 export function budgetRule(
   draft: MessageDraft,
   config: StreamConfig,
@@ -104,10 +112,14 @@ export function budgetRule(
   );
 }
 
-/** Checks `max_msgs`, `max_bytes` and `max_msgs_per_subject`. Only the discard policy "new" rejects a message. */
+/**
+ * Checks `max_msgs`, `max_bytes` and `max_msgs_per_subject`. Only the discard policy "new" rejects
+ * a message.
+ */
 export function limitsRule(draft: MessageDraft, config: StreamConfig, view: StreamView): Admitted {
   if (config.discard === "old") {
-    // If both the stream's limits and a subject's evict messages, the result depends on enforcing them after each message.
+    // If both the stream's limits and a subject's evict messages, the result depends on enforcing
+    // them after each message.
     return config.maxMessagesPerSubject > 0 ? countBelowLimits(draft, config, view) : draft.total;
   }
   const { storage, maxMessages, maxBytes, maxMessagesPerSubject, discardNewPerSubject } = config;
@@ -130,7 +142,10 @@ export function limitsRule(draft: MessageDraft, config: StreamConfig, view: Stre
   return hasMaxBytes && !(replaces && view.oldestCostOf(draft.subject) >= cost) ? tooManyBytes : 1;
 }
 
-/** Counts the first message, and those after it that leave the stream within `max_msgs` and `max_bytes`. */
+/**
+ * Counts the first message, and those after it that leave the stream within `max_msgs` and
+ * `max_bytes`.
+ */
 function countBelowLimits(draft: MessageDraft, config: StreamConfig, view: StreamView): number {
   const { storage, maxMessages, maxBytes } = config;
   if (draft.total === 1) {
@@ -161,10 +176,16 @@ function isDeletedObject(draft: MessageDraft): boolean {
   return info?.ok === true && new Fields(info.value).boolean("deleted", false);
 }
 
-/** The most by which the MQTT session log may exceed the storage limits of its account and the server. */
+/**
+ * The most by which the MQTT session log may exceed the storage limits of its account and the
+ * server.
+ */
 export const maxOverdraftBytes: number = 64 * 1024 * 1024;
 
-/** The MQTT session log can shrink only by further writes, so a header lets those exceed the storage limits. */
+/**
+ * The MQTT session log can shrink only by further writes, so a header lets those exceed the storage
+ * limits.
+ */
 function overdraftOf({ headers }: MessageDraft, config: StreamConfig): number {
   return headers.count > 0 && config.name === mqttLogStream
     ? Math.min(Math.max(headers.number(natsHeader.mqttOverdraft) ?? 0, 0), maxOverdraftBytes)

@@ -1,4 +1,5 @@
-// Tests the table of unacknowledged messages: its columns, the order in which they time out, and its memory use.
+// Tests the table of unacknowledged messages: its columns, the order in which they time out, and
+// its memory use.
 
 import { expect, test } from "bun:test";
 import { Pending } from "../../../../../src/jetstream/consumer/ack/pending.ts";

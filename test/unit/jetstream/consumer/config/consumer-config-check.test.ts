@@ -1,5 +1,5 @@
-// Tests validation of consumer configurations: valid settings, defaults and allowed updates. Each rejection must have the error
-// code that clients depend on.
+// Tests validation of consumer configurations: valid settings, defaults and allowed updates. Each
+// rejection must have the error code that clients depend on.
 
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";

@@ -1,4 +1,5 @@
-// Tests ordering per key on one consumer: which messages are delivered, what frees a key, and what the status reports.
+// Tests ordering per key on one consumer: which messages are delivered, what frees a key, and what
+// the status reports.
 
 import { describe, expect, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";

@@ -1,4 +1,5 @@
-// Compares the key queues with plain lists, for backlogs that need refill passes and lose messages in between.
+// Compares the key queues with plain lists, for backlogs that need refill passes and lose messages
+// in between.
 
 import { expect, test } from "bun:test";
 import { SequenceSet } from "../../../../../src/base/sequence-set.ts";

@@ -1,4 +1,5 @@
-// Tests the windows of several origins that know nothing of each other, on one line with an unlimited queue.
+// Tests the windows of several origins that know nothing of each other, on one line with an
+// unlimited queue.
 
 import { expect, test } from "bun:test";
 import {

@@ -1,4 +1,5 @@
-// Tests that a replay, which joins consecutive deliveries and acknowledgements, gives the state of a ledger that took them one by one.
+// Tests that a replay, which joins consecutive deliveries and acknowledgements, gives the state of
+// a ledger that took them one by one.
 
 import { expect, test } from "bun:test";
 import {

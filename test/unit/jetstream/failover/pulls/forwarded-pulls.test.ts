@@ -1,4 +1,5 @@
-// Checks which forwarded pull requests a server remembers and resumes, and that it does so in steps.
+// Checks which forwarded pull requests a server remembers and resumes, and that it does so in
+// steps.
 
 import { expect, test } from "bun:test";
 import { utf8Bytes } from "../../../../../src/base/text.ts";
@@ -10,7 +11,10 @@ import { readPull } from "../../../../../src/jetstream/failover/pulls/resumed-pu
 
 const bytes: Uint8Array = utf8Bytes('{"batch":10}');
 
-/** The first token of a reply subject says whether its request is `open`, is `served` at once, or has no subscriber. Each request takes 100 ms. */
+/**
+ * The first token of a reply subject says whether its request is `open`, is `served` at once, or
+ * has no subscriber. Each request takes 100 ms.
+ */
 function addAndResume(replies: readonly string[]) {
   const resumed: string[] = [];
   const tallies: Map<string, { messages: number }> = new Map();

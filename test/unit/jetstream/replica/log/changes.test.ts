@@ -1,4 +1,5 @@
-// The changes of a turn share one log entry. These tests check what goes into it, and that damaged ones are handled.
+// The changes of a turn share one log entry. These tests check what goes into it, and that damaged
+// ones are handled.
 
 import { expect, spyOn, test } from "bun:test";
 import {

@@ -1,4 +1,5 @@
-// Limits give the same result whether entries are applied at once or committed later, in any grouping.
+// Limits give the same result whether entries are applied at once or committed later, in any
+// grouping.
 
 import { expect, test } from "bun:test";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";

@@ -1,4 +1,5 @@
-// Tests that existing messages are unaffected when a stream's first sequence or compression setting changes.
+// Tests that existing messages are unaffected when a stream's first sequence or compression setting
+// changes.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

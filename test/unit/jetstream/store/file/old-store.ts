@@ -1,5 +1,6 @@
-// Contains a store from before stored configurations had a journal and consumers had an initial state. It has a stream with five
-// messages, of which the second was removed, and a consumer that has acknowledged two. Its process was killed.
+// Contains a store from before stored configurations had a journal and consumers had an initial
+// state. It has a stream with five messages, of which the second was removed, and a consumer that
+// has acknowledged two. Its process was killed.
 
 /** The files' contents in base64, by path within the JetStream directory. */
 export const oldStore: Readonly<Record<string, string>> = {

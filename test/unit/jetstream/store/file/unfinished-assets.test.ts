@@ -1,5 +1,5 @@
-// Tests that a crash while creating a stream or consumer leaves nothing that blocks a retry. An asset that lost its stored
-// configuration in any other way must be kept and reported.
+// Tests that a crash while creating a stream or consumer leaves nothing that blocks a retry. An
+// asset that lost its stored configuration in any other way must be kept and reported.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import {

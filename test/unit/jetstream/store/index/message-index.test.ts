@@ -13,7 +13,10 @@ import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter
 import { newMessage } from "../../../../contract/message-store/message-store-contract.ts";
 import { BytesSource, bytesOf } from "../../../../support/byte-snapshots.ts";
 
-/** Like a file store, it keeps no links between the messages of a subject, so the index must query it. */
+/**
+ * Like a file store, it keeps no links between the messages of a subject, so the index must query
+ * it.
+ */
 class Listed implements IndexedStore {
   readonly subjects: Map<number, string> = new Map();
   readonly index: MessageIndex = new MessageIndex(this, 1);

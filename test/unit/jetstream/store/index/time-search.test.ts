@@ -1,4 +1,5 @@
-// Compares searches by time with a plain scan, for timestamps in any order and for the index of an earlier release.
+// Compares searches by time with a plain scan, for timestamps in any order and for the index of an
+// earlier release.
 
 import { expect, test } from "bun:test";
 import { surveyTimes } from "../../../../../src/jetstream/store/index/time-search.ts";

@@ -1,5 +1,6 @@
-// Tests that a sequence of publishes gives the same replies and the same stream however it is cut into chunks, and however many
-// entries are in flight. The reference is an unreplicated stream that receives one publish at a time.
+// Tests that a sequence of publishes gives the same replies and the same stream however it is cut
+// into chunks, and however many entries are in flight. The reference is an unreplicated stream that
+// receives one publish at a time.
 
 import { expect, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../../../src/base/bytes.ts";
@@ -16,7 +17,10 @@ import { seeds } from "../../../../support/seeds.ts";
 import { ManualCommitRig } from "../../replica/manual-commit-rig.ts";
 import { StreamRig, TestListener } from "../stream-rig.ts";
 
-/** Starts to watch a stream. The returned function describes all that clients and consumers can observe. */
+/**
+ * Starts to watch a stream. The returned function describes all that clients and consumers can
+ * observe.
+ */
 function watch(rig: StreamRig): () => unknown {
   const listener = new TestListener("s.a", "s.b", "t.a");
   rig.stream.listen(listener);

@@ -51,7 +51,8 @@ test("the ids of purged messages survive a crash one second later, and a clean s
   const closed = next.close();
   rig.time.turn();
   await closed;
-  // Skip the replica comparison: only a replica still knows the id of the last message after it was removed.
+  // Skip the replica comparison: only a replica still knows the id of the last message after it was
+  // removed.
   endFollowing(rig.open({}));
   expect([publish(rig, "id 1"), publish(rig, "last")]).toEqual([known(1), known(41)]);
 });

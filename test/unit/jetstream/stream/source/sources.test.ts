@@ -130,7 +130,8 @@ test("a source's position is persisted when the stream closes", async () => {
 });
 
 test("a source in a non-ASCII domain resumes from the header that nats-server wrote", () => {
-  // The rig hashes a name to its length, so the first prefix yields nats-server's hash of the second.
+  // The rig hashes a name to its length, so the first prefix yields nats-server's hash of the
+  // second.
   const [ascii, api] = ["$JS.zurich.API", "$JS.zürich.API"];
   const rig = new SourceRig();
   const [first, remote] = [new OriginTwin(rig, ascii), new OriginTwin(rig, api)];

@@ -1,4 +1,5 @@
-// Builds remote objects in a simulated bucket, and reads them through a RemoteReader without a file store.
+// Builds remote objects in a simulated bucket, and reads them through a RemoteReader without a file
+// store.
 
 import { copyBytes } from "../../../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../../../src/base/text.ts";
@@ -177,7 +178,10 @@ export class RemoteRig implements RemoteSource {
     return Number.parseInt(start, 10) === sequence || fail(`message ${sequence} is "${start}"`);
   }
 
-  /** Reads the messages in order, waiting for downloads. Resolves to false at the first read that has nothing to wait for. */
+  /**
+   * Reads the messages in order, waiting for downloads. Resolves to false at the first read that
+   * has nothing to wait for.
+   */
   async read(sequences: Iterable<number>, filter?: SubjectFilter): Promise<boolean> {
     for (const sequence of sequences) {
       while (!this.tryRead(sequence, filter)) {

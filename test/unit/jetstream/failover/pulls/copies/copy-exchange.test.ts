@@ -1,4 +1,5 @@
-// Checks how long a new leader waits for another replica's copy of the receiver state, which arrives in parts.
+// Checks how long a new leader waits for another replica's copy of the receiver state, which
+// arrives in parts.
 
 import { expect, test } from "bun:test";
 import { protocolLevel } from "../../../../../../src/formats/peer-features.ts";
@@ -20,7 +21,10 @@ const group = {
   sendToReplica: () => undefined,
 } as unknown as ReplicaGroup;
 
-/** Each part has one state. Returns when the leader stopped waiting, each time that it did, and the number of states that it got. */
+/**
+ * Each part has one state. Returns when the leader stopped waiting, each time that it did, and the
+ * number of states that it got.
+ */
 function fetchParts(total: number, gapMillis: number) {
   const time = new SimulatedTime(0);
   const copy = new ReceiverCopy();
