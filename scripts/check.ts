@@ -1,5 +1,5 @@
-// Runs the checks asc, tsc, browser, examples, biome and tests (the fast tier) in turn, and prints
-// a summary line for each. It exits with code 1 if any failed.
+// Runs the checks asc, tsc, browser, examples, biome, comments and tests (the fast tier) in turn,
+// and prints a summary line for each. It exits with code 1 if any failed.
 
 import { join, resolve } from "node:path";
 
@@ -28,6 +28,7 @@ const steps: readonly Step[] = [
     name: "biome",
     command: [bun, bin("@biomejs", "biome", "bin", "biome"), "check", "--error-on-warnings", "."],
   },
+  { name: "comments", command: [bun, "scripts/comments.ts"] },
   { name: "tests", command: [bun, "run", "test"] },
 ];
 
