@@ -55,7 +55,10 @@ export interface PreparedAccounts {
    * committed.
    */
   readonly isCurrent: boolean;
-  /** Takes little time, regardless of the number of accounts. */
+  /**
+   * Applies the update without compiling anything. Visits only the affected accounts and those
+   * added at run time.
+   */
   commit(): AccountChanges;
 }
 
@@ -244,7 +247,7 @@ export class AccountRegistry {
   ): Gradual<Plan> {
     const removed = [...removedNames].map((name) => this.#named(name));
     const added: Account[] = [];
-    const exchanged: Exchange[] = [];
+    const redefined: Redefinition[] = [];
     const changed: Account[] = [];
     const rerouted: Account[] = [];
     const withOtherStreamImports: Account[] = [];
@@ -255,8 +258,8 @@ export class AccountRegistry {
         continue;
       }
       const before = account.compiled;
-      const hasOtherExporters = !isSameImporter(before.options, after.options);
-      exchanged.push({ account, after, hasOtherExporters });
+      const hasOtherExporters = !hasSameExporters(before.options, after.options);
+      redefined.push({ account, after, hasOtherExporters });
       if (!isSameExceptForUsers(before.options, after.options)) {
         changed.push(account);
       }
@@ -270,17 +273,17 @@ export class AccountRegistry {
     }
     const lackedImports = importErrors.map(({ text }) => text);
     const changes = { added, removed, changed, rerouted, withOtherStreamImports, lackedImports };
-    return { changes, exchanged };
+    return { changes, redefined };
   }
 
-  #applyChanges({ changes, exchanged }: Plan): AccountChanges {
+  #applyChanges({ changes, redefined }: Plan): AccountChanges {
     const { importers } = this.#known;
     this.#revision += 1;
     for (const account of changes.removed) {
       importers.remove(account.options);
       this.#accounts.delete(account.name);
     }
-    for (const { account, after, hasOtherExporters } of exchanged) {
+    for (const { account, after, hasOtherExporters } of redefined) {
       if (hasOtherExporters) {
         importers.remove(account.options);
         importers.add(after.options);
@@ -295,7 +298,7 @@ export class AccountRegistry {
   }
 }
 
-interface Exchange {
+interface Redefinition {
   readonly account: Account;
   readonly after: CompiledAccount;
   readonly hasOtherExporters: boolean;
@@ -303,10 +306,10 @@ interface Exchange {
 
 interface Plan {
   readonly changes: AccountChanges;
-  readonly exchanged: readonly Exchange[];
+  readonly redefined: readonly Redefinition[];
 }
 
-function isSameImporter({ imports }: AccountOptions, { imports: next }: AccountOptions): boolean {
+function hasSameExporters({ imports }: AccountOptions, { imports: next }: AccountOptions): boolean {
   return (
     imports === next ||
     (imports.length === next.length &&

@@ -56,8 +56,8 @@ const reservePerMessageByte = 4;
  */
 const minBacklogThresholdBytes: number = 64 * 1024;
 /**
- * The same for rejections. It leaves space for the input that is still processed after a publisher
- * was told to wait.
+ * Like `minBacklogThresholdBytes`, but for rejections. It leaves space for the input that is still
+ * processed after a publisher was told to wait.
  */
 const minRejectedBacklogBytes: number = 2 * 1024 * 1024;
 /**

@@ -101,7 +101,7 @@ export class MemoryManager implements Disposable {
   readonly #startBytes: number;
   /** The time of the last full collection, on the monotonic clock. */
   #collectedMillis: number;
-  /** The same for a collection of any kind. */
+  /** Like `#collectedMillis`, but for a collection of any kind. */
   #collectedYoungMillis = Number.NEGATIVE_INFINITY;
   /** Whether a collection has ever run while the process had settled. */
   #hasSettled = false;

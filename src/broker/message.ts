@@ -17,7 +17,10 @@ export type KeptMessage = PublishOptions;
  * message.
  */
 export class PassingMessage {
-  /** The same for all messages routed in one pass; 0 if unknown. Only the router sets it. */
+  /**
+   * Identifies the routing pass, and is equal for all of its messages; 0 if unknown. Only the
+   * router sets it.
+   */
   round = 0;
   /** All rows being delivered, for receivers that process several at once. */
   readonly rows: HandoffRows;

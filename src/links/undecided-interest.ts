@@ -17,7 +17,7 @@ import { noSlot, type SlotIndex } from "../wasm/fabric-handles.ts";
  */
 const maxBufferedEntries = 1_000_000;
 
-/** A connection on which another server advertises its interest. */
+/** A route or gateway connection on which another server advertises its interest. */
 export interface InterestSender {
   readonly connection: Connection;
   /** Has the account of a dedicated route. On other connections, every line names its account. */
@@ -115,8 +115,9 @@ export class UndecidedInterest {
   }
 
   /**
-   * Applies the buffered interest of a newly opened account. Returns the connections that must
-   * resend all their interest.
+   * Applies the buffered interest of a newly opened account. `name` is its name as `accountField`
+   * escapes it. Returns the connections that overflowed the buffer. The caller closes them, so that
+   * their peers resend all interest.
    */
   opened(account: Account, name: string): readonly InterestSender[] {
     const ofAccount = this.#kept.get(name) ?? new Map<InterestSender, Kept>();

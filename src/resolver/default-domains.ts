@@ -2,7 +2,7 @@
 // domain go to the configured domain.
 
 import type { AccountOptions, MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/public/api-routing.ts";
+import { domainMappings } from "../jetstream/public/api-routing.ts";
 
 const globalAccount = "$G";
 
@@ -33,7 +33,7 @@ export function inDefaultDomain(
 }
 
 function intoDomain(domain = ""): readonly MappingOptions[] {
-  return domainNames(domain, false).map(({ source, destination }) => ({
+  return domainMappings(domain, false).map(({ source, destination }) => ({
     source: destination,
     destinations: [{ destination: source, weight: 100, cluster: null }],
   }));

@@ -20,7 +20,7 @@ import type { RateLimiterStatus } from "../broker/rate/rate-limiter.ts";
 import { reportedFeatureFlags } from "../config/options/feature-flags.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/public/api-routing.ts";
+import { domainMappings } from "../jetstream/public/api-routing.ts";
 import { apiLevel } from "../jetstream/public/settings.ts";
 import type { GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { Gateways } from "../links/gateways.ts";
@@ -345,7 +345,7 @@ export class ServerStatus implements ServerView {
   #domainMappings(account: Account): readonly MappingOptions[] {
     const { accounts, jetStream } = this.#from;
     const domain = jetStream.engine?.settings.domain ?? "";
-    return domainNames(domain, accounts.isSystem(account)).map(({ source, destination }) => ({
+    return domainMappings(domain, accounts.isSystem(account)).map(({ source, destination }) => ({
       source,
       destinations: [{ destination, weight: 100, cluster: null }],
     }));

@@ -12,7 +12,10 @@ import type { Backlog } from "../subscriber.ts";
  * JetStream publish.
  */
 export const maxBacklogWaitMillis = 4000;
-/** The same for a link that also carries replication, where a long pause would cause elections. */
+/**
+ * Like `maxBacklogWaitMillis`, but for a link that also carries replication, where a long pause
+ * would cause elections.
+ */
 export const maxSharedBacklogWaitMillis = 250;
 /**
  * After a wait has expired, the backlog suspends no publisher for this long, unless it shrinks

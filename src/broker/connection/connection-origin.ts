@@ -24,7 +24,7 @@ export interface ConnectionOrigin {
    * network.
    */
   readonly dashboard?: { requiresSecret(): boolean };
-  /** The same for a caller of the HTTP gateway. */
+  /** Like `dashboard`, but for a caller of the HTTP gateway. */
   readonly httpGateway?: { requiresSecret(): boolean };
 }
 

@@ -34,7 +34,7 @@ const maxRequestWaitMillis = 600;
  * awaited for as long.
  */
 const maxCloseWaitMillis = 1000;
-/** The same for an idle connection. */
+/** Like `maxCloseWaitMillis`, but for an idle connection. */
 const idleCloseWaitMillis = 50;
 
 interface Departure extends Owner {

@@ -27,7 +27,8 @@ const maxKeptBytes = 64 * 1024 * 1024;
 /** Only the first subscriptions of a closing connection are searched for inboxes. */
 const maxSearchedSubscriptions = 10_000;
 /**
- * The same for a leaf node, which is searched after the clients of the stopping server have left.
+ * Like `maxSearchedSubscriptions`, but for a leaf node, which is searched after the clients of the
+ * stopping server have left.
  */
 const maxSearchedLeafSubscriptions = 200_000;
 /**

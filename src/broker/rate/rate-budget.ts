@@ -108,7 +108,7 @@ export class RateBudget {
   readonly #reserve: TokenBucket = new TokenBucket();
   /** Sorted by `servedUntil`, except that `#promoted` is first. */
   readonly #queue: Share[] = [];
-  /** The same connections, oldest first. */
+  /** The connections in `#queue`, oldest first. */
   readonly #arrivals: Set<Share> = new Set();
   /**
    * What overtaking connections have used since the last promotion, in milliseconds' worth of the

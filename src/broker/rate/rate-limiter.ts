@@ -32,7 +32,7 @@ import type { Throttle } from "./throttle.ts";
  */
 export const maxDisconnectedBacklogs = 1024;
 export const maxDisconnectedBacklogBytes: number = 20 * 1024 * 1024;
-/** The same limits apply to an account, multiplied by this. */
+/** An account may have this multiple of the limits on disconnected backlogs. */
 const accountFactor = 4;
 
 export interface RateLimiterDeps extends RateBudgetDeps, LinkedStreamsDeps, OpenDeliveriesDeps {

@@ -18,6 +18,7 @@ import { entriesOf, integerBetween } from "./expect.ts";
 /** The place of a block. An OIDC rule counts as a user. */
 type Owner = "server" | "account" | "user";
 
+/** A block while it is being decoded. The inherited fields are the rates set directly in it. */
 interface Reading extends RateLimit {
   readonly owner: Owner;
   readonly scopes: Writable<RateLimits>;

@@ -37,13 +37,16 @@ const apiRoots: readonly string[] = [
   "ACCOUNT.>",
 ];
 
-export interface DomainName {
+export interface DomainMapping {
   readonly source: string;
   readonly destination: string;
 }
 
-/** Lists the domain's subject mappings for the monitoring endpoints. "" means no domain. */
-export function domainNames(domain: string, isSystem: boolean): readonly DomainName[] {
+/**
+ * Lists the domain's subject mappings. Monitoring reports them, and the resolver reverses them for
+ * accounts with a default domain. "" means no domain.
+ */
+export function domainMappings(domain: string, isSystem: boolean): readonly DomainMapping[] {
   if (domain === "") {
     return [];
   }
@@ -87,6 +90,7 @@ export function forwardPulls(
     }
   };
   const deliver = (message: PassingMessage): void => {
+    // Drop a repeated pull request if its original is still on its way to a live server.
     if (isOnlyDelayed(message, liveServers)) {
       return;
     }

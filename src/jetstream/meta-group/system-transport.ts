@@ -20,7 +20,7 @@ export const messagesPrefix = "$MIDGE.META.";
  * outbound connections to this one.
  */
 const goneMillis = 500;
-/** The same timeout for a peer in this cluster, which has no other connections. */
+/** Like `goneMillis`, but for a peer in this cluster, which has no other connections. */
 const nearGoneMillis = 50;
 
 export class SystemTransport implements PeerTransport, Disposable {

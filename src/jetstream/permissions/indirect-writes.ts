@@ -42,8 +42,8 @@ const headerRules: HeaderRules<Rights> = new Map<string, HeaderRule<Rights>>([
 ]);
 
 /**
- * The same for the headers that name a subject in the user's own account, wherever the message is
- * stored.
+ * Like `headerRules`, but for the headers that name a subject in the user's own account, wherever
+ * the message is stored.
  */
 const responseHeaderRules: HeaderRules<Permissions> = new Map<string, HeaderRule<Permissions>>([
   ["Nats-Trace-Dest", (user, subject) => subject === tracingDisabled || user.mayTraceTo(subject)],

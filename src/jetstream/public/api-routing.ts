@@ -2,5 +2,5 @@
 // without JetStream use them too.
 
 export { relayedRequests } from "../api/api-subjects.ts";
-export { domainNames, domainQueue } from "../api/domain-subjects.ts";
+export { domainMappings, domainQueue } from "../api/domain-subjects.ts";
 export { RelayedReplies } from "../api/relayed-replies.ts";

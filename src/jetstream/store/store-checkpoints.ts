@@ -31,7 +31,10 @@ export interface StoreCheckpoints {
    * before `attach`.
    */
   readSection(section: number, read: SectionReader): Gradual<boolean>;
-  /** A checkpoint that has sections is not replaced before this call. */
+  /**
+   * Sets the owner that supplies the sections of future checkpoints. Until then, a recovered
+   * checkpoint that has sections is not replaced.
+   */
   attach(owner: CheckpointOwner): void;
   /**
    * The store is about to be erased, so closing it writes no checkpoint. If it is opened again, it

@@ -91,7 +91,7 @@ export function carriesAll({ incoming, outgoing }: LeafnodePermissions, pattern:
   return [incoming, outgoing].every((lists) => allowsAll(lists, pattern));
 }
 
-/** The same for one direction, and a pattern. */
+/** Whether the permissions of one direction allow every subject that matches the pattern. */
 export function allowsAll(
   { allow, deny }: LeafnodePermissions["outgoing"],
   pattern: string,

@@ -23,8 +23,8 @@ const dialTimeoutMillis = 1000;
 /** A load balancer is dialled until this many consecutive connections have found no new server. */
 const balancerProbes = 12;
 /**
- * The same for an address that is not the answering server's own: it may be a load balancer, or
- * just NAT.
+ * Like `balancerProbes`, but for an address that is not the answering server's own: it may be a
+ * load balancer, or just NAT.
  */
 const indirectProbes = 3;
 const probeIntervalMillis = 10;

@@ -54,7 +54,10 @@ export class Directories {
     }, onDone);
   }
 
-  /** Syncs the directories concurrently. */
+  /**
+   * Syncs one or more directories concurrently, and reports the first failure after all have
+   * finished.
+   */
   syncAll(directories: readonly string[], onDone: (failure: string | null) => void): void {
     let left = directories.length;
     let first: string | null = null;

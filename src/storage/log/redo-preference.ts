@@ -9,8 +9,8 @@ import type { LogSync } from "./log-sync.ts";
 /** A log with more unacknowledged bytes is taking a bulk load, which is written once. */
 const maxUnacknowledgedBytes = 1536 * 1024;
 /**
- * The same limit for each millisecond of latency. A volume with 125 MB/s transfers this much in the
- * two waits that are saved.
+ * Like `maxUnacknowledgedBytes`, but for each millisecond of latency. A volume with 125 MB/s
+ * transfers this much in the two waits that are saved.
  */
 const bytesPerMilli = 256 * 1024;
 /**

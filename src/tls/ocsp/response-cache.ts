@@ -1,4 +1,4 @@
-// Caches OCSP responses by the fingerprint of their certificate. Changes are saved after
+// Caches OCSP responses for peer certificates, by fingerprint. Changes are saved after
 // `save_interval`, and at shutdown.
 
 import { messageOf } from "../../base/server-error.ts";
@@ -15,8 +15,8 @@ import type {
 import { type CacheRow, readCacheFile, recordOf, writeCacheFile } from "./cache-file.ts";
 
 /**
- * The cached OCSP responses of each status. The oldest is evicted first, and a good response never
- * displaces a revocation.
+ * The maximum number of cached responses per status. The oldest is evicted first, and a good
+ * response never displaces a revocation.
  */
 export const maxCachedResponses = 16_384;
 

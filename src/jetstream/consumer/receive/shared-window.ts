@@ -38,8 +38,8 @@ const maxGrowth = 8;
  */
 const basePeriodMillis = 60_000;
 /**
- * The same for a window that has fallen from `wideBytes` to the minimum. Other traffic then fills
- * the line, and must not starve it.
+ * Like `basePeriodMillis`, but for a window that has fallen from `wideBytes` to the minimum. Other
+ * traffic then fills the line, and must not starve it.
  */
 const crowdedBasePeriodMillis = 10_000;
 const wideBytes = 16 * 1024;

@@ -3,8 +3,9 @@
 // written at the end of the turn and synced within a second.
 //
 // A replica needs more, because a power cut can keep the removal of a message and lose its id.
-// Before the Raft log drops entries, the replica writes a checkpoint with all ids that those
-// entries added. From then on every id is in a checkpoint or in the log.
+// Before the Raft log drops entries, the replica appends all ids that those entries added to this
+// journal, as a checkpoint that is separate from the store's. From then on every id is in a
+// checkpoint or in the log.
 //
 // A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A
 // checkpoint ends with a marker: an id with sequence 0 whose time is the Raft index. Earlier
@@ -29,7 +30,7 @@ const version = 1;
  * because that file is disposable.
  */
 const minKeptIds = 65_536;
-/** The same number for the IDs of uploaded messages, which are counted separately. */
+/** Like `minKeptIds`, for the IDs of uploaded messages, which are counted separately. */
 const minUploadedIds: number = 2 ** 21;
 const lastIdVersion = 2;
 const lastIdAt = 9;
@@ -41,8 +42,8 @@ const keptChangeBytes = 1 << 20;
  */
 const maxExpiredIds = 2048;
 /**
- * The same margin once the window is empty, when a rewrite costs little and no later one may
- * follow.
+ * Replaces `maxExpiredIds` once the window is empty, when a rewrite costs little and no later one
+ * may follow.
  */
 const maxIdleIds = 256;
 const syncAfterMillis = 1000;
@@ -80,7 +81,7 @@ export class RemovedIds {
   #isSuspended = false;
   #isSettleDue = false;
   readonly #timer = new Timer();
-  /** The ids of all lower sequences are in a checkpoint. */
+  /** `checkpoint()`, which only replicas call, has covered the ids of all lower sequences. */
   #checkpointedBelow = 0;
   /**
    * The ids of lower sequences are kept because their messages may have no local copy. 0 unless the

@@ -56,7 +56,10 @@ const resetTimeoutMillis = 5_000;
  * The consumer is recreated if nothing arrives for this long. It sends a heartbeat every second.
  */
 const silenceMillis = 4_000;
-/** The same limit for a consumer that the user created, whose heartbeat interval may differ. */
+/**
+ * Like `silenceMillis`, but for a consumer that the user created, whose heartbeat interval may
+ * differ.
+ */
 const namedSilenceMillis = 10_000;
 /**
  * The same after a durable consumer has announced a large message, which a new request would make

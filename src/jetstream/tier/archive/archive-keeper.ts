@@ -96,7 +96,7 @@ const maxPageObjects = 256;
  */
 const uploadIntervalMillis = 1000;
 const changeIntervalMillis = 10_000;
-/** The same while local copies wait for the manifest. */
+/** The shortest time between manifest writes while local copies wait for one. */
 const minIntervalMillis = 100;
 /**
  * A sweep collects at most this many outdated manifest files. They pile up in a bucket that refuses
