@@ -27,7 +27,7 @@ const client = await connect({ servers: server.url });
 const manager = await jetstreamManager(client);
 await manager.streams.add({ name: "JOBS", subjects: ["jobs.*"], retention: "workqueue" });
 await manager.streams.add({ name: "DEAD", subjects: ["dead.*"] });
-await manager.consumers.add("JOBS", {
+const { config } = await manager.consumers.add("JOBS", {
   durable_name: "workers",
   ack_policy: "explicit",
   ack_wait: nanos(30_000),
@@ -39,6 +39,9 @@ await manager.consumers.add("JOBS", {
     "midge.dead_letter.subject": "dead.jobs",
   },
 });
+if (config.metadata["midge.order.status"] !== "active") {
+  throw new Error("This server does not keep order per key.");
+}
 
 const js = manager.jetstream();
 await js.publish("jobs.ada", JSON.stringify({ task: "deposit", failures: 1 }));

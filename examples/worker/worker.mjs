@@ -34,7 +34,8 @@ for await (const message of messages) {
     message.ack();
   } catch (error) {
     console.log(`${message.subject}: attempt ${attempt} failed: ${error.message}`);
-    message.nak(100 * attempt);
+    const delayMillis = 100 * attempt;
+    message.nak(delayMillis);
   }
 }
 await client.drain();
