@@ -9,7 +9,8 @@ import { generator, isGenerator } from "./support/generators.ts";
 
 function help(): string {
   const list = benchmarks.map((one) => `  ${one.name} ${one.usage}\n      ${one.summary}`);
-  return `usage: bun run bench NAME [ARGUMENTS]\n\n${list.join("\n")}\n\n${usage}\n`;
+  const paths = "SERVER, HUB and EDGE are paths of server executables.";
+  return `usage: bun run bench NAME [ARGUMENTS]\n\n${list.join("\n")}\n\n${paths}\n${usage}\n`;
 }
 
 function start({ name, path }: Benchmark, args: readonly string[]): Bun.Subprocess {

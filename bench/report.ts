@@ -16,7 +16,7 @@ import { executableOf, generator, outputDirectory, outputOf } from "./support/ge
 import { type Contestant, runOnce } from "./support/harness.ts";
 
 /** No row starts unless it is expected to end within this time. */
-const maxSeconds = 690;
+const maxSeconds = 810;
 const idleSampleMillis = 150;
 
 const { contestants, reference, runs, scale, only, isQuick, isSelected } = readArguments();
