@@ -258,10 +258,24 @@ const operationCodec: Codec<Operation> = {
     if (operation.kind !== "publish") {
       return operationVariants.write(operation);
     }
-    const { kind, from, served, passed = null, group = null } = operation;
+    const { kind, from, served, passed, group } = operation;
     const { subject, reply, lines, payload, retain, expiresAtMillis } = operation.message;
-    const fields = [subject, reply, lines, payload, operation.message.qos, retain, expiresAtMillis];
-    return [kind, fields, from, served, passed, group];
+    return [
+      kind,
+      [
+        text.write(subject),
+        text.write(reply),
+        text.write(lines),
+        payload,
+        operation.message.qos,
+        retain,
+        expiresAtMillis,
+      ],
+      text.write(from),
+      turns.served.write(served),
+      turns.passed.write(passed),
+      group === undefined ? null : text.write(group),
+    ];
   },
 };
 

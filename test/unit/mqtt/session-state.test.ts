@@ -255,9 +255,9 @@ test("a receipt has the form that makes earlier releases discard it and send PUB
 });
 
 test("every field of a publish operation is read back as it was written", () => {
-  const own = { ...message("a"), reply: "r", lines: "k: v\r\n", retain: true, expiresAtMillis: 7 };
+  const own = { ...message("ä"), reply: "é", lines: "k: °\r\n", retain: true, expiresAtMillis: 7 };
   const written = entry(1, [
-    { kind: "publish", message: own, from: "f", served: ["s"], passed: ["p"], group: "g" },
+    { kind: "publish", message: own, from: "ü", served: ["ß"], passed: ["ñ"], group: "ø" },
     { kind: "publish", message: own, from: "", served: [] },
   ]);
   expect(decode(entryCodec, encode(entryCodec, written))).toEqual(written);
