@@ -1,35 +1,100 @@
-// Recovers a request that node:http rejects for non-ASCII bytes in its URL, which is how curl sends
-// a query. The socket delivers no more input after the error, so the request must have no body.
+// Recovers a request that node:http rejects for non-ASCII bytes in its URL, which curl, Go and Java
+// send. The socket becomes a tunnel to a second node:http server, which receives the same bytes
+// with a percent-encoded request line. The connection ends with that request.
 
+import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
-const headEnd = "\r\n\r\n";
-const bodyHeader = /\r\n(?:transfer-encoding:|content-length:(?! ?0\r))/i;
+/**
+ * Bun closes a connection whose first request it has not parsed after 8 to 12 seconds, whatever the
+ * server's timeouts are. Beginning the tunnel again restarts that timer.
+ */
+const tunnelRenewalMillis = 2000;
+const lineFeed = 0x0a;
+const unescapedRequestLine = /^[A-Z]+ [!-~]*[\x80-\xff]/;
 
 /**
- * Returns a connection that delivers the request with a percent-encoded URL, and sends the response
- * on the socket. Returns null unless the packet is exactly one such request.
+ * Passes the request that begins with `packet` to `server`, which must be new and not listening.
+ * Returns false if the packet begins with anything else.
  */
-export function withEscapedUrl(packet: Buffer, socket: Socket): Duplex | null {
-  const head = packet.toString("latin1");
-  const line = head.slice(0, head.indexOf("\r\n"));
-  const escaped = line.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`);
-  const isWhole = head.indexOf(headEnd) === head.length - headEnd.length;
-  if (escaped === line || !isWhole || bodyHeader.test(head)) {
-    return null;
+export function serveWithEscapedUrl(packet: Buffer, socket: Socket, server: Server): boolean {
+  if (!(unescapedRequestLine.test(packet.toString("latin1")) && beginTunnel(socket))) {
+    return false;
   }
+  const connection = escapingConnection(packet, socket);
+  server.prependOnceListener("request", (incoming, outgoing) => {
+    outgoing.setHeader("connection", "close");
+    // Bun resumes such a connection when the body is read, but never pauses it.
+    connection.on("data", () => {
+      if (incoming.readableLength >= incoming.readableHighWaterMark) {
+        connection.pause();
+      }
+    });
+  });
+  server.emit("connection", connection);
+  return true;
+}
+
+/**
+ * Takes the socket away from Bun's parser, as Bun does for a CONNECT request. No public API does
+ * that after a parse error, so the result is false if another version of Bun lacks these members.
+ */
+function beginTunnel(socket: Socket): boolean {
+  const symbols = [socket, Object.getPrototypeOf(socket)].flatMap(Object.getOwnPropertySymbols);
+  const [handle, enableStreaming] = ["handle", "kEnableStreaming"].map((name) =>
+    Reflect.get(socket, symbols.find(({ description }) => description === name) ?? name),
+  );
+  const methods = [enableStreaming, handle?.upgradeToTunnel, handle?.readStart, handle?.readStop];
+  if (methods.some((method) => typeof method !== "function")) {
+    return false;
+  }
+  enableStreaming.call(socket, true);
+  handle.upgradeToTunnel(false);
+  const renewal = setInterval(() => {
+    // The timer restarts only while the socket is being read.
+    handle.readStart();
+    handle.upgradeToTunnel(false);
+    if (socket.readableLength >= socket.readableHighWaterMark) {
+      handle.readStop();
+    }
+  }, tunnelRenewalMillis);
+  socket.once("close", () => clearInterval(renewal));
+  return true;
+}
+
+function escapingConnection(packet: Buffer, socket: Socket): Duplex {
   const streams = process.getBuiltinModule("node:stream");
   const connection = new streams.Duplex({
-    read: () => undefined,
+    read: () => void socket.resume(),
     write: (chunk, _encoding, onWritten) => void socket.write(chunk, onWritten),
-    final: () => void socket.end(() => socket.destroy()),
+    final: () => socket.destroySoon(),
   });
+  let isInRequestLine = true;
+  const forward = (chunk: Buffer): void => {
+    const bytes = isInRequestLine ? withEscapedLine(chunk) : chunk;
+    isInRequestLine &&= !chunk.includes(lineFeed);
+    if (!connection.push(bytes)) {
+      socket.pause();
+    }
+  };
   connection.once("close", () => socket.destroy());
   socket.once("close", () => connection.destroy());
-  connection.push(`${escaped}\r\nConnection: close${head.slice(line.length)}`, "latin1");
+  socket.once("end", () => socket.destroy());
+  socket.on("data", forward);
+  forward(packet);
   return Object.assign(connection, {
     remoteAddress: socket.remoteAddress,
     setTimeout: (millis: number) => socket.setTimeout(millis),
   });
+}
+
+/** `chunk` begins within the request line. */
+function withEscapedLine(chunk: Buffer): Buffer {
+  const end = chunk.indexOf(lineFeed) + 1 || chunk.length;
+  const line = chunk
+    .toString("latin1", 0, end)
+    .replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
+    .replace("\n", "\nConnection: close\r\n");
+  return Buffer.concat([Buffer.from(line), chunk.subarray(end)]);
 }

@@ -18,7 +18,7 @@ import { rethrowFatal } from "../fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
-import { withEscapedUrl } from "./unescaped-urls.ts";
+import { serveWithEscapedUrl } from "./unescaped-urls.ts";
 
 /** A connection is closed if no byte has moved for this long. */
 const maxIdleMillis = 75_000;
@@ -91,15 +91,11 @@ export class NodeWebListener implements WebListener {
     server.on("clientError", (error: ParseError, socket: Socket) => {
       const { code, rawPacket } = error;
       const isRecoverable = code === "HPE_INVALID_URL" && rawPacket && isBetweenRequests(socket);
-      const recovered = isRecoverable ? withEscapedUrl(rawPacket, socket) : null;
-      if (recovered === null) {
+      // The bytes are already decrypted, so a plain server parses them.
+      const parser = (): Server =>
+        createServer(null).on("request", serve).on("clientError", rejectMalformed);
+      if (!(isRecoverable && serveWithEscapedUrl(rawPacket, socket, parser()))) {
         rejectMalformed(error, socket);
-      } else {
-        // The bytes are already decrypted, so a plain server parses them.
-        createServer(null)
-          .on("request", serve)
-          .on("clientError", rejectMalformed)
-          .emit("connection", recovered);
       }
     });
     server.on("error", () => undefined);
@@ -135,14 +131,18 @@ const malformedReasons: Readonly<Record<string, readonly [status: string, messag
 /** An error must not be sent in place of a response that is pending, or inside its body. */
 const latestResponses: WeakMap<Duplex, ServerResponse> = new WeakMap();
 
-/** The sockets on which a response was sent before the request's body had ended. */
-const answeredEarly: WeakSet<Duplex> = new WeakSet();
+/**
+ * The responses that were sent before the request's body had ended, until the packet with that end
+ * has been parsed.
+ */
+const answeredEarly: WeakSet<ServerResponse> = new WeakSet();
 
 type ParseError = NodeJS.ErrnoException & { readonly rawPacket?: Buffer };
 
 /** Whether the next packet is certain to begin with a request, and not with the end of a body. */
 function isBetweenRequests(socket: Duplex): boolean {
-  return latestResponses.get(socket)?.writableEnded !== false && !answeredEarly.has(socket);
+  const latest = latestResponses.get(socket);
+  return latest === undefined || (latest.writableEnded && !answeredEarly.has(latest));
 }
 
 function rejectMalformed({ code = "" }: NodeJS.ErrnoException, socket: Duplex): void {
@@ -217,11 +217,12 @@ class Exchange implements WebRequest {
   async send({ status, headers, body }: WebResponse, isLast: boolean): Promise<void> {
     const outgoing = this.#outgoing;
     if (!this.#incoming.complete) {
-      answeredEarly.add(this.#incoming.socket);
+      answeredEarly.add(outgoing);
       // Discard the rest of the body. Many callers read the response only after sending all of it.
       this.#incoming
         .removeAllListeners("readable")
         .on("data", () => undefined)
+        .once("end", () => setImmediate(() => answeredEarly.delete(outgoing)))
         .resume();
     }
     const fields: Record<string, string | string[]> = isLast ? { connection: "close" } : {};
