@@ -20,6 +20,7 @@ test("only the encoders of existing formats convert text to Latin-1", () => {
     "src/jetstream/tier/tiered-storage.ts",
     "src/mqtt/store/record-codec.ts",
     "src/mqtt/store/session-store.ts",
+    "src/mqtt/store/text-recovery.ts",
     "src/storage/asset-names.ts",
   ]);
 });

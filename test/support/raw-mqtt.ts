@@ -9,6 +9,11 @@ export type Level = 4 | 5;
 export const pingRequest = "\xc0\0";
 export const pingResponse = "\xd0\0";
 
+/** Returns one character for each byte of the text in UTF-8. */
+export function byteText(text: string): string {
+  return Buffer.from(text).toString("latin1");
+}
+
 export function twoBytes(value: number): string {
   return String.fromCharCode(value >> 8, value & 0xff);
 }
@@ -98,6 +103,24 @@ export function extentOf(text: string): { head: number; whole: number } | null {
     }
   }
   return null;
+}
+
+/** Splits a version 5 PUBLISH with QoS 1 or 2, whose properties are shorter than 128 bytes. */
+export function publishIn(text: string): {
+  topic: string;
+  id: number;
+  properties: string;
+  payload: string;
+} {
+  const body = Buffer.from(text.slice(extentOf(text)?.head), "latin1");
+  const idAt = 2 + body.readUInt16BE(0);
+  const payloadAt = idAt + 3 + body.readUInt8(idAt + 2);
+  return {
+    topic: body.toString("utf8", 2, idAt),
+    id: body.readUInt16BE(idAt),
+    properties: body.toString("latin1", idAt + 3, payloadAt),
+    payload: body.toString("utf8", payloadAt),
+  };
 }
 
 export class RawMqtt implements Disposable {

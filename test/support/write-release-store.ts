@@ -4,8 +4,8 @@
 //     > test/support/release-stores/COMMIT.ts
 //
 // SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store
-// must contain. With "mqtt" for SERVERS, one server stores MQTT sessions instead, for
-// test/simulation/mqtt/release-sessions.test.ts.
+// must contain. With "mqtt" or "mqtt-text" for SERVERS, one server stores MQTT sessions instead,
+// for test/simulation/mqtt/release-sessions.test.ts.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +15,16 @@ import { Kvm } from "@nats-io/kv";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { HeldPorts } from "./held-ports.ts";
 import { freePort } from "./mqtt-server.ts";
-import { packet, publishPacket, RawMqtt, subscribePacket, twoBytes } from "./raw-mqtt.ts";
+import {
+  byteText,
+  field,
+  packet,
+  publishIn,
+  publishPacket,
+  RawMqtt,
+  subscribePacket,
+  twoBytes,
+} from "./raw-mqtt.ts";
 import { ServerProcess } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";
 
@@ -24,7 +33,7 @@ const dayNanos = 86_400e9;
 const trimMillis = 14_000;
 
 const [size = "1", ...command] = process.argv.slice(2);
-const mqttPort: number = size === "mqtt" ? freePort() : 0;
+const mqttPort: number = size.startsWith("mqtt") ? freePort() : 0;
 const names: readonly string[] = ["one", "two", "three"].slice(0, mqttPort > 0 ? 1 : Number(size));
 const directory: string = mkdtempSync(join(tmpdir(), "midge-release-"));
 
@@ -124,11 +133,62 @@ async function writeSessions(connection: NatsConnection): Promise<void> {
   await from.exchange(publishPacket("orders/3", "c", { qos: 2, id: 7 }));
 }
 
-const servers: readonly ServerProcess[] = await startAll();
+/**
+ * Queues messages with non-ASCII text in three runs of the server. The second run writes a
+ * snapshot, and in the third, two sessions acknowledge all that they receive.
+ */
+async function writeText(): Promise<void> {
+  const fields = { isPersistent: true, level: 5 } as const;
+  const subscribe = async (id: string, filters: readonly string[]): Promise<void> => {
+    using client = await RawMqtt.connect(mqttPort, id, fields);
+    await client.exchange(filters.map((one) => subscribePacket(byteText(one), 1, 5)).join(""));
+  };
+  const publish = async (topics: readonly string[], payload: string): Promise<void> => {
+    using client = await RawMqtt.connect(mqttPort, byteText("fühler"), { level: 5 });
+    const properties = `\x26${field("unit")}${field(byteText("°C"))}`;
+    for (const topic of topics) {
+      await client.exchange(
+        publishPacket(byteText(topic), payload, { level: 5, qos: 1, properties }),
+      );
+    }
+  };
+  const drain = async (id: string): Promise<void> => {
+    using client = await RawMqtt.connect(mqttPort, id, fields);
+    const acks = (await client.exchange()).map((one) => packet(0x40, twoBytes(publishIn(one).id)));
+    // A new subscription is stored after the acknowledgements.
+    await client.exchange(acks.join("") + subscribePacket(crypto.randomUUID(), 0, 5));
+  };
+  const restart = async (): Promise<void> => {
+    await servers[0]?.[Symbol.asyncDispose]();
+    servers = await startAll();
+  };
+  const rooms = ["home/küche", "home/厨房", "home/hall"];
+  await subscribe("absent", ["home/#"]);
+  await subscribe("bulk", ["bulk"]);
+  await publish(rooms, "1");
+  await restart();
+  for (let count = 0; count < 10; count++) {
+    await publish(["bulk"], "x".repeat(900_000));
+    await drain("bulk");
+  }
+  await subscribe("literal", rooms);
+  await subscribe("wildcard", ["home/+"]);
+  await publish(rooms, "2");
+  await restart();
+  await drain("literal");
+  await drain("wildcard");
+  await publish(rooms, "3");
+}
+
+let servers: readonly ServerProcess[] = await startAll();
 try {
-  const connection = await connect({ servers: servers.map(({ url }) => url) });
-  await (mqttPort > 0 ? writeSessions(connection) : write(connection));
-  await connection.close();
+  if (size === "mqtt-text") {
+    await writeText();
+  } else {
+    const connection = await connect({ servers: servers.map(({ url }) => url) });
+    await (mqttPort > 0 ? writeSessions(connection) : write(connection));
+    await connection.close();
+  }
 } finally {
   // The last server of a cluster shuts down cleanly, and the others crash.
   for (const [at, server] of servers.entries()) {

@@ -171,7 +171,7 @@ export class MqttAccount implements Disposable {
         limits: () => queueLimitsOf(deps),
         store: () => this.store,
         onDropped: (queue) =>
-          this.#onLost(
+          this.onLost(
             `no member of shared group ${goQuote(queue)} can take a message, so it is dropped`,
           ),
       }),
@@ -202,7 +202,8 @@ export class MqttAccount implements Disposable {
     return (this.store?.state.dropped ?? 0) + this.#lost;
   }
 
-  #onLost(text: string): void {
+  /** Counts and logs a message that this server has dropped. */
+  onLost(text: string): void {
     this.#lost += 1;
     this.warn(text);
   }
@@ -398,7 +399,7 @@ export class MqttAccount implements Disposable {
       configuredExpiry: () => configuredExpiry(deps),
       takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
       onPassed: (message, queue) => this.groups.pass(message, queue),
-      onLost: (text) => this.#onLost(text),
+      onLost: (text) => this.onLost(text),
       onAppended: () => this.#notices?.announce(),
       onTrouble: () => this.open(),
       onRewound: () => this.#streams.soon(() => this.#reset()),

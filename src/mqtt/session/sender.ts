@@ -3,6 +3,7 @@
 // when the session is resumed.
 
 import { utf8Length } from "../../base/text.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import {
   type Delivery,
@@ -213,7 +214,17 @@ export class Sender implements Collector {
       message.expiresAtMillis !== 0 &&
       !(isRepeated && delivery.qos === 2) &&
       hasExpired(message, deps.clock.wallMillis());
-    if (isDenied || isStale || !this.#write(message, delivery, packetId, isRepeated)) {
+    if (isDenied || isStale) {
+      return false;
+    }
+    if (!this.#write(message, delivery, packetId, isRepeated)) {
+      const reason =
+        topicOfSubject(message.subject) === null
+          ? "its subject is not a valid topic"
+          : "it exceeds the client's maximum packet size";
+      this.#device.mqttAccount.onLost(
+        `a queued message for session ${goQuote(this.#device.clientId)} is dropped: ${reason}`,
+      );
       return false;
     }
     const bytes = messageBytes(message);

@@ -178,6 +178,8 @@ export class InheritedSessions {
       const parsed = parseJsonObject(utf8Text(next.body));
       if (parsed.ok && typeof parsed.value["id"] === "string" && parsed.value["clean"] !== true) {
         records.push(parsed.value);
+      } else if (!parsed.ok && next.subject !== leaseSubject) {
+        this.#logSkipped(sessionStream, next);
       }
       next = await this.#after(sessionStream, ">", next.sequence);
       await this.#renew("copying");
@@ -298,9 +300,15 @@ export class InheritedSessions {
           packetId,
           message: { ...messageIn(stored, subject), retain },
         };
+      } else {
+        this.#logSkipped(unreleasedStream, stored);
       }
       stored = await this.#after(unreleasedStream, filter, stored.sequence);
     }
+  }
+
+  #logSkipped(stream: string, { sequence }: Stored): void {
+    this.#deps.warn(`message ${sequence} of stream ${stream} is not valid and was not imported`);
   }
 
   async #write(operations: readonly Operation[]): Promise<void> {

@@ -78,14 +78,22 @@ export class LogCompaction {
     const isDue =
       reader.logBytes > minCompactionBytes + growthFactor * bytes &&
       clock.monotonicMillis() >= this.#notBeforeMillis;
-    if ((isDue || isUrgent) && !this.#isWriting) {
+    if ((isDue || isUrgent || reader.needsSnapshot) && !this.#isWriting) {
       assert(this.#onSettled === null, "no caller still waits for an earlier snapshot");
       this.#isWriting = true;
       this.#isUrgent = isUrgent;
       this.#isFull = false;
+      reader.needsSnapshot = false;
       this.#attempts += 1;
       const subject = `${reader.headSubject}.${server}.${this.#attempts}`;
-      const head = { format: 1, upTo: reader.applied, subject, chunks: 0, bytes: 0 } as const;
+      const head = {
+        format: 1,
+        upTo: reader.applied,
+        subject,
+        chunks: 0,
+        bytes: 0,
+        hasExactText: true,
+      } as const;
       this.#write(snapshotChunks(reader.state), head, reader.headSequence);
     }
   }
@@ -98,6 +106,7 @@ export class LogCompaction {
       const condition = `Nats-Expected-Last-Subject-Sequence: ${formerHead}\r\n`;
       streams.publish(reader.headSubject, encode(headCodec, head), lines + condition, (reply) => {
         if (reply.kind === "ok") {
+          assert(head.chunks > 0, "the log is purged only after a whole snapshot is stored");
           this.#deps.onWritten(Number(reply.body["seq"]));
           this.#purge(head.upTo);
         } else {

@@ -36,7 +36,12 @@ export class LogReader {
   headSequence = 0;
   /** The size of the last snapshot and of the entries after it. */
   logBytes = 0;
+  /** The state has recovered messages that the last snapshot may lack. */
+  needsSnapshot = false;
   readonly #deps: LogReaderDeps;
+  /** The `upTo` of the snapshot that the state was loaded from. */
+  #loadedUpTo = 0;
+  #hasLoggedRecovery = false;
 
   constructor(deps: LogReaderDeps) {
     this.#deps = deps;
@@ -51,6 +56,7 @@ export class LogReader {
       this.applied = sequence;
       this.logBytes += bytes;
       this.state.apply(entry, sequence);
+      this.#logProblems();
     }
     return isNext;
   }
@@ -76,6 +82,7 @@ export class LogReader {
       this.applied + 1,
       onMessage,
       (end) => {
+        this.#logProblems();
         if (afterGap !== 0) {
           this.#bridge(afterGap, again);
         } else if (target === 0 ? end === "complete" : this.applied >= target) {
@@ -101,17 +108,50 @@ export class LogReader {
       this.logBytes += body.length;
       const entry = decode(entryCodec, body);
       if (entry === null) {
-        this.#deps.warn(
-          `message ${sequence} of stream ${logStream} is not a valid entry and was skipped`,
-        );
+        this.#logSkipped(sequence, "entry");
       } else {
         this.state.apply(entry, sequence);
       }
     } else if (subject === this.headSubject) {
       this.headSequence = sequence;
-      this.logBytes = decode(headCodec, body)?.bytes ?? this.logBytes;
+      this.#onHead(decode(headCodec, body));
     } else {
       this.#deps.onChunk();
+    }
+  }
+
+  #onHead(head: SnapshotHead | null): void {
+    const { recovery } = this.state;
+    if (head === null) {
+      this.#logSkipped(this.headSequence, "snapshot");
+      return;
+    }
+    this.logBytes = head.bytes;
+    this.needsSnapshot = !head.hasExactText && recovery.count > 0 && head.upTo > this.#loadedUpTo;
+    if (head.hasExactText) {
+      recovery.forgetDifferences();
+    }
+  }
+
+  #logSkipped(sequence: number, kind: string): void {
+    this.#deps.warn(
+      `message ${sequence} of stream ${logStream} is not a valid ${kind} and was skipped`,
+    );
+  }
+
+  #logProblems(): void {
+    const { state } = this;
+    if (state.skipped > 0) {
+      this.#deps.warn(
+        `stream ${logStream} has invalid records up to message ${this.applied}, so sessions may be incomplete; skipped records: ${state.skipped}`,
+      );
+      state.skipped = 0;
+    }
+    if (state.recovery.count > 0 && !this.#hasLoggedRecovery) {
+      this.#hasLoggedRecovery = true;
+      this.#deps.warn(
+        "recovered messages with non-ASCII text that release 1.7 stored incorrectly; sessions may receive them late",
+      );
     }
   }
 
@@ -123,7 +163,7 @@ export class LogReader {
       if (found === "failed") {
         this.#retry(onDone);
       } else if (head !== null && head.upTo > this.applied) {
-        this.#load(head, new SnapshotReader(), head.upTo + 1, onDone);
+        this.#load(head, new SnapshotReader(head.hasExactText === true), head.upTo + 1, onDone);
       } else {
         warn(
           `messages ${this.applied + 1} to ${next - 1} of stream ${logStream} are missing, so sessions may be incomplete`,
@@ -184,6 +224,7 @@ export class LogReader {
     this.state.listener = null;
     this.state = reader.state;
     this.applied = head.upTo;
+    this.#loadedUpTo = head.upTo;
     this.logBytes = head.bytes;
     this.#deps.onReplaced();
     this.#deps.streams.soon(onDone);

@@ -112,6 +112,8 @@ export class LogWriter {
   #appending: readonly Submission[] = [];
   /** The submission of each operation of that entry. It is filled when first needed. */
   #byOperation: readonly Submission[] = [];
+  /** The entry that has been sent, and neither applied nor rejected yet. */
+  #awaited: Entry | null = null;
   #backlogBytes = 0;
   #number = 0;
   #isBusy = false;
@@ -191,6 +193,7 @@ export class LogWriter {
     this.#announced = 0;
     const isCurrent = !this.#deps.isShared || (batch.length === 0 && !isBehind);
     this.#commit(batch, isCurrent, failed, () => {
+      assert(this.#awaited === null, "no operation is acknowledged while its entry is in flight");
       for (const submission of batch) {
         this.#backlogBytes -= sizeOf(submission);
       }
@@ -291,6 +294,7 @@ export class LogWriter {
       operations,
       limits,
       defaultExpirySeconds: limits && this.#deps.configuredExpiry(),
+      hasExactText: true,
     };
   }
 
@@ -335,7 +339,13 @@ export class LogWriter {
   #append(entry: Entry, lines: string, onDone: (rejection: Rejection | null) => void): void {
     const { streams, reader } = this.#deps;
     const bytes = encode(entryCodec, entry);
-    const onApplied = (): void => {
+    this.#awaited = entry;
+    const onApplied = (sequence: number): void => {
+      assert(
+        reader.applied >= sequence,
+        "an entry is stored and applied before it is acknowledged",
+      );
+      this.#awaited = null;
       this.#deps.onApplied(true);
       onDone(null);
     };
@@ -346,6 +356,7 @@ export class LogWriter {
       (reply) => {
         const sequence = reply.kind === "ok" ? Number(reply.body["seq"]) : 0;
         if (reply.kind === "error" && !reply.isTemporary) {
+          this.#awaited = null;
           onDone(reply);
         } else if (!(sequence > 0)) {
           this.#deps.onTrouble();
@@ -353,9 +364,9 @@ export class LogWriter {
         } else if (sequence <= reader.applied) {
           this.#deps.onRewound();
         } else if (reader.applyOwn(entry, sequence, bytes.length)) {
-          onApplied();
+          onApplied(sequence);
         } else {
-          reader.catchUp(sequence, onApplied);
+          reader.catchUp(sequence, () => onApplied(sequence));
         }
       },
       logTimeoutMillis,

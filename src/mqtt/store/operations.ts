@@ -183,6 +183,8 @@ export interface Entry {
    * none, and whenever `limits` is.
    */
   readonly defaultExpirySeconds?: number | undefined;
+  /** Is set from release 1.8.0 on. Other entries may need `text-recovery.ts`. */
+  readonly hasExactText?: boolean | undefined;
 }
 
 export const formatCodec: Codec<1> = plain((stored) => stored === 1);
@@ -224,7 +226,7 @@ export const willCodec: Codec<Will | null> = orNull(
 const session = count;
 const message = messageCodec;
 const turns = { served: listOf(text), passed: appended(listOf(text)) };
-const operationVariants: Codec<Operation> = variants({
+export const operationVariants: Codec<Operation> = variants({
   attach: {
     client: text,
     connection: count,
@@ -250,9 +252,9 @@ const operationVariants: Codec<Operation> = variants({
 
 /**
  * Nearly all operations are "publish". Listing its fields is several times faster than looking them
- * up by name.
+ * up by name. The result must equal that of `operationVariants`.
  */
-const operationCodec: Codec<Operation> = {
+export const operationCodec: Codec<Operation> = {
   read: operationVariants.read,
   write: (operation) => {
     if (operation.kind !== "publish") {
@@ -288,4 +290,5 @@ export const entryCodec: Codec<Entry> = record({
   operations: listOf(operationCodec),
   limits: appended(record({ sessionBytes: count, accountBytes: count })),
   defaultExpirySeconds: appended(count),
+  hasExactText: appended(flag),
 });

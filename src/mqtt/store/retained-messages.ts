@@ -52,6 +52,7 @@ export interface RetainedDeps {
   mayRetain(subject: string): boolean;
   onRejected(description: string): void;
   onTrouble(): void;
+  warn(text: string): void;
 }
 
 interface Write {
@@ -249,6 +250,11 @@ export class RetainedMessages {
     const onMessage = (stored: StreamMessage): void => {
       next = stored.sequence + 1;
       const message = retainedOf(stored);
+      if (message === null && stored.body.length > 0) {
+        this.#deps.warn(
+          `stream ${retainedStream} has messages without a valid ${header.flags} header, which are skipped`,
+        );
+      }
       if (
         message !== null &&
         (!isDense || matches(pattern, message.subject)) &&

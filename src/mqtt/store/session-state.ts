@@ -29,6 +29,7 @@ import {
   type SessionFields,
   type StoredSession,
 } from "./stored-session.ts";
+import { TextRecovery } from "./text-recovery.ts";
 
 /** The most persistent sessions of one account. */
 export const maxSessions = 1_000_000;
@@ -105,11 +106,14 @@ export class SessionState {
   readonly interest: StoredInterest = new StoredInterest((group, exists) =>
     this.listener?.onGroup(group, exists),
   );
+  readonly recovery: TextRecovery = new TextRecovery(this.interest);
   /**
    * The number of messages that did not fit into a queue or were evicted, since this state was
    * loaded.
    */
   dropped = 0;
+  /** The number of invalid operations and snapshot records that have not been logged yet. */
+  skipped = 0;
   /**
    * Whether the last entry had `limits`. It is not part of a snapshot, and no operation depends on
    * it.
@@ -158,6 +162,7 @@ export class SessionState {
     this.writers.set(entry.server, { number: entry.number, atMillis: entry.atMillis });
     this.hadLimits = entry.limits !== undefined;
     this.#space.beginEntry();
+    this.skipped += Math.max(0, entry.operations.length - maxEntryOperations);
     for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {
       this.#isRefused = false;
       // Another server must not repeat a will after the client has connected again.
@@ -206,15 +211,29 @@ export class SessionState {
         this.#end(this.sessions.get(operation.client), entry);
         return;
       case "publish":
-        if (operation.group === undefined) {
-          this.#publish(operation.message, operation.from, operation, entry);
+        if (entry.hasExactText) {
+          this.#applyPublish(operation, entry);
         } else {
-          this.#enqueueForGroup(operation.message, operation.group, entry);
+          this.recovery.publish(operation, entry.server, (one) => this.#applyPublish(one, entry));
         }
         return;
       default:
         unreachable(operation);
     }
+  }
+
+  #applyPublish(operation: Of<"publish">, entry: Entry): void {
+    if (operation.group === undefined) {
+      this.#publish(operation.message, operation.from, operation, entry);
+    } else {
+      this.#enqueueForGroup(operation.message, operation.group, entry);
+    }
+  }
+
+  #deliveryNumber(session: StoredSession, number: number, entry: Entry): number {
+    return entry.hasExactText
+      ? number
+      : this.recovery.deliveryNumber(session, number, entry.server);
   }
 
   #applyTo(
@@ -238,12 +257,12 @@ export class SessionState {
         return;
       case "finish":
         for (const number of operation.numbers) {
-          session.queue.finish(number);
+          session.queue.finish(this.#deliveryNumber(session, number, entry));
         }
         this.listener?.onChanged(session);
         return;
       case "received": {
-        const delivery = session.queue.at(operation.number);
+        const delivery = session.queue.at(this.#deliveryNumber(session, operation.number, entry));
         if (delivery !== null) {
           delivery.isReleased = true;
         }
@@ -460,6 +479,8 @@ export class SessionState {
       this.#recordBytes += session.subscriptions.has(filter) ? 0 : recordBytes + utf8Length(filter);
       session.subscriptions.set(filter, subscription);
       this.interest.add(session, subscription);
+    } else {
+      this.skipped += 1;
     }
   }
 

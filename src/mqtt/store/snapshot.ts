@@ -23,6 +23,7 @@ import {
 } from "./record-codec.ts";
 import { SessionState } from "./session-state.ts";
 import type { SessionFields, StoredSession } from "./stored-session.ts";
+import { recoveredMessage } from "./text-recovery.ts";
 
 /** A chunk ends when it has reached about this size. */
 const chunkBytes = 256 * 1024;
@@ -37,6 +38,8 @@ export interface SnapshotHead {
   readonly subject: string;
   readonly chunks: number;
   readonly bytes: number;
+  /** Is set from release 1.8.0 on. Other snapshots may need `text-recovery.ts`. */
+  readonly hasExactText?: boolean | undefined;
 }
 
 export const headCodec: Codec<SnapshotHead> = record({
@@ -45,6 +48,7 @@ export const headCodec: Codec<SnapshotHead> = record({
   subject: text,
   chunks: count,
   bytes: count,
+  hasExactText: appended(flag),
 });
 
 /**
@@ -218,7 +222,12 @@ export class SnapshotReader {
   /** The number of chunks that were readable. */
   chunks = 0;
   readonly #messages: Message[] = [];
+  readonly #hasExactText: boolean;
   #session: StoredSession | null = null;
+
+  constructor(hasExactText = true) {
+    this.#hasExactText = hasExactText;
+  }
 
   add(chunk: Uint8Array): void {
     const records = decode(chunkCodec, chunk);
@@ -234,6 +243,8 @@ export class SnapshotReader {
         this.#session = this.state.add(one.fields, one.first);
       } else if (this.#session !== null) {
         this.#addTo(this.#session, one);
+      } else {
+        this.state.skipped += 1;
       }
     }
   }
@@ -249,11 +260,15 @@ export class SnapshotReader {
       case "held":
         this.state.addUnreleased(session, one.packetId, one.message);
         return;
-      case "message":
-        this.#messages.push(one.message);
+      case "message": {
+        const message = this.#hasExactText ? one.message : recoveredMessage(one.message);
+        this.state.recovery.count += message === one.message ? 0 : 1;
+        this.#messages.push(message);
         return;
+      }
       case "delivery": {
         const message = this.#messages[one.message];
+        this.state.skipped += message === undefined ? 1 : 0;
         this.state.append(
           session,
           message === undefined

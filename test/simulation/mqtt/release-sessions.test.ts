@@ -2,12 +2,19 @@
 // test/support/write-release-store.ts generated it.
 
 import { expect, test } from "bun:test";
-import { publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";
-import { store } from "../../support/release-stores/8ef10403-mqtt.ts";
+import {
+  byteText,
+  field,
+  publishPacket as publish,
+  publishIn,
+  subscribePacket,
+} from "../../support/raw-mqtt.ts";
+import { store as textStore } from "../../support/release-stores/0d51ce99-mqtt.ts";
+import { store as firstStore } from "../../support/release-stores/8ef10403-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { ack, MqttWorld } from "./mqtt-world.ts";
 
-async function startOnOldStore(more = ""): Promise<MqttWorld> {
+async function startOnOldStore(more = "", store = firstStore): Promise<MqttWorld> {
   const world = await MqttWorld.start("one server");
   const { simulation } = world.servers;
   const machine = simulation.machine(ip(0));
@@ -59,4 +66,22 @@ test("the sessions, wills and retained messages of commit 8ef10403 resume after 
     publish("orders/1", "a", { retain: true }),
     publish("state", "gone", { retain: true }),
   ]);
+});
+
+test("the non-ASCII messages that release 1.7.1 stored are delivered, and no other is repeated", async () => {
+  const world = await startOnOldStore("", textStore);
+  expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
+  const round = (count: number): string[] =>
+    ["küche", "厨房", "hall"].map((room) => `home/${room} ${count}`);
+  for (const [client, expected] of Object.entries({
+    absent: [1, 2, 3].flatMap(round),
+    literal: ["home/küche 2", ...round(3)],
+    wildcard: ["home/küche 2", ...round(3)],
+  })) {
+    const received = (await world.connect(client, { expiry: 60, level: 5 })).take().map(publishIn);
+    expect(received.map(({ topic, payload }) => `${topic} ${payload}`)).toEqual(expected);
+    expect(new Set(received.map(({ properties }) => properties))).toEqual(
+      new Set([`\x26${field("unit")}${field(byteText("°C"))}`]),
+    );
+  }
 });
