@@ -398,6 +398,8 @@ export class MqttAccount implements Disposable {
       entryLimits: () => this.#entryLimits(),
       configuredExpiry: () => configuredExpiry(deps),
       takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
+      mayIgnoreRows: (queue) => this.groups.mayIgnoreRows(queue),
+      onMembers: (queue) => this.groups.reviewMarker(queue),
       onPassed: (message, queue) => this.groups.pass(message, queue),
       onLost: (text) => this.onLost(text),
       onAppended: () => this.#notices?.announce(),

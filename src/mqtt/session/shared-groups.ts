@@ -2,6 +2,7 @@
 // not receive them from the session log. Such a message is their share in a group with persistent
 // members, or was left unacknowledged by a member whose session ended.
 
+import { fnvOfCodeUnits } from "../../base/fnv.ts";
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { Host } from "../../ports/host.ts";
@@ -15,7 +16,16 @@ import { type Message, messageBytes } from "../message/message.ts";
 import { noIds, type Subscription } from "../message/subscription.ts";
 import { internalPrefix } from "../message/topics.ts";
 import { messageCodec } from "../store/operations.ts";
-import { count, decode, encode, flag, listOf, record, text } from "../store/record-codec.ts";
+import {
+  type Codec,
+  count,
+  decode,
+  encode,
+  flag,
+  listOf,
+  record,
+  text,
+} from "../store/record-codec.ts";
 import type { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StreamClient } from "../store/stream-client.ts";
@@ -35,11 +45,26 @@ const messageOverheadBytes = 256;
 /** A server that is stopping passes on at most this much. */
 export const maxFinalHandoverBytes: number = 16 * 1024 * 1024;
 
-const announcementCodec = record({
+interface Announcement {
+  readonly server: string;
+  readonly groups: readonly { readonly queue: string; readonly members: number }[];
+}
+
+interface Transfer {
+  readonly queue: string;
+  readonly message: Message;
+  readonly mayTravel: boolean;
+}
+
+export const announcementCodec: Codec<Announcement> = record({
   server: text,
   groups: listOf(record({ queue: text, members: count })),
 });
-const transferCodec = record({ queue: text, message: messageCodec, mayTravel: flag });
+export const transferCodec: Codec<Transfer> = record({
+  queue: text,
+  message: messageCodec,
+  mayTravel: flag,
+});
 
 export interface GroupMember {
   /** Returns false if the member may not receive the message, or has no space for it. */
@@ -73,6 +98,13 @@ export class SharedGroups implements Disposable {
   readonly #groups: Map<string, Group> = new Map();
   /** The groups whose number of local members is still to be announced. */
   readonly #changed: Set<string> = new Set();
+  /** By queue group: the local members that receive its messages from the session log. */
+  readonly #persistent: Map<string, Set<GroupMember>> = new Map();
+  /**
+   * By queue group: a subscription that tells other servers that the members here ignore the rows
+   * of QoS 1 and 2 messages. After a partition, it is seen for as long as those members are.
+   */
+  readonly #markers: Map<string, Disposable> = new Map();
   readonly #waiting: DeliveryQueue;
   #link: DisposableStack | null = null;
   #subject = "";
@@ -101,6 +133,12 @@ export class SharedGroups implements Disposable {
     link.use(
       client.subscribe(this.#subjectOf(server), { deliver: ({ body }) => this.#onTransfer(body) }),
     );
+    link.defer(() => {
+      for (const marker of this.#markers.values()) {
+        marker[Symbol.dispose]();
+      }
+      this.#markers.clear();
+    });
     link.use(timers.every(tickMillis, () => this.#onTick()));
   }
 
@@ -112,10 +150,29 @@ export class SharedGroups implements Disposable {
 
   add(member: GroupMember, subscription: Subscription): void {
     this.#open(subscription.queue).local.set(member, subscription);
+    this.#removePersistent(member, subscription.queue);
     this.#onChanged(subscription.queue);
   }
 
+  addPersistent(member: GroupMember, queue: string): void {
+    this.remove(member, queue);
+    this.#persistent.set(
+      queue,
+      (this.#persistent.get(queue) ?? new Set<GroupMember>()).add(member),
+    );
+    this.reviewMarker(queue);
+  }
+
+  #removePersistent(member: GroupMember, queue: string): void {
+    const members = this.#persistent.get(queue);
+    if (members?.delete(member) && members.size === 0) {
+      this.#persistent.delete(queue);
+      this.reviewMarker(queue);
+    }
+  }
+
   remove(member: GroupMember, queue: string): void {
+    this.#removePersistent(member, queue);
     if (this.#groups.get(queue)?.local.delete(member)) {
       this.#onChanged(queue);
       this.#closeIfEmpty(queue);
@@ -140,7 +197,39 @@ export class SharedGroups implements Disposable {
     }
   }
 
+  /**
+   * Whether the fabric may select a member that ignores a QoS 1 or 2 message, because its server
+   * takes a persistent member to be connected.
+   */
+  mayIgnoreRows(queue: string): boolean {
+    return this.#link !== null && this.#deps.client.hasListener(this.#markerOf(queue), queue);
+  }
+
+  /** Called when the members of a group have changed, here or in the session log. */
+  reviewMarker(queue: string): void {
+    const { client, store } = this.#deps;
+    const [direct] = this.#groups.get(queue)?.local.values() ?? [];
+    const ignoresRows =
+      this.#persistent.has(queue) ||
+      (direct !== undefined && store()?.state.interest.hasConnectedMember(direct.filter));
+    if (!ignoresRows) {
+      this.#markers.get(queue)?.[Symbol.dispose]();
+      this.#markers.delete(queue);
+    } else if (this.#link?.disposed === false && !this.#markers.has(queue)) {
+      this.#markers.set(
+        queue,
+        client.subscribe(this.#markerOf(queue), { deliver: () => undefined }, queue),
+      );
+    }
+  }
+
+  /** The hash only shortens the search for the queue group. */
+  #markerOf(queue: string): string {
+    return `${this.#subject}.logged.${fnvOfCodeUnits(queue).toString(36)}`;
+  }
+
   #onChanged(queue: string): void {
+    this.reviewMarker(queue);
     if (this.#link !== null && this.#changed.size === 0) {
       this.#deps.streams.soon(() => this.#announce());
     }

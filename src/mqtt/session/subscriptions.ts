@@ -145,8 +145,8 @@ export class Subscriptions {
     if (this.#isDirectMember(subscription)) {
       this.#hasJoinedGroup = true;
       mqttAccount.groups.add(this.#member, subscription);
-    } else {
-      mqttAccount.groups.remove(this.#member, subscription.queue);
+    } else if (subscription.queue !== "") {
+      mqttAccount.groups.addPersistent(this.#member, subscription.queue);
     }
   }
 

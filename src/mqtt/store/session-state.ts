@@ -12,7 +12,7 @@ import {
 } from "../message/delivery-queue.ts";
 import { hasExpired, type Message } from "../message/message.ts";
 import { type Terms, termsOf } from "../message/subscription.ts";
-import { interestOf } from "../message/topics.ts";
+import { type Interest, interestOf } from "../message/topics.ts";
 import {
   type Entry,
   type GroupTurns,
@@ -54,6 +54,8 @@ export interface StateListener {
   /** The message of the operation at this index was dropped for at least one session. */
   onDropped(entry: Entry, index: number): void;
   onGroup(group: Group, exists: boolean): void;
+  /** A persistent member of this shared group has joined, left, connected or disconnected. */
+  onMembers(queue: string): void;
   /**
    * The server that wrote the entry must publish this will and, if it `isPending`, confirm that.
    */
@@ -443,7 +445,16 @@ export class SessionState {
     }
   }
 
+  #onMember({ queue }: Interest): void {
+    if (queue !== "") {
+      this.listener?.onMembers(queue);
+    }
+  }
+
   #list(session: StoredSession): void {
+    for (const subscription of session.subscriptions.values()) {
+      this.#onMember(subscription);
+    }
     if (session.owner !== null) {
       const { server } = session.owner;
       this.owned.set(server, (this.owned.get(server) ?? new Set<StoredSession>()).add(session));
@@ -479,15 +490,19 @@ export class SessionState {
       this.#recordBytes += session.subscriptions.has(filter) ? 0 : recordBytes + utf8Length(filter);
       session.subscriptions.set(filter, subscription);
       this.interest.add(session, subscription);
+      this.#onMember(subscription);
     } else {
       this.skipped += 1;
     }
   }
 
   #unsubscribe(session: StoredSession, filter: string): void {
-    if (session.subscriptions.delete(filter)) {
+    const subscription = session.subscriptions.get(filter);
+    if (subscription !== undefined) {
+      session.subscriptions.delete(filter);
       this.#recordBytes -= recordBytes + utf8Length(filter);
       this.interest.remove(session, filter);
+      this.#onMember(subscription);
     }
   }
 

@@ -62,6 +62,9 @@ export interface SessionStoreDeps
   onWill(will: Will, onDone?: () => void): void;
   /** Returns whether the next message of a shared group goes to a clean member. */
   takeTurn(queue: string, persistentMembers: number): boolean;
+  /** Whether the fabric may select a member of the group that ignores a QoS 1 or 2 message. */
+  mayIgnoreRows(queue: string): boolean;
+  onMembers(queue: string): void;
   onPassed(message: Message, queue: string): void;
   /** This server has dropped a message before it reached the log. */
   onLost(text: string): void;
@@ -234,7 +237,11 @@ export class SessionStore implements StateListener, Disposable {
     const passed: string[] = [];
     for (const { subject: pattern, queue, members } of groups) {
       const connected = members.keys().reduce((sum, { owner }) => sum + Number(owner !== null), 0);
-      if (connected === 0 && this.#deps.client.hasListener(pattern, queue)) {
+      if (
+        connected === 0 &&
+        this.#deps.client.hasListener(pattern, queue) &&
+        !this.#deps.mayIgnoreRows(queue)
+      ) {
         served.push(queue);
       } else if (connected > 0 && this.#deps.takeTurn(queue, connected)) {
         passed.push(queue);
@@ -289,6 +296,10 @@ export class SessionStore implements StateListener, Disposable {
 
   onChanged(session: StoredSession): void {
     this.#changed.add(session);
+  }
+
+  onMembers(queue: string): void {
+    this.#deps.onMembers(queue);
   }
 
   onOverflow({ client }: StoredSession): void {

@@ -85,6 +85,31 @@ describe.each(["a cluster", "leaf nodes without JetStream"] as const)("on %s", (
     expect(resumed.take().map((one) => one.at(-1))).toEqual(["m"]);
   });
 
+  test.each([
+    ["is its only member", false],
+    ["has a clean member beside it", true],
+  ])(
+    "a shared group loses no job while a persistent session that %s is cut off",
+    async (_, hasHelper) => {
+      const { world, cut } = await start();
+      const filter = subscribe("$share/g/jobs", 1);
+      await world.say(await world.connect("worker", kept, 1), filter);
+      const helper = await world.connect("helper", clean, 2);
+      await world.say(helper, hasHelper ? filter : "");
+      const from = await world.connect("from", clean, shape === "a cluster" ? 0 : 2);
+      cut();
+      await world.run(3000);
+      await world.say(await world.connect("worker", kept, 2), "\xe0\0");
+      const jobs = [..."abcdefghijklmnopqrst"];
+      for (const job of jobs) {
+        expect(await world.say(from, publish("jobs", job))).toEqual([puback]);
+        await world.run(1000);
+      }
+      const received = [...helper.take(), ...(await world.connect("worker", kept, 2)).take()];
+      expect(new Set(received.map((one) => one.at(-1)))).toEqual(new Set(jobs));
+    },
+  );
+
   test("a retained message that was never acknowledged does not replace a later one from the other side", async () => {
     const { world, cut, heal, retained } = await start();
     const old = await world.connect("device", kept, 1);

@@ -228,3 +228,25 @@ test.each(["one server", "a cluster"] as const)(
     expect(JSON.stringify(await listed())).not.toContain("expires_at");
   },
 );
+
+test.each([3, 6])(
+  "a shared group loses no message while its persistent member disconnects (seed %d)",
+  async (seed) => {
+    // With these latencies, the clean member's server is the last to learn of the disconnect.
+    const world = await MqttWorld.start("a cluster", "", "", seed);
+    const leaving = await member(world, "leaving", kept, 0);
+    const staying = await member(world, "staying", {}, 1);
+    const boss = await world.connect("boss", {}, 0);
+    for (const [count, job] of jobs(100).entries()) {
+      leaving.send(count === 10 ? disconnect : "");
+      boss.send(job);
+      await world.run(0.5);
+    }
+    await world.run();
+    const early = payloads(staying);
+    await world.say(boss, publish("jobs", "xx", { qos: 1 }));
+    expect(payloads(staying)).toEqual(["xx"]);
+    const queued = payloads(await world.connect("leaving", kept));
+    expect(new Set([...early, ...queued])).toEqual(new Set(numbers(100)));
+  },
+);
