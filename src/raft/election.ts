@@ -3,7 +3,7 @@
 
 import { encodeMembers, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
-import { isQuorum, type MemberId, noMember, noMembers } from "./members.ts";
+import { isQuorum, isSoleVoter, type MemberId, noMember, noMembers } from "./members.ts";
 import type { PreVoteRequest, VoteRequest } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 import type { Paths } from "./paths.ts";
@@ -29,6 +29,8 @@ export class Election {
   electorate: readonly MemberId[] | null = null;
   /** Returns the lowest term for an election, until this member has known a leader. See era.ts. */
   minTerm: (() => number) | null = null;
+  /** See `RaftNode.campaignWithoutLearners`. */
+  dropsLearners = false;
   /**
    * While recovering: an upper bound of each member's log, reported by that member when it had no
    * leader.
@@ -95,11 +97,15 @@ export class Election {
   won(): void {
     this.#wonTerm = this.#store.state.term;
     this.minTerm = null;
-    const voters = this.#founders;
+    const { members } = this.#store.log;
+    const isLeftAlone =
+      this.dropsLearners && isSoleVoter(members, this.#self) && members.learners.length > 0;
+    this.dropsLearners = false;
+    const voters = this.#founders ?? (isLeftAlone ? members.voters : null);
     if (voters !== null) {
       const bytes = encodeMembers({ ...noMembers, voters });
       this.#store.append({
-        index: 1,
+        index: this.#store.log.lastIndex + 1,
         term: this.#store.state.term,
         kind: entryKind.members,
         bytes,
@@ -190,10 +196,7 @@ export class Election {
    */
   startElection(isTransfer: boolean): void {
     this.isTransfer = isTransfer;
-    // A sole voter may be an old copy from before its group grew, and must not outrank that group.
-    const isAlone = this.#store.log.members.voters.length === 1;
-    const minTerm = isAlone ? 0 : (this.minTerm?.() ?? 0);
-    const term = Math.max(this.#store.state.term + 1, minTerm);
+    const term = Math.max(this.#store.state.term + 1, this.minTerm?.() ?? 0);
     this.#store.save({ term, vote: this.#self });
     this.#candidacy = { isPre: false, agreeing: new Set(), change: this.#store.wantedChange };
     this.#sendToVoters({ kind: "requestVote", term, isTransfer, ...this.#logEnd });

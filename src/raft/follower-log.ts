@@ -2,7 +2,7 @@
 
 import { entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
-import type { MemberId } from "./members.ts";
+import { isSoleVoter, type MemberId } from "./members.ts";
 import type { Append, EntryPosition, Message } from "./message.ts";
 
 /**
@@ -26,8 +26,7 @@ export function isContradiction(store: MemberStore, index: number, term: number)
  */
 export function isOutgrown(store: MemberStore, self: MemberId, message: Message): boolean {
   const { log } = store;
-  const { voters, leaving } = log.members;
-  if (voters.length !== 1 || voters[0] !== self || leaving.length > 0 || !store.isWhole) {
+  if (!isSoleVoter(log.members, self) || !store.isWhole) {
     return false;
   }
   const lacks = (index: number, term: number): boolean =>

@@ -29,6 +29,11 @@ export function isVoter({ voters, leaving }: Members, id: MemberId): boolean {
   return voters.includes(id) || leaving.includes(id);
 }
 
+/** Whether the member is a quorum by itself. It may have learners. */
+export function isSoleVoter({ voters, leaving }: Members, id: MemberId): boolean {
+  return voters.length === 1 && voters[0] === id && leaving.length === 0;
+}
+
 /**
  * Whether the member is a learner, or a new voter during joint consensus. It cannot replace a
  * failed voter yet.

@@ -496,6 +496,16 @@ export class RaftNode {
     }
   }
 
+  /**
+   * Like `campaign`, but a sole voter removes its learners before it sends them anything. Its log
+   * may be a copy from before they became voters, and its new term would replace their history. The
+   * caller adds them again when it has ruled that out.
+   */
+  campaignWithoutLearners(): void {
+    this.#election.dropsLearners = true;
+    this.campaign();
+  }
+
   // --- actions
 
   /** True if an entry can be applied. */

@@ -6,7 +6,7 @@ import { assert } from "../../base/assert.ts";
 import { TimeSlice } from "../../base/scheduler.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { ReplicatedState } from "../../replication/replicated-state.ts";
+import { diverged, type ReplicatedState } from "../../replication/replicated-state.ts";
 import type { Replicator } from "../../replication/replicator.ts";
 import { formerIdentities } from "./former-identities.ts";
 import type { MetaStream } from "./meta-entry.ts";
@@ -387,7 +387,10 @@ export class PlacedReplicas {
       group.matchOf(id) > Math.max(0, group.log.lastIndex - maxLagEntries);
     const step = nextMembership(group.members, replicas, hasCaughtUp);
     if (step.kind === "change" && this.#deps.meta.currency.isCurrentFor(group)) {
-      if (step.voters.includes(group.id) || this.#mayLeave(group.id)) {
+      if (group.members.voters.length === 1 && isFullyReplicated(placed)) {
+        // The group has completed its scale-up, so this log is a restored copy from before that.
+        group.halt(diverged);
+      } else if (step.voters.includes(group.id) || this.#mayLeave(group.id)) {
         group.changeMembers(step.voters, step.learners);
       }
     } else if (step.kind === "done" && group.committed >= group.log.membersIndex) {

@@ -618,7 +618,9 @@ export class ReplicatedStream implements ReplicatedState {
       },
       add: (piece) => {
         isWhole &&= eachEntry(piece, take);
-        if (receiver.isRefused && !wasWaiting) {
+        if (receiver.isContradicted) {
+          this.group?.withNode((node) => node.diverge());
+        } else if (receiver.isRefused && !wasWaiting) {
           stream.log.warn(
             `JetStream stream '${stream.account} > ${stream.name}': this replica waits to catch up, because it ${space?.shortage}`,
           );

@@ -263,7 +263,7 @@ export class LocalReplicas implements ReplicaHost {
       }
     }
     if (voters.length === 1 && voters[0] === group.id) {
-      group.withNode((node) => node.campaign());
+      group.withNode((node) => node.campaignWithoutLearners());
     } else if (stream?.initialMembers.includes(group.id) && group.term === 0) {
       this.#deps.storage.timers.after(campaignDelayMillis, () =>
         this.#electFirstLeader(group, stream.initialMembers, campaignAttempts),

@@ -5,6 +5,7 @@
 
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import type { GroupSpace } from "../../../replication/group-space.ts";
+import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { IdList } from "../../stream/publish/id-list.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
@@ -34,6 +35,8 @@ export class SnapshotReceiver {
   consumersIndex = 0;
   /** True once a message did not fit on the disk. The removals before it have been applied. */
   isRefused = false;
+  /** True if the local messages are not the sender's, so that the snapshot cannot continue them. */
+  isContradicted = false;
   readonly #stream: Stream;
   readonly #space: SnapshotSpace | null;
   /** An earlier attempt at this copy was refused, and has stored most of the IDs. */
@@ -126,6 +129,20 @@ export class SnapshotReceiver {
     return !reader.isBroken;
   }
 
+  /**
+   * The messages of an unfinished snapshot are in no log, so terms cannot show that their sender
+   * has been restored from an older copy since.
+   */
+  #takeResumed(reader: VarintReader): boolean {
+    const [sequence, timeMicros] = [reader.number(), reader.number()];
+    const view = new MessageView();
+    this.isContradicted =
+      !reader.isBroken &&
+      attemptRead(() => this.#stream.store.describe(sequence, view)) === true &&
+      view.timeMicros !== timeMicros;
+    return !(reader.isBroken || this.isContradicted);
+  }
+
   #takeHead(entry: PurgeEntry): void {
     const first = entry.below;
     const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
@@ -147,6 +164,9 @@ export class SnapshotReceiver {
     }
     const { store } = this.#stream;
     const [from, below] = [reader.number(), reader.number()];
+    if (kind === recordKind.resumed) {
+      return this.#takeResumed(reader);
+    }
     if (kind === recordKind.lost) {
       this.#listsLost = true;
       const [, end] = [reader.number(), reader.number()];

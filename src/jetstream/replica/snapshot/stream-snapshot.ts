@@ -80,6 +80,7 @@ export class StreamSnapshot implements SnapshotSource {
     // A purge would change the `first_seq` that an unused stream reports from 0 to 1.
     const isUnused = lastSequence === 0 && !stream.store.wasPurged;
     this.#head = [
+      ...resumedRecords(stream, this.#receivedUpTo),
       write({ kind: "configure", config: stream.config }),
       // Tells the receiver that this snapshot lists its lost messages.
       lostRecord(0, 0),
@@ -363,6 +364,11 @@ export const recordKind = {
   terms: 8,
   /** 0, 0, the size of the sender's messages, and the disk space that they take. */
   size: 9,
+  /**
+   * 0, 0, a sequence and a timestamp: the last message that is omitted because the receiver has
+   * reached its sequence. Earlier releases ignore it, as they do `terms`.
+   */
+  resumed: 10,
 } as const;
 
 const termsPrefix: Uint8Array = Uint8Array.of(snapshotTag, recordKind.terms, 0, 0);
@@ -408,6 +414,14 @@ function runRecords(
 function sizeRecord({ store }: Stream): Uint8Array {
   const bytes = store.tier?.archive ? 0 : store.state.bytes;
   return recordOf(recordKind.size, [0, 0, bytes, Math.max(store.diskBytes ?? bytes, 0)]);
+}
+
+function resumedRecords({ store }: Stream, receivedUpTo: number): readonly Uint8Array[] {
+  const view = new MessageView();
+  const isFound =
+    receivedUpTo > (store.tier?.uploadedSequence ?? 0) &&
+    attemptRead(() => store.describePrevious(SubjectFilter.all, receivedUpTo, view)) === true;
+  return isFound ? [recordOf(recordKind.resumed, [0, 0, view.sequence, view.timeMicros])] : [];
 }
 
 function lastIdRecord({ store, ids }: Stream): Uint8Array {
