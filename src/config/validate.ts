@@ -21,6 +21,7 @@ import type { WebsocketOptions } from "./options/websocket-options.ts";
 import type { Diagnostics } from "./sections/diagnostics.ts";
 import type { Draft } from "./sections/draft.ts";
 import { subjectError } from "./sections/permissions.ts";
+import { missingCertificate } from "./sections/tls.ts";
 import { formatDuration } from "./syntax/quantity.ts";
 import {
   advertiseError,
@@ -91,6 +92,8 @@ const rules: readonly Rule[] = [
   ["websocket ws authorization accounts operator oidc", websocketError],
   ["mqtt server_name jetstream cluster gateway leafnodes leaf authorization accounts", mqttError],
   ["http_gateway authorization accounts tls", httpGatewayError],
+  ["tls allow_non_tls", clientTlsError],
+  ["leafnodes leaf", leafnodeTlsError],
   ["https https_port http http_port tls", pagesError],
   ["default_js_domain accounts operator", defaultDomainsError],
   ["jetstream cluster server_name", jetStreamError],
@@ -398,6 +401,19 @@ function mqttError(options: Options): string | null {
   );
 }
 
+/** Behind a balancer that terminates TLS, a block without a certificate only advertises TLS. */
+function clientTlsError({ tls, allowsNonTls }: Options): string | null {
+  return tls?.certificates.length === 0 && !allowsNonTls
+    ? `${missingCertificate} (if a load balancer terminates TLS, set allow_non_tls: true)`
+    : null;
+}
+
+function leafnodeTlsError({ leafnodes }: Options): string | null {
+  return leafnodes?.listen && leafnodes.tls?.certificates.length === 0
+    ? `leafnodes: ${missingCertificate}`
+    : null;
+}
+
 function pagesError({ http, https, tls }: Options): string | null {
   if (https === null) {
     return null;
@@ -405,7 +421,7 @@ function pagesError({ http, https, tls }: Options): string | null {
   if (http !== null) {
     return `can't specify both HTTP (${http.port}) and HTTPs (${https.port}) ports`;
   }
-  if (tls === null) {
+  if (tls === null || tls.certificates.length === 0) {
     return "TLS cert and key required for HTTPS";
   }
   return tls.curves.length > 0

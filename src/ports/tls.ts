@@ -13,7 +13,8 @@ import type { TlsSession } from "./tls-session.ts";
  */
 export interface TlsSettings {
   /**
-   * The certificate chain, leaf first. Null presents no certificate, which only a client may do.
+   * The certificate chain, leaf first. Null presents no certificate, which fails a server's
+   * handshake.
    */
   readonly certificate: string | null;
   readonly key: string | null;
@@ -33,9 +34,11 @@ export interface TlsSettings {
   readonly curves?: readonly string[];
 }
 
-/** The expiry time and host names of a certificate. */
+/** What the server needs to know about one of its own certificates. */
 export interface CertificateInfo {
   readonly expiresAtMillis: number;
+  /** Why peers may reject the certificate, and how to reissue it. */
+  readonly warning: string | null;
   isFor(hostName: string): boolean;
 }
 

@@ -1,5 +1,5 @@
 // Checks every minute whether the certificate files on disk have been renewed, and warns about
-// certificates that expire soon.
+// certificates that expire soon or that peers may reject.
 
 import { messageOrRethrow } from "../base/server-error.ts";
 import { bigNanosPerMilli } from "../base/time-units.ts";
@@ -16,6 +16,8 @@ const warnDays = 14;
 export interface Renewable {
   /** The earliest expiry time of the certificates in use, or null if there are none. */
   readonly earliestExpiryMillis: number | null;
+  /** One line for each certificate in use that peers may reject. */
+  readonly warnings: ReadonlySet<string>;
   /**
    * Reloads the files. Returns false if they are unchanged. Throws ServerError if they are
    * unusable.
@@ -31,6 +33,7 @@ export class CertificateWatch implements Disposable {
   #error: string | null = null;
   #isErrorReported = false;
   #warnedAtMillis = 0;
+  #loggedWarnings: ReadonlySet<string> = new Set();
 
   constructor(
     { clock, timers, log }: { clock: Clock; timers: Timers; log: Log },
@@ -40,6 +43,7 @@ export class CertificateWatch implements Disposable {
     this.#log = log;
     this.#renewable = renewable;
     this.#warnOfExpiry();
+    this.#logNewWarnings();
     this.#timer = timers.every(checkIntervalMillis, () => this.#check());
   }
 
@@ -58,6 +62,15 @@ export class CertificateWatch implements Disposable {
       this.#warn(messageOrRethrow(failure));
     }
     this.#warnOfExpiry();
+    this.#logNewWarnings();
+  }
+
+  #logNewWarnings(): void {
+    const { warnings } = this.#renewable;
+    for (const warning of warnings.difference(this.#loggedWarnings)) {
+      this.#log.warn(warning);
+    }
+    this.#loggedWarnings = warnings;
   }
 
   /**

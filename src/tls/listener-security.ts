@@ -1,20 +1,27 @@
 // Applies the current TLS configuration of one listener: it selects the certificate for each
 // client, rate-limits handshakes and checks pinned keys.
 
-import { assert } from "../base/assert.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { TlsPolicy, TransportSecurity } from "../broker/connection/transport-security.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { PeerCheck } from "../ports/tls.ts";
+import type { PeerCheck, TlsSettings } from "../ports/tls.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
 import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
 import { requirePinnedKey } from "./dial-security.ts";
-import type { Credential, TlsCredentials } from "./tls-credentials.ts";
+import type { TlsCredentials } from "./tls-credentials.ts";
 
 const rateWindowMillis = 1000;
+/** For a listener that only advertises TLS. Every handshake fails with an alert. */
+const withoutCertificate: TlsSettings = {
+  certificate: null,
+  key: null,
+  authorities: null,
+  verifiesPeer: false,
+  minVersion: "1.2",
+};
 
 type SecurityHost = Pick<Host, "tls" | "clock" | "timers"> & { readonly log: Log };
 type PeerCheckSource = (options: TlsOptions | null) => PeerCheck | null;
@@ -103,7 +110,7 @@ export class ListenerSecurity implements TransportSecurity {
     open: (socket: Socket, session: TlsSession) => SocketHandlers,
     fail: (error: NetworkError) => void,
   ): Disposable {
-    const { settings } = this.#credentialFor(hello);
+    const settings = this.#settingsFor(hello);
     const checkPeer = this.#checkFor(this.#credentials?.options ?? null);
     return this.#host.tls.secure(
       socket,
@@ -113,12 +120,11 @@ export class ListenerSecurity implements TransportSecurity {
     );
   }
 
-  #credentialFor(hello: Uint8Array): Credential {
+  #settingsFor(hello: Uint8Array): TlsSettings {
     const all = this.#credentials?.credentials ?? [];
     const name = all.length > 1 ? serverNameIn(hello) : null;
     const chosen =
       (name && all.find(({ details: certificate }) => certificate.isFor(name))) || all[0];
-    assert(chosen !== undefined, "the listener has no certificate for TLS");
-    return chosen;
+    return chosen?.settings ?? withoutCertificate;
   }
 }

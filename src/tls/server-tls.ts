@@ -8,7 +8,7 @@ import type { Options } from "../config/options/options.ts";
 import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpListener } from "../ports/http.ts";
-import type { TlsSettings } from "../ports/tls.ts";
+import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Renewable } from "./certificate-watch.ts";
 import type { DialTlsSettings } from "./dial-security.ts";
@@ -166,13 +166,21 @@ export class ServerTls implements Renewable {
     return prepared.isOther;
   }
 
-  get earliestExpiryMillis(): number | null {
+  get #certificates(): readonly CertificateInfo[] {
     const ofListeners = this.#listeners.flatMap(
       ({ credentials }) => credentials?.credentials ?? [],
     );
-    const all = [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap(
+    return [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap(
       (credential) => credential?.details ?? [],
     );
+  }
+
+  get warnings(): ReadonlySet<string> {
+    return new Set(this.#certificates.flatMap(({ warning }) => warning ?? []));
+  }
+
+  get earliestExpiryMillis(): number | null {
+    const all = this.#certificates;
     return all.length === 0
       ? null
       : Math.min(...all.map((certificate) => certificate.expiresAtMillis));

@@ -111,7 +111,9 @@ function readPair(
     const isOfPair = !examined.refusal.includes("root ca");
     throw errorAt(options, `${isOfPair ? prefix : ""}${examined.refusal}`);
   }
-  return { settings, details: examined.value };
+  const details = examined.value;
+  const warning = details?.warning && `TLS certificate ${files?.certificate} ${details.warning}`;
+  return { settings, details: warning ? { ...details, warning } : details };
 }
 
 function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: string): string {

@@ -35,7 +35,7 @@ import {
 } from "./expect.ts";
 import { decodeRemotes } from "./leafnode-remotes.ts";
 import { linkKeys, listenOf } from "./links.ts";
-import { decodeTls } from "./tls.ts";
+import { decodeTlsWithOptionalCertificate } from "./tls.ts";
 
 interface Login extends LeafnodeUser {
   readonly users: readonly LeafnodeUser[];
@@ -74,7 +74,7 @@ const keys: BlockKeys<LeafnodeOptions> = {
   remotes: section("remotes", decodeRemotes),
   ...aliases("reconnect reconnect_delay reconnect_interval", reconnect),
   dial_timeout: duration("dialTimeoutMillis", "dial_timeout"),
-  tls: section("tls", decodeTls),
+  tls: section("tls", decodeTlsWithOptionalCertificate),
   ...aliases("advertise leafnode_advertise", field("advertise", stringOrNull)),
   no_advertise: field("noAdvertise", booleanOf),
   ...aliases("min_version minimum_version", minVersion),

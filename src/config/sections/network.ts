@@ -19,7 +19,7 @@ import type { Draft } from "./draft.ts";
 import { booleanOf, entriesOf, itemsOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeOcspCache, refuseStapling } from "./ocsp.ts";
-import { decodeTls } from "./tls.ts";
+import { decodeTlsWithOptionalCertificate } from "./tls.ts";
 import { wrongKind } from "./wrong-value.ts";
 
 const host: BlockKey<Draft> = (draft, node) => {
@@ -83,7 +83,8 @@ export const networkKeys: BlockKeys<Draft> = {
   client_advertise: field("clientAdvertise", stringOrNull),
   proxy_protocol: field("proxyProtocol", booleanOf),
   tls: (draft, node, diagnostics) => {
-    draft.tls = node.content.kind === "null" ? null : decodeTls(node, diagnostics);
+    draft.tls =
+      node.content.kind === "null" ? null : decodeTlsWithOptionalCertificate(node, diagnostics);
   },
   ocsp: (_draft, node, diagnostics) => refuseStapling(node, diagnostics),
   ocsp_cache: (draft, node, diagnostics) => {

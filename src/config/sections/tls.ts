@@ -58,6 +58,7 @@ type TlsKey = BlockKey<Reading>;
 const autoFallbackMillis = 50;
 const pinnedKey = /^[0-9a-f]{64}$/;
 export const ocspPeerScope = "only clients and leaf nodes are checked for revocation";
+export const missingCertificate = "missing 'cert_file' and 'key_file' in TLS configuration";
 const storeReason = "is not supported: the certificate store is specific to Windows";
 
 /** The keys that do not apply to each kind of block, and why. */
@@ -173,6 +174,18 @@ export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOption
   return reading && finished(reading);
 }
 
+/**
+ * Like `decodeTls`, where other settings decide whether the block needs a certificate. validate.ts
+ * checks that.
+ */
+export function decodeTlsWithOptionalCertificate(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): TlsOptions | null {
+  const reading = readTls(node, "clients", diagnostics, false);
+  return reading && finished(reading);
+}
+
 export function decodeHttpTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
   const reading = readTls(node, "http", diagnostics);
   return reading && finished(reading);
@@ -201,7 +214,12 @@ export function decodeLinkTls(
   return { tls: { ...finished(reading), ...always, isInsecure }, checksKnownUrls };
 }
 
-function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): Reading | null {
+function readTls(
+  node: ConfigNode,
+  peers: TlsPeers,
+  diagnostics: Diagnostics,
+  needsCertificate = peers !== "dialled",
+): Reading | null {
   const reading: Reading = {
     ...defaultTlsOptions,
     location: locationOf(node),
@@ -221,7 +239,7 @@ function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): R
       diagnostics.noEffect(entry, reason);
     }
   }
-  const error = errorOf(reading);
+  const error = errorOf(reading, needsCertificate);
   if (error !== null) {
     diagnostics.error(node, error);
     return null;
@@ -229,7 +247,7 @@ function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): R
   return reading;
 }
 
-function errorOf(reading: Reading): string | null {
+function errorOf(reading: Reading, needsCertificate: boolean): string | null {
   const { certificateFile, keyFile, weakCiphers } = reading;
   if (reading.certificates.length > 0 && certificateFile !== "") {
     return "error parsing tls config, cannot combine 'cert_file' option with 'certs' option";
@@ -245,13 +263,11 @@ function errorOf(reading: Reading): string | null {
   if (!reading.allowsWeakCiphers && weakCiphers.length > 0) {
     return `insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: ${weakCiphers.join(", ")}`;
   }
-  if (reading.peers === "dialled" && keyFile === "" && certificateFile === "") {
+  if (!needsCertificate && keyFile === "" && certificateFile === "") {
     return null;
   }
   if (keyFile === "" && (certificateFile !== "" || reading.certificates.length === 0)) {
-    return certificateFile === ""
-      ? "missing 'cert_file' and 'key_file' in TLS configuration"
-      : "missing 'key_file' in TLS configuration";
+    return certificateFile === "" ? missingCertificate : "missing 'key_file' in TLS configuration";
   }
   return certificateFile === "" && keyFile !== ""
     ? "missing 'cert_file' in TLS configuration"

@@ -18,10 +18,21 @@ const contexts: WeakMap<TlsSettings, unknown> = new WeakMap();
 let systemPem: string | undefined;
 const invalidCa = "failed to parse root ca certificate";
 
-/** The messages that nats-server gives for the same mistakes. */
+/** BoringSSL checks this usage within the handshake, and Bun has no way to overrule it. */
+export const keyUsageAdvice =
+  "lacks the key usage digitalSignature, without which Midge does not accept it from a client or server: reissue it with keyUsage=digitalSignature,keyEncipherment";
+/**
+ * The DER of the key usage extension in hex, if its first bit, digitalSignature, is clear. The
+ * parts are the ID, the optional critical flag, and the headers of an octet string and a bit
+ * string.
+ */
+const usageWithoutSignature = /0603551d0f(?:0101ff)?040[45]030[23]0[0-7][0-7]/;
+
+/** These are the messages of nats-server, where it has the same error. */
 const errors: Readonly<Record<string, string>> = {
   ERR_OSSL_X509_KEY_VALUES_MISMATCH: "tls: private key does not match public key",
   ERR_OSSL_X509_KEY_TYPE_MISMATCH: "tls: private key type does not match public key type",
+  ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: the certificate ${keyUsageAdvice}`,
   ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
 };
 
@@ -84,6 +95,7 @@ export function examineSettings(settings: TlsSettings): Result<CertificateInfo |
     const certificate = new X509Certificate(settings.certificate);
     return accepted({
       expiresAtMillis: Date.parse(certificate.validTo),
+      warning: omitsDigitalSignature(certificate) ? keyUsageAdvice : null,
       isFor: (hostName: string): boolean => isForHost(certificate, hostName),
     });
   } catch (failure) {
@@ -92,4 +104,12 @@ export function examineSettings(settings: TlsSettings): Result<CertificateInfo |
       error.message === "Invalid CA" ? invalidCa : (errors[codeOf(error)] ?? error.message),
     );
   }
+}
+
+/**
+ * node:crypto does not expose the key usage. A search is exact enough for a warning, and avoids
+ * loading the ASN.1 parser at every start.
+ */
+function omitsDigitalSignature({ raw }: X509Certificate): boolean {
+  return usageWithoutSignature.test(raw.toString("hex"));
 }

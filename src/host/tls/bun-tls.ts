@@ -15,7 +15,7 @@ import type { TlsSession } from "../../ports/tls-session.ts";
 import { timerMillis } from "../bun-clock.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
 import { BunSocket, codeOf } from "../network/bun-socket.ts";
-import { examineSettings, secureContext } from "./bun-tls-context.ts";
+import { examineSettings, keyUsageAdvice, secureContext } from "./bun-tls-context.ts";
 import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
 import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
 import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
@@ -34,6 +34,8 @@ const established = 1;
 
 const reasons: readonly (readonly [string, string])[] = [
   ["NO_SHARED_CIPHER", "tls: no cipher suite supported by both client and server"],
+  ["NO_CERTIFICATE_SET", "tls: no certificates configured"],
+  ["KEY_USAGE_BIT_INCORRECT", `tls: the peer's certificate ${keyUsageAdvice}`],
   ["NO_SHARED_GROUP", "tls: no key exchanges supported by both client and server"],
   ["UNSUPPORTED_PROTOCOL", "tls: client offered only unsupported versions"],
   ["HTTP_REQUEST", "tls: first record does not look like a TLS handshake"],

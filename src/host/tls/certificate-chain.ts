@@ -80,18 +80,22 @@ export function chainToTrusted(
 }
 
 /**
- * Whether a chain from `chainToTrusted` is valid when the extended key usage "any" stands for every
- * usage. BoringSSL rejects such a chain, and reports only one error, which may hide others. So
+ * Whether a chain from `chainToTrusted` is valid, and of a kind that BoringSSL rejects although
+ * nats-server accepts it. Either it has the extended key usage "any", or a certificate has its
+ * issuer's subject, which BoringSSL takes for self-signed unless key identifiers tell them apart.
+ * BoringSSL reports only one error, which may hide others. So
  * every rule is checked again here. A chain with name constraints fails, because they are not
  * evaluated.
  */
-export function isValidWithAnyUsage(
+export function isWronglyRejected(
   chain: readonly X509Certificate[],
   usage: "serverAuth" | "clientAuth",
 ): boolean {
   const links = chain.map((certificate) => ({ certificate, ...readExtensions(certificate.raw) }));
+  const hasAnyUsage = links.some((link) => link.extendedKeyUsages?.includes(oid.anyUsage));
+  const looksSelfSigned = chain.slice(0, -1).some(({ subject, issuer }) => subject === issuer);
   return (
-    links.some(({ extendedKeyUsages }) => extendedKeyUsages?.includes(oid.anyUsage)) &&
+    (hasAnyUsage || looksSelfSigned) &&
     links.every(
       ({ certificate, present, critical, maxPathLength, extendedKeyUsages }, depth) =>
         isCurrent(certificate) &&

@@ -9,7 +9,7 @@ import { subjectText } from "../../formats/distinguished-name.ts";
 import type { Handshake } from "../../ports/tls.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { codeOf } from "../network/bun-socket.ts";
-import { chainToTrusted, isValidWithAnyUsage } from "./certificate-chain.ts";
+import { chainToTrusted, isWronglyRejected } from "./certificate-chain.ts";
 import { hostNameError } from "./certificate-names.ts";
 import { alert } from "./tls-alert.ts";
 
@@ -29,6 +29,13 @@ export interface PeerEvidence {
 
 const wrongHostCode = "ERR_TLS_CERT_ALTNAME_INVALID";
 const wrongUsageCode = "INVALID_PURPOSE";
+/** The errors that the TLS library also reports for some valid chains. */
+const recheckedCodes: ReadonlySet<string> = new Set([
+  wrongUsageCode,
+  "DEPTH_ZERO_SELF_SIGNED_CERT",
+  "SELF_SIGNED_CERT_IN_CHAIN",
+  "CERT_SIGNATURE_FAILURE",
+]);
 const unknownAuthority = [alert.unknownCa, "certificate signed by unknown authority"] as const;
 const outOfDate = [
   alert.certificateExpired,
@@ -71,8 +78,8 @@ export function verifyPeer(handshake: Handshake, peer: PeerEvidence): Rejection 
   const usage = side === "server" ? "clientAuth" : "serverAuth";
   const isChainValid =
     error === null ||
-    (code === wrongUsageCode &&
-      isValidWithAnyUsage(chainToTrusted(peer.presented(), settings), usage));
+    (recheckedCodes.has(code) &&
+      isWronglyRejected(chainToTrusted(peer.presented(), settings), usage));
   if (nameError !== null && (isChainValid || code === wrongHostCode)) {
     return rejection(wrongHostCode, alert.badCertificate, nameError);
   }

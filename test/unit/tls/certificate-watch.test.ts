@@ -10,6 +10,7 @@ const day = 24 * 60 * minute;
 /** Files that a test changes. */
 class Files implements Renewable {
   earliestExpiryMillis: number | null;
+  warnings: ReadonlySet<string> = new Set();
   error = "";
   isOther = false;
   looks = 0;
@@ -74,4 +75,11 @@ test("a server without its own certificates still checks its CA files", () => {
   const { files, time, log } = watch(null);
   time.advance(10 * minute);
   expect([files.looks, log.lines]).toEqual([10, []]);
+});
+
+test("the warning about a replaced certificate is logged once", () => {
+  const { files, time, log } = watch(100);
+  files.warnings = new Set(["reissue it"]);
+  time.advance(3 * minute);
+  expect(log.lines).toEqual(["WRN reissue it"]);
 });

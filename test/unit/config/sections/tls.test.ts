@@ -49,7 +49,7 @@ describe("the tls block", () => {
   });
 
   const faults: readonly (readonly [string, string])[] = [
-    ["tls {}", "1:0: missing 'cert_file' and 'key_file' in TLS configuration"],
+    ["mqtt { tls {} }", "1:7: missing 'cert_file' and 'key_file' in TLS configuration"],
     ["tls { cert_file: a }", "1:0: missing 'key_file' in TLS configuration"],
     ["tls { key_file: a }", "1:0: missing 'cert_file' in TLS configuration"],
     [
@@ -135,4 +135,15 @@ describe("the flags for TLS", () => {
       "TLS Server private key must be present and valid",
     );
   });
+});
+
+test("a block needs a certificate only if its listener is useless without one", () => {
+  const errorFor = (text: string, flags?: Flags): string =>
+    messageOf(() => configured(text, flags));
+  expect(errorFor("tls {}, allow_non_tls: true")).toBe("");
+  expect(errorFor("tls { timeout: 5 }", { tlsCertificate: "a.pem", tlsKey: "a.key" })).toBe("");
+  expect(errorFor("leafnodes { tls { ca_file: ca.pem } }")).toBe("");
+  expect(errorFor("tls {}")).toContain("set allow_non_tls");
+  expect(errorFor("tls {}, allow_non_tls: true, https: 8222")).toContain("required for HTTPS");
+  expect(errorFor("leafnodes { port: 7422, tls {} }")).toContain("missing 'cert_file'");
 });

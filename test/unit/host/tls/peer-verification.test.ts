@@ -144,6 +144,9 @@ const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>>
     peer({ ...any, issuer: ca({ subject: "below", issuer: ca({ maxPathLength: 1 }) }) }),
     root,
   ],
+  "its CA's subject": [peer({ subject: "root" }), root],
+  "its intermediate CA's subject": [peer({ subject: "issuing", issuer: issuing }), root],
+  "an intermediate CA named like the root": [peer({ issuer: ca({ subject: "root" }) }), root],
   'a CA with the usage "any"': [peer({ issuer: ca(any) }), root],
 };
 const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, text: string]>> = {
@@ -155,8 +158,8 @@ const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, t
   ],
   "for another usage": [peer({ usages: ["codeSigning"] }), "BAD_CERTIFICATE", "key usage"],
 };
-/** The usage "any" must not hide any of these errors. */
-const invalidWithAnyUsage: Readonly<Record<string, Partial<CertificateRequest>>> = {
+/** Neither the usage "any" nor the issuer's subject may hide these errors. */
+const hiddenErrors: Readonly<Record<string, Partial<CertificateRequest>>> = {
   expired: { validForMillis: -60_000 },
   "an unknown CA": { issuer: issueCertificate({ subject: "other", isCa: true }) },
   "a forged CA": { issuer: issueCertificate({ subject: "root", isCa: true }) },
@@ -169,6 +172,49 @@ const invalidWithAnyUsage: Readonly<Record<string, Partial<CertificateRequest>>>
     issuer: ca({ extensions: [extension("551d1e", onlyExample)] }),
   },
 };
+
+const inexcusable: readonly (readonly [string, Issued])[] = [
+  ...Object.entries(hiddenErrors).flatMap(([error, request]): [string, Issued][] => [
+    [`"any" does not excuse ${error}`, peer({ ...any, ...request })],
+    [
+      `the CA's subject does not excuse ${error}`,
+      peer({ subject: (request.issuer ?? root).subject, ...request }),
+    ],
+  ]),
+  [
+    "the CA's subject does not excuse a self-signed certificate",
+    issueCertificate({ subject: "root", names: localNames }),
+  ],
+  [
+    "the CA's subject does not excuse another usage",
+    peer({ subject: "root", usages: ["codeSigning"] }),
+  ],
+];
+
+function withKeyUsage(bits: number, isCritical = false, hasRsaKey = true): Issued {
+  return peer({
+    hasRsaKey,
+    extensions: [extension("551d0f", der(0x03, Uint8Array.of(5, bits)), isCritical)],
+  });
+}
+
+const enciphering = withKeyUsage(0x20);
+
+test("only a key usage without digitalSignature gets the advice to reissue", () => {
+  const all = [
+    own,
+    withKeyUsage(0xa0),
+    enciphering,
+    withKeyUsage(0x60, true),
+    withKeyUsage(0x20, false, false),
+  ];
+  const warnings = all.map(({ certificate, key }) => {
+    const examined = new BunTls().examine({ ...trusting(root), certificate, key });
+    return examined.ok ? examined.value?.warning : examined.refusal;
+  });
+  const advice = expect.stringContaining("reissue it");
+  expect(warnings).toEqual([null, null, advice, advice, advice]);
+});
 
 describe.each<Version>(["TLSv1.2", "TLSv1.3"])("%s", (maxVersion) => {
   const presenting = ({ certificate, key }: Issued) => ({ cert: certificate, key, maxVersion });
@@ -198,8 +244,12 @@ describe.each<Version>(["TLSv1.2", "TLSv1.3"])("%s", (maxVersion) => {
     }
   });
 
-  test.each(Object.entries(invalidWithAnyUsage))('"any" does not excuse %s', async (_, request) => {
-    const shown = peer({ ...any, ...request });
+  test("the error for a key usage without digitalSignature says how to reissue", async () => {
+    const { outcome } = await dialling(trusting(root), enciphering, maxVersion);
+    expect(errorIn(outcome)).toContain("reissue it with keyUsage=digitalSignature");
+  });
+
+  test.each(inexcusable)("%s", async (_, shown) => {
     const { outcome, received } = await accepting(trusting(root), presenting(shown));
     expect(errorIn(outcome)).toContain("failed to verify certificate");
     expect(received).toContain("ALERT_");
@@ -242,6 +292,7 @@ describe.each<Version>(["TLSv1.2", "TLSv1.3"])("%s", (maxVersion) => {
     expect(await errorFor({ ...any, names: [] })).toContain(needsSan);
     expect(await errorFor({ names: ["DNS:localhost"] }, "127.0.0.1")).toContain(needsSan);
     expect(await errorFor({ names: ["DNS:a.test"] })).toContain("valid for a.test, not localhost");
+    expect(await errorFor({ subject: "root", names: ["DNS:a.test"] })).toContain("valid for");
     expect(await errorFor({}, "127.0.0.1")).toBe("accepted");
     expect(await errorFor({ names: ["DNS:*.nats.test"] }, "A.nats.test")).toBe("accepted");
     expect(await errorFor({ names: ["DNS:*.nats.test"] }, "a.b.nats.test")).toContain("valid for");
