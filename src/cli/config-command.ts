@@ -16,6 +16,7 @@ import { configSchema } from "../config/report/schema.ts";
 import { type EffectiveValue, formatConfig } from "../config/report/show.ts";
 import { nodeOf } from "../config/report/warnings.ts";
 import type { Host } from "../ports/host.ts";
+import { differenceNotes } from "../server/difference-notes.ts";
 import { jetStreamObstacles } from "../server/jetstream-obstacles.ts";
 import { openListeners } from "../server/open-listeners.ts";
 import { Server } from "../server/server.ts";
@@ -38,8 +39,8 @@ export const configCommand: Command = {
     "show FILE [--json] [server flags]",
     "schema",
   ],
-  description: `check reports errors and warnings. show prints each effective setting and its origin. Both apply the server's flags to the
-file. schema prints the JSON schema of the configuration file.`,
+  description: `check reports errors and warnings, and notes where nats-server behaves differently. show prints each effective setting and
+its origin. Both apply the server's flags to the file. schema prints the JSON schema of the configuration file.`,
   flags: [jsonFlag, { names: ["strict"], help: "with check, also fail on warnings" }],
   actions: { check: overrides, show: overrides, schema: [] },
   run: (line, deps) => {
@@ -79,7 +80,7 @@ function check(
     byLocation,
   );
   const errors = all.filter(({ severity }) => severity === "error").length;
-  const warnings = all.length - errors;
+  const warnings = all.filter(({ severity }) => severity === "warning").length;
   const code = errors > 0 || (isStrict && warnings > 0) ? 1 : 0;
   if (isJson) {
     return { text: json({ valid: errors === 0, errors, warnings, remarks: all }), code };
@@ -108,6 +109,8 @@ function checkServer(
       ...Array.from(jetStreamObstacles(server), ({ severity, account, reason }) =>
         diagnosticAt(severity, nodeOf(entries, "accounts", account, "jetstream"), reason),
       ),
+      ...Array.from(server.tls.warnings, (reason) => diagnosticIn("warning", reason, file)),
+      ...differenceNotes(options, server.accounts.all, entries),
     ];
   } catch (failure) {
     const prefix = accountsLocation === null ? "" : `${accountsLocation}: `;

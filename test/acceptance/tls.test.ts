@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { connect, type NatsConnection, type TlsOptions } from "@nats-io/transport-node";
 import { authority, client, stranger } from "../contract/host/certificates.ts";
+import { der, extension, issueCertificate } from "../support/certificate-authority.ts";
 import { certificateFiles as files, serverFiles } from "../support/certificate-files.ts";
 import { RawClient } from "../support/raw-client.ts";
-import { ServerProcess } from "../support/server-process.ts";
+import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const ann: TlsOptions = { ca: authority, cert: client.certificate, key: client.key };
@@ -292,4 +293,31 @@ describe("a reload", () => {
     await waitUntil("the reload", () => server.log().includes("Reloaded: tls = enabled"));
     expect(await shownTo(server, "localhost")).toBe("ann");
   });
+});
+
+test("a block without a certificate advertises TLS for a load balancer, and fails handshakes", async () => {
+  const config = "tls {}\nallow_non_tls: true";
+  await using server = await ServerProcess.start({ monitoring: true, config });
+  await expect(dial(server, { ca: authority })).rejects.toThrow();
+  await waitUntil("the error", () => server.log().includes("tls: no certificates configured"));
+  const connection = await connect({ servers: `127.0.0.1:${server.port}`, tls: null });
+  expect(connection.info).toMatchObject({ tls_available: true });
+  expect(await server.page("/varz")).toMatchObject({ connections: 1 });
+  await connection.close();
+});
+
+test("the startup log and config check say how to reissue a certificate that cannot sign", async () => {
+  const extensions = [extension("551d0f", der(0x03, Uint8Array.of(5, 0x20)))];
+  const { certificate, key } = issueCertificate({ subject: "a", hasRsaKey: true, extensions });
+  const config = "tls { cert_file: a.pem, key_file: a.key }";
+  await using server = await ServerProcess.start({
+    config,
+    files: { "a.pem": certificate, "a.key": key, "a.conf": config },
+  });
+  const advice = /TLS certificate a\.pem lacks .* reissue it with keyUsage=digitalSignature/;
+  await waitUntil("the warning", () => advice.test(server.log()));
+  const { stdout } = Bun.spawn([...serverCommand(), "config", "check", "a.conf"], {
+    cwd: server.directory,
+  });
+  expect(await stdout.text()).toMatch(advice);
 });

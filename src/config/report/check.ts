@@ -111,11 +111,19 @@ function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet
 }
 
 /**
- * Parses the file, and warns about each key that overrides an earlier definition. Throws
- * ConfigError.
+ * Parses the file, and warns about each key that overrides an earlier definition. Notes the
+ * environment variables that nats-server reads differently. Throws ConfigError.
  */
 function parsed(path: string, ports: ConfigPorts, diagnostics: ConfigDiagnostic[]): ConfigEntries {
   const sources = new ConfigSources(ports.disk, ports.environment);
+  sources.onVariable = (content, name): void => {
+    const isUnquoted =
+      content.kind === "string" && content.text === ports.environment(name)?.trim();
+    if (isUnquoted && /[,;\s]/.test(content.text)) {
+      const reason = `the whole value of $${name} is used, whereas nats-server truncates it at a comma, semicolon or space: if clients use the truncated value, shorten the variable`;
+      diagnostics.push(diagnosticIn("note", reason, path));
+    }
+  };
   sources.onValue = (node, former): void => {
     if (former !== undefined && former.source === node.source && !former.isUsedVariable) {
       const reason = `"${node.key}" is defined twice: this definition overrides the first`;

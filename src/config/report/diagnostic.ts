@@ -3,7 +3,8 @@
 import { type ConfigNode, locationOf } from "../syntax/tree.ts";
 
 export interface ConfigDiagnostic {
-  readonly severity: "error" | "warning";
+  /** A note is about a correct setting that behaves differently on nats-server. */
+  readonly severity: "error" | "warning" | "note";
   /** If the location is unknown, `file` is "" and `line` and `column` are 0. */
   readonly file: string;
   readonly line: number;

@@ -199,7 +199,7 @@ function unconfinedReason(permissions: PermissionOptions | null): string {
   return `write to forbidden subjects through ${responses}reply subjects and JetStream: set "confined: true" in the permissions, or "confined: false" to allow it`;
 }
 
-function itemsIn(list: ConfigNode | null): readonly ConfigNode[] {
+export function itemsIn(list: ConfigNode | null): readonly ConfigNode[] {
   return list?.content.kind === "array" ? list.content.items : [];
 }
 
