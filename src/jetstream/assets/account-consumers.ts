@@ -730,7 +730,8 @@ export class AccountConsumers implements ConsumerChanges {
 
   /**
    * Where the consumer's configuration is stored, if anywhere. In a cluster it outlives a state
-   * that is in memory, except for the consumers of watches, which their clients recreate.
+   * that is in memory, except for ordered consumers: their clients recreate them, and a watch
+   * should not wait for a sync.
    */
   #describedIn(config: ConsumerConfig): StreamLocation | null {
     const { accountDeps, location, log, stream } = this.#deps;
@@ -740,8 +741,7 @@ export class AccountConsumers implements ConsumerChanges {
     if (this.#isOnDisk(config)) {
       return location;
     }
-    const isWatch = config.durable === "" && config.ackPolicy === "none";
-    if (isWatch || accountDeps.assignments() === null) {
+    if (isOrdered(config) || accountDeps.assignments() === null) {
       return null;
     }
     return stream.config.storage === "file" ? location : this.memoryStreamFiles;
@@ -751,4 +751,15 @@ export class AccountConsumers implements ConsumerChanges {
     const isUnreplicated = this.#deps.log === undefined;
     return isUnreplicated && this.#deps.stream.config.storage === "file" && !config.memoryStorage;
   }
+}
+
+/** Whether these are the settings that client libraries give to ordered consumers and watches. */
+function isOrdered(config: ConsumerConfig): boolean {
+  const { durable, ackPolicy, replicas, maxDeliver, deliverSubject, flowControl } = config;
+  return (
+    durable === "" &&
+    ackPolicy === "none" &&
+    (replicas === 1 || maxDeliver === 1) &&
+    (deliverSubject === "" || flowControl)
+  );
 }

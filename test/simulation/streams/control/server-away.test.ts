@@ -44,13 +44,21 @@ test.each(inMemory)("a consumer %s exists again after restarts", (_name, stream,
     await create("kept", { durable_name: "kept" });
     await create("kept", { durable_name: "kept", description: "changed" });
     await create("deleted", { durable_name: "deleted" });
-    await create("watch", { ack_policy: "none" });
+    const push = { ack_policy: "none", deliver_subject: "feed" };
+    const paced = { ...push, flow_control: true, idle_heartbeat: 5e9 };
+    await create("ordered", { ack_policy: "none", num_replicas: 1 });
+    await create("watch", { ...paced, max_deliver: 1 });
+    await create("paced", paced);
+    await create("pull", { ack_policy: "none" });
+    await create("push", { ...push, num_replicas: 1 });
     await api("CONSUMER.DELETE.S.deleted");
     for (const end of [() => cluster.losePower(host), () => cluster.stop(host)]) {
       await end();
       cluster.start(host);
       await cluster.pause(5000);
-      expect(await api("CONSUMER.NAMES.S")).toMatchObject({ consumers: ["kept"] });
+      expect(await api("CONSUMER.NAMES.S")).toMatchObject({
+        consumers: ["kept", "paced", "pull", "push"],
+      });
     }
     expect(await api("CONSUMER.INFO.S.kept")).toMatchObject({ config: { description: "changed" } });
     await cluster.ask(at, "k.a", "new", success);
