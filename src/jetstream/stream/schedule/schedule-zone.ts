@@ -7,6 +7,8 @@ const secondsPerDay = 86_400;
 /** The number of zones cached. Creating a formatter costs as much as a hundred uses of it. */
 const zonesKept = 64;
 const ianaName = /^[A-Za-z][A-Za-z0-9_+-]*(?:\/[A-Za-z0-9_+-]+)*$/;
+/** Zone databases repeat their zones in these directories. */
+const variantDirectory = /^(?:posix|right)\//;
 const numbers = /\d+/g;
 
 export interface LocalTime {
@@ -29,7 +31,10 @@ export class ScheduleZone {
     this.#format = format;
   }
 
-  /** Looks up a zone by its case-sensitive IANA name. Returns null if there is no such zone. */
+  /**
+   * Looks up a zone by its case-sensitive IANA name. "Local" is the server's zone. Returns null if
+   * there is no such zone.
+   */
   static named(name: string): ScheduleZone | null {
     if (name === "UTC") {
       return ScheduleZone.utc;
@@ -38,7 +43,7 @@ export class ScheduleZone {
     if (kept !== undefined) {
       return kept;
     }
-    const format = formatOf(name);
+    const format = formatOf(name.replace(variantDirectory, ""));
     if (format === null) {
       return null;
     }
@@ -84,7 +89,7 @@ function formatOf(name: string): Intl.DateTimeFormat | null {
   }
   try {
     const format = new Intl.DateTimeFormat("en-US", {
-      timeZone: name,
+      timeZone: name === "Local" ? undefined : name,
       calendar: "gregory",
       numberingSystem: "latn",
       hourCycle: "h23",

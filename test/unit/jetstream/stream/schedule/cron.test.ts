@@ -109,8 +109,15 @@ test.each([
   expect(parseCron(expression)).toBeNull();
 });
 
+test("Local is the server's time zone, and posix/ and right/ repeat the others", () => {
+  expect(ScheduleZone.named("Local")?.localTime(1e9).hour).toBe(new Date(1e12).getHours());
+  for (const name of ["posix/Asia/Tokyo", "right/Asia/Tokyo"]) {
+    expect(ScheduleZone.named(name)?.offsetAt(1e9)).toBe(9 * 3600);
+  }
+});
+
 test("time zones are accepted only by their canonical names", () => {
-  for (const name of ["Local", "Nope/Zone", "europe/amsterdam", "+01:00", "", "../etc"]) {
+  for (const name of ["local", "posix/", "Nope/Zone", "europe/amsterdam", "+01:00", "", "../etc"]) {
     expect(ScheduleZone.named(name)).toBeNull();
   }
   for (const name of ["US/Eastern", "Asia/Calcutta", "Etc/GMT+5", "GMT"]) {
