@@ -105,12 +105,15 @@ export class BunProcess implements ProcessInfo {
 
   /**
    * Returns the IDs of other running processes with this name or this script, or null if they
-   * cannot be listed.
+   * cannot be listed. If there are none, it looks for servers that run this executable under
+   * another name.
    */
   othersNamed(name: string): readonly number[] | null {
     try {
       const pids = findProcesses(name, isCompiled() ? null : Bun.main);
-      return pids.filter((pid) => pid !== this.pid);
+      const isOther = (pid: number): boolean => pid !== this.pid;
+      const isFinal = pids.some(isOther) || !isCompiled();
+      return (isFinal ? pids : findServersOf(process.execPath)).filter(isOther);
     } catch {
       return null;
     }
@@ -167,8 +170,7 @@ function usedMicros(): number {
  * listed.
  */
 export function findProcesses(name: string, script: string | null): number[] {
-  const listed = system.isLinux && existsSync("/proc/self/cmdline") ? listFromProc() : listFromPs();
-  return listed
+  return listProcesses()
     .filter(({ pid, words: [program = "", ...args] }) => {
       // npm replaces its whole command line with one word, which may end in a path: "npm exec midge
       // -sd /var/lib/midge".
@@ -182,6 +184,26 @@ export function findProcesses(name: string, script: string | null): number[] {
       return file !== undefined && script !== null && realPathIn(pid, file) === script;
     })
     .map(({ pid }) => pid);
+}
+
+/**
+ * Finds the servers that were started as `executable` or through a link to it, but no commands such
+ * as `migrate`. The name also counts, because /proc does not resolve the executable of another
+ * user's process, or one that an upgrade has replaced.
+ */
+export function findServersOf(executable: string): number[] {
+  return listProcesses()
+    .filter(
+      ({ pid, words: [program = "", first = ""] }) =>
+        (first === "" || first.startsWith("-")) &&
+        (basename(program) === basename(executable) ||
+          realPathIn(pid, `/proc/${pid}/exe`) === executable),
+    )
+    .map(({ pid }) => pid);
+}
+
+function listProcesses(): ListedProcess[] {
+  return system.isLinux && existsSync("/proc/self/cmdline") ? listFromProc() : listFromPs();
 }
 
 /**

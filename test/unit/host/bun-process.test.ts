@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import {
+  copyFileSync,
   existsSync,
   mkdtempSync,
   readFileSync,
@@ -9,7 +10,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { BunProcess, findProcesses } from "../../../src/host/bun-process.ts";
+import { BunProcess, findProcesses, findServersOf } from "../../../src/host/bun-process.ts";
 import { lacks } from "../../support/system-features.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
@@ -109,6 +110,17 @@ test.skipIf(lacks("/proc"))(
     expect(findProcesses(name, null)).toEqual([]);
   },
 );
+
+test.skipIf(lacks("/proc"))("finds the servers of an executable under any name", async () => {
+  const executable = join(directory, `${name}-copy`);
+  copyFileSync("/bin/sh", executable);
+  writeFileSync(join(directory, "migrate"), "read line");
+  await using direct = await start([executable], "sh");
+  await using replaced = await start(["cat", "-u"], executable);
+  await using _command = await start([executable, "migrate"], "sh");
+  await using _other = await start(["sh"]);
+  expect(new Set(findServersOf(executable))).toEqual(new Set([direct.pid, replaced.pid]));
+});
 
 test("the runtime is the release of Bun that runs the process", () => {
   expect(new BunProcess("midge").runtime).toBe(`bun${process.versions.bun}`);
