@@ -8,7 +8,7 @@ x-server: &server
   stop_signal: SIGUSR2
   stop_grace_period: 2m30s
   healthcheck:
-    test: [CMD, bash, -c, 'exec 3<>/dev/tcp/127.0.0.1/8222; printf "GET /healthz HTTP/1.0\r\n\r\n" >&3; read -r _ status _ <&3; [ "$$status" = 200 ]']
+    test: [CMD, wget, --quiet, --spider, --no-proxy, "http://127.0.0.1:8222/healthz"]
     interval: 10s
     start_period: 30s
 

@@ -61,6 +61,27 @@ jobs:
           npx --no -- midge --version
           node -e 'require("midge/node").startCluster().then((cluster) => cluster.stop())'
 
+  image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: docker build --file deploy/Dockerfile --tag midge:latest .
+      - run: docker build --file deploy/Dockerfile --target root --tag midge:latest-root .
+      - name: Test both variants
+        env:
+          MIDGE_IMAGE: midge:latest
+        run: npx -y "bun@$(jq -r .dependencies.bun package.json)" run test test/acceptance/image.test.ts
+      - name: Start the Compose cluster, and run other common health checks
+        run: |
+          docker compose --file deploy/compose.yaml up --wait --wait-timeout 120
+          docker compose --file deploy/compose.yaml exec -T one sh -ec 'nc -z localhost 4222; pgrep midge'
+
   compare:
     runs-on: ubuntu-24.04
     timeout-minutes: 45

@@ -125,7 +125,7 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - name: Build and push the image, with the executables of the archives
+      - name: Build and push both variants of the image, with the executables of the archives
         run: |
           mkdir -p dist/image/amd64 dist/image/arm64
           tar -xzf dist/release/midge-*-linux-x64.tar.gz -C dist/image/amd64 --strip-components=1
@@ -133,6 +133,8 @@ jobs:
           image="ghcr.io/${GITHUB_REPOSITORY,,}"
           docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 --build-context executables=dist/image \
             --tag "$image:${GITHUB_REF_NAME#v}" --tag "$image:latest" --push .
+          docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 --build-context executables=dist/image \
+            --target root --tag "$image:${GITHUB_REF_NAME#v}-root" --tag "$image:latest-root" --push .
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}

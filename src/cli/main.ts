@@ -4,6 +4,7 @@
 
 import type { Gradual } from "../base/gradual.ts";
 import { messageOrRethrow, ServerError } from "../base/server-error.ts";
+import { withAccessAdvice } from "../base/start-error.ts";
 import { changesBetween } from "../config/diff/changes.ts";
 import type { Flags } from "../config/flags.ts";
 import {
@@ -203,7 +204,7 @@ async function serve(flags: Flags): Promise<number> {
   try {
     await server.start();
   } catch (failure) {
-    host.log.fatal(messageOrRethrow(failure));
+    host.log.fatal(withAccessAdvice(messageOrRethrow(failure), process.getuid?.()));
     return 1;
   }
   // A reload that enables JetStream must not block the clients.
@@ -254,7 +255,7 @@ async function main(): Promise<number> {
       (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args, names), commands))
     );
   } catch (failure) {
-    return fail(messageOrRethrow(failure));
+    return fail(withAccessAdvice(messageOrRethrow(failure), process.getuid?.()));
   }
 }
 

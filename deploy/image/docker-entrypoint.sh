@@ -1,0 +1,39 @@
+#!/bin/bash
+# Starts the container. It accepts the commands of both official NATS images, and those of Midge.
+# It uses bash because dash drops variables with names like nats-password, which a configuration can use.
+set -eu
+
+program=${MIDGE_PROGRAM:-midge}
+
+# Whether the user has supplied this file. One that cannot be read counts too, so that the server
+# fails instead of running without the authentication that the file configures.
+is_supplied() {
+  if [ -e "$1" ] || [ -L "$1" ]; then
+    ! cmp -s "$1" /usr/share/midge/nats-server.conf
+  else
+    [ -d "${1%/*}/" ] && [ ! -x "${1%/*}/" ]
+  fi
+}
+
+if [ "$#" -eq 0 ]; then
+  config=
+  for file in /nats-server.conf /etc/nats/nats-server.conf; do
+    is_supplied "$file" || continue
+    if [ -n "$config" ] && ! cmp -s "$config" "$file"; then
+      echo "midge: both $config and $file are present: choose one with --config" >&2
+      exit 1
+    fi
+    config=$file
+  done
+  if [ -n "$config" ]; then
+    exec "$program" --config "$config"
+  fi
+  exec "$program" -js -sd /data -m 8222
+fi
+
+# A program such as nats-server or sh runs as given. Anything else is a flag or command of Midge.
+case $1 in
+  -* | help) ;;
+  *) if command -v "$1" >/dev/null; then exec "$@"; fi ;;
+esac
+exec "$program" "$@"
