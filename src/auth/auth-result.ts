@@ -16,9 +16,25 @@ export interface AuthRefusal {
   readonly detail: string;
   /** The account of the auth callout service, if the client was passed to one. */
   readonly calloutAccount?: string;
+  /** An auth callout service or an account server did not respond. */
+  readonly isUnanswered?: boolean | undefined;
 }
 
 export type AuthResult = Result<Identity, AuthRefusal>;
+
+/** The result of a request to an auth callout service or a resolver. A refusal is a log text. */
+export type ServiceResult<Value> = Result<Value, string> & Pick<AuthRefusal, "isUnanswered">;
+
+export function unanswered(detail: string): ServiceResult<never> {
+  return { ...refused(detail), isUnanswered: true };
+}
+
+/** Ends a login whose credentials may be right, with an error after which clients retry. */
+export function unchecked(request: ConnectOptions, detail: string): AuthResult {
+  const { loginUnavailable } = violation;
+  const logText = `${loginUnavailable.text} - ${claimText(claimOf(request))}: ${detail}`;
+  return refused({ violation: loginUnavailable, logText, detail });
+}
 
 export const failed = "authentication error";
 

@@ -4,6 +4,7 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { hasSameTags } from "../config/diff/changes.ts";
+import { authTimeoutMillis, maxLoginQueueMillis } from "../config/options/auth-timeout.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -147,12 +148,9 @@ export class Authenticator {
     );
   }
 
-  /**
-   * The time that replaces the login timeout while these credentials are checked, or null if the
-   * timeout applies.
-   */
-  maxCheckMillis(request: ConnectOptions): number | null {
-    return this.#deps.oidc?.maxCheckMillis(request) ?? null;
+  /** How long `authenticate` may take. An auth callout may use a whole authentication timeout. */
+  get maxCheckMillis(): number {
+    return maxLoginQueueMillis + authTimeoutMillis(this.#options);
   }
 
   /**
@@ -254,6 +252,9 @@ export class Authenticator {
     request: ConnectOptions,
     transport: TransportInfo,
   ): AuthResult | Promise<AuthResult> {
+    if (!known.ok && known.refusal.violation === violation.loginUnavailable) {
+      return known;
+    }
     const calloutAccount = callout.account;
     const identity = known.ok ? known.value : null;
     if (!callout.decidesOn(identity, request, transport)) {
@@ -264,11 +265,15 @@ export class Authenticator {
       return refusal(request, "the auth callout service decides");
     }
     const implied = this.#impliedCredentials(identity, request, transport);
-    return callout
-      .ask(identity, request, transport, implied)
-      .then((reply) =>
-        reply.ok ? reply : refused({ ...refusal(request, reply.refusal).refusal, calloutAccount }),
-      );
+    return callout.ask(identity, request, transport, implied).then((reply) =>
+      reply.ok
+        ? reply
+        : refused({
+            ...refusal(request, reply.refusal).refusal,
+            calloutAccount,
+            isUnanswered: reply.isUnanswered,
+          }),
+    );
   }
 
   /**
@@ -375,13 +380,7 @@ export class Authenticator {
     const key = isHttpGateway ? "HTTP" : connectionType;
     let login = this.#logins.get(key);
     if (login === undefined) {
-      const realm = realmOf(
-        this.#options,
-        connectionType,
-        this.#users,
-        this.#crypto,
-        isHttpGateway,
-      );
+      const realm = realmOf(this.#options, connectionType, this.#users, isHttpGateway);
       login = new ConfiguredLogin(realm, this.#crypto, this.#deps.warn);
       this.#logins.set(key, login);
     }

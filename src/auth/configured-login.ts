@@ -8,9 +8,10 @@ import { algorithmOfNkey, isAlgorithmAllowed } from "../formats/ml-dsa-nkey.ts";
 import { loginSignatureError } from "../formats/nonce-signature.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
-import { type AuthResult, refusal } from "./auth-result.ts";
+import { type AuthResult, refusal, unchecked } from "./auth-result.ts";
 import { userOfCertificate } from "./certificate-user.ts";
 import { type Claim, claimOf, displayUser } from "./claim.ts";
+import type { Claimant, SecretMatch } from "./hash-checks.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.ts";
 import { isSameText, type Password } from "./password.ts";
 import type { Realm } from "./realm.ts";
@@ -32,6 +33,7 @@ export class ConfiguredLogin {
 
   /** Returns a promise only if a bcrypt hash or an ML-DSA signature must be checked. */
   authenticate(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login {
+    const claimant = { address: transport.host, signal };
     const { hasCredentials, openAccount, users, mappedUsers, allowsAnonymousGlobal } = this.realm;
     if (!hasCredentials) {
       return accepted({ ...globalIdentity(claimOf(request), "none"), account: openAccount });
@@ -41,11 +43,11 @@ export class ConfiguredLogin {
       return byKey;
     }
     if (mappedUsers !== null) {
-      return this.#byCertificate(request, transport, signal);
+      return this.#byCertificate(request, transport, claimant);
     }
     const byName =
-      users.hasNames || allowsAnonymousGlobal ? this.#byName(request, transport, signal) : null;
-    return byName ?? this.#bySingleSecret(request, signal);
+      users.hasNames || allowsAnonymousGlobal ? this.#byName(request, transport, claimant) : null;
+    return byName ?? this.#bySingleSecret(request, claimant);
   }
 
   /**
@@ -167,7 +169,7 @@ export class ConfiguredLogin {
   }
 
   /** A user that has a password must send it as well. */
-  #byCertificate(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login {
+  #byCertificate(request: ConnectOptions, transport: TransportInfo, claimant: Claimant): Login {
     const user = this.#userOfCertificate(transport);
     if (user === null) {
       return refusal(request, "no user matches the certificate");
@@ -177,11 +179,11 @@ export class ConfiguredLogin {
       this.#warn(`User ${name} found in connect proto, but user required from cert`);
     }
     const identity = identityOf(user, "user", "certificate");
-    return checked(request, user.password.matches(request.password, signal), identity);
+    return checked(request, user.password.matches(request.password, claimant), identity);
   }
 
   /** Null if no user name is involved. */
-  #byName(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login | null {
+  #byName(request: ConnectOptions, transport: TransportInfo, claimant: Claimant): Login | null {
     const { users, noAuthUser, allowsAnonymousGlobal } = this.realm;
     const isDefault = hasNoCredentials(request);
     if (isDefault && allowsAnonymousGlobal) {
@@ -193,10 +195,10 @@ export class ConfiguredLogin {
       return null;
     }
     if (user === null) {
-      return this.#refuseSlowly(request, "unknown user", signal);
+      return this.#refuseSlowly(request, "unknown user", claimant);
     }
     if (!isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType)) {
-      return this.#refuseSlowly(request, "connection type not allowed", signal);
+      return this.#refuseSlowly(request, "connection type not allowed", claimant);
     }
     if (isDefault || (name === noAuthUser && user.needsCertificate && request.password === "")) {
       return accepted(identityOf(user, "user", "default"));
@@ -205,34 +207,32 @@ export class ConfiguredLogin {
       return refusal(request, "user requires a client certificate");
     }
     const identity = identityOf(user, "user", request.password === "" ? "name" : "secret");
-    return checked(request, user.password.matches(request.password, signal), identity);
+    return checked(request, user.password.matches(request.password, claimant), identity);
   }
 
-  /** Takes as long as a wrong password, so that timing does not reveal which users exist. */
-  #refuseSlowly(request: ConnectOptions, detail: string, signal?: AbortSignal): Login {
-    const wasted = this.realm.users.decoy.matches(request.password, signal);
-    return typeof wasted === "boolean"
-      ? refusal(request, detail)
-      : wasted.then(() => refusal(request, detail));
+  /**
+   * Takes as long as a wrong password, so that timing does not reveal which users exist. With an
+   * auth callout, most valid users are unknown here, and must not each wait for a hash.
+   */
+  #refuseSlowly(request: ConnectOptions, detail: string, claimant: Claimant): Login {
+    const { hasCallout, users } = this.realm;
+    const wasted = !hasCallout && users.decoy.matchesFor(false, request.password, claimant);
+    return afterMatch(request, wasted, () => refusal(request, detail));
   }
 
-  #bySingleSecret(request: ConnectOptions, signal?: AbortSignal): Login {
+  #bySingleSecret(request: ConnectOptions, claimant: Claimant): Login {
     const { token, single } = this.realm;
     if (token !== null) {
       const identity = this.#singleIdentity(claimOf(request), "secret");
-      return checked(request, token.matches(request.token, signal), identity);
+      return checked(request, token.matches(request.token, claimant), identity);
     }
     if (single === null) {
       return refusal(request, "no credentials");
     }
-    // Both are always checked, so that timing does not reveal which one was wrong.
     const isUser = isSameText(single.user, request.user, this.#crypto);
-    const isPassword = single.password.matches(request.password, signal);
     return checked(
       request,
-      typeof isPassword === "boolean"
-        ? isUser && isPassword
-        : isPassword.then((is) => is && isUser),
+      single.password.matchesFor(isUser, request.password, claimant),
       this.#singleIdentity(claimOf(request), request.password === "" ? "name" : "secret"),
     );
   }
@@ -242,14 +242,21 @@ export class ConfiguredLogin {
   }
 }
 
-function checked(
+function checked(request: ConnectOptions, match: SecretMatch, identity: Identity): Login {
+  return afterMatch(request, match, (isRight) =>
+    isRight ? accepted(identity) : refusal(request, "wrong password or token"),
+  );
+}
+
+function afterMatch(
   request: ConnectOptions,
-  isRight: boolean | Promise<boolean>,
-  identity: Identity,
+  match: SecretMatch,
+  decide: (isRight: boolean) => AuthResult,
 ): Login {
-  const result = (is: boolean): AuthResult =>
-    is ? accepted(identity) : refusal(request, "wrong password or token");
-  return typeof isRight === "boolean" ? result(isRight) : isRight.then(result);
+  if (match === null) {
+    return unchecked(request, "too many wrong passwords or tokens are waiting for bcrypt");
+  }
+  return match instanceof Promise ? match.then(decide) : decide(match);
 }
 
 function isSameSecret(one: Password | null, other: Password | null): boolean {

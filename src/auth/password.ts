@@ -4,6 +4,7 @@
 import { utf8Bytes } from "../base/text.ts";
 import type { UserOptions } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
+import { type Claimant, HashChecks, type SecretMatch } from "./hash-checks.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 
@@ -14,6 +15,8 @@ export class Password {
   readonly #hash: string;
   /** SHA-256 of the configured text. Comparing digests also hides the length of the secret. */
   readonly #digest: Uint8Array;
+  #checks: HashChecks | null = null;
+  #decoy: Password | null = null;
 
   constructor(secret: string, crypto: Crypto) {
     this.isBcrypt = bcryptForm.test(secret);
@@ -27,11 +30,44 @@ export class Password {
     return this.#crypto.equalInConstantTime(this.#digest, other.#digest);
   }
 
-  /** If `signal` is aborted, a bcrypt check may end early with false. */
-  matches(given: string, signal?: AbortSignal): boolean | Promise<boolean> {
-    return this.isBcrypt
-      ? this.#crypto.verifyBcrypt(utf8Bytes(given), this.#hash, signal)
-      : this.#crypto.equalInConstantTime(digestOf(given, this.#crypto), this.#digest);
+  /**
+   * A password whose check takes as long as a wrong guess at this one, even with the secret that
+   * this one remembers. Its result must be ignored.
+   */
+  get #slowDecoy(): Password {
+    this.#decoy ??= new Password(this.#hash.replace(/[^$]{53}$/, ".".repeat(53)), this.#crypto);
+    return this.#decoy;
+  }
+
+  matches(given: string, claimant: Claimant = { address: "" }): SecretMatch {
+    if (!this.isBcrypt) {
+      return this.#crypto.equalInConstantTime(digestOf(given, this.#crypto), this.#digest);
+    }
+    this.#checks ??= new HashChecks(this.#hash, this.#crypto);
+    return this.#checks.matches(given, claimant);
+  }
+
+  /** Like `matches`, but false for a wrong user. Timing does not reveal which of them was wrong. */
+  matchesFor(isUser: boolean, given: string, claimant: Claimant): SecretMatch {
+    if (isUser) {
+      return this.matches(given, claimant);
+    }
+    const wasted = this.#slowDecoy.matches(given, claimant);
+    if (wasted instanceof Promise) {
+      return wasted.then(() => false);
+    }
+    return wasted === null ? null : false;
+  }
+}
+
+/** Keeps the Password of a single setting, and what it remembers, until a reload changes it. */
+export class CurrentPassword {
+  #password: Password | null = null;
+
+  of(secret: string, crypto: Crypto): Password {
+    const configured = new Password(secret, crypto);
+    this.#password = this.#password?.isSame(configured) ? this.#password : configured;
+    return this.#password;
   }
 }
 
@@ -46,11 +82,13 @@ function digestOf(text: string, crypto: Crypto): Uint8Array {
 
 /**
  * Caches the passwords of configured users, so that each is hashed once and not again on every
- * reload.
+ * reload. All uses of one bcrypt hash share a Password for as long as the hash stays configured.
  */
 export class Passwords {
   readonly #crypto: Crypto;
   readonly #known: WeakMap<UserOptions, Password> = new WeakMap();
+  #byHash: Map<string, Password> = new Map();
+  #formerByHash: Map<string, Password> = new Map();
 
   readonly empty: Password;
 
@@ -59,13 +97,22 @@ export class Passwords {
     this.empty = new Password("", crypto);
   }
 
+  /** Forgets the hashes that the latest configuration has not used. */
+  beginConfiguration(): void {
+    this.#formerByHash = this.#byHash;
+    this.#byHash = new Map();
+  }
+
   of(user: UserOptions): Password {
-    const known = this.#known.get(user);
-    if (known !== undefined) {
-      return known;
-    }
-    const made = new Password(user.password ?? "", this.#crypto);
-    this.#known.set(user, made);
-    return made;
+    const secret = user.password ?? "";
+    return bcryptForm.test(secret)
+      ? this.ofSecret(secret)
+      : this.#known.getOrInsertComputed(user, () => this.ofSecret(secret));
+  }
+
+  ofSecret(secret: string): Password {
+    const create = (): Password =>
+      this.#formerByHash.get(secret) ?? new Password(secret, this.#crypto);
+    return bcryptForm.test(secret) ? this.#byHash.getOrInsertComputed(secret, create) : create();
   }
 }

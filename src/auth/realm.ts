@@ -7,7 +7,7 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { Password, Passwords } from "./password.ts";
+import { type Password, Passwords } from "./password.ts";
 import { isLeafnode, isMqtt } from "./transport-info.ts";
 import {
   type ConfiguredUser,
@@ -28,6 +28,8 @@ export interface Realm {
    * leafnodes block.
    */
   readonly isDelegated: boolean;
+  /** An auth callout decides on the users that are not configured. */
+  readonly hasCallout: boolean;
   readonly users: UserList;
   /** With verify_and_map, the users that a certificate can name. Null otherwise. */
   readonly mappedUsers: ReadonlyMap<string, ConfiguredUser> | null;
@@ -50,7 +52,6 @@ export function realmOf(
   options: Options,
   type: ConnectionType,
   known: KnownUsers,
-  crypto: Crypto,
   isHttpGateway = false,
 ): Realm {
   const leafnodeUsers = isLeafnode(type) ? known.ofLeafnodes(options) : null;
@@ -72,12 +73,13 @@ export function realmOf(
     hasCredentials: users.hasNames || users.hasKeys || isOpen || Boolean(user || token) || hasOidc,
     openAccount: (isLeafnode(type) && options.leafnodes?.openAccount) || globalAccount,
     isDelegated: true,
+    hasCallout: options.authorization.callout !== null,
     users,
     mappedUsers,
     noAuthUser: view.noAuthUser ?? "",
     allowsAnonymousGlobal: isOpen,
-    token: token ? new Password(token, crypto) : null,
-    single: user ? { user, password: new Password(password ?? "", crypto) } : null,
+    token: token ? known.passwordOf(token) : null,
+    single: user ? { user, password: known.passwordOf(password ?? "") } : null,
     needsProxy,
     allowedAlgorithms,
   };
@@ -87,6 +89,7 @@ const usersOnly: Omit<Realm, "users" | "mappedUsers" | "allowedAlgorithms"> = {
   hasCredentials: true,
   openAccount: globalAccount,
   isDelegated: false,
+  hasCallout: false,
   noAuthUser: "",
   allowsAnonymousGlobal: false,
   token: null,
@@ -151,6 +154,7 @@ export class KnownUsers {
   }
 
   *prepare(options: Options): Gradual<void> {
+    this.#passwords.beginConfiguration();
     this.#lists.set(options, yield* listUsers(options, this.#passwords));
   }
 
@@ -158,6 +162,10 @@ export class KnownUsers {
     const list = this.#lists.get(options) ?? atOnce(listUsers(options, this.#passwords));
     this.#lists.set(options, list);
     return list;
+  }
+
+  passwordOf(secret: string): Password {
+    return this.#passwords.ofSecret(secret);
   }
 
   /** Null if the leafnodes block defines no users. */

@@ -23,8 +23,8 @@ import { HttpFailure, noResponders, protocolFailure } from "./http-failure.ts";
 
 /** Longer than the server holds a request while a stream has no leader. */
 const maxOperationMillis = 8000;
-/** The server's own authentication timeout normally applies first. */
-const maxLoginMillis = 30_000;
+/** The server's own limit on a pending login normally applies first. */
+const maxLoginMillis = 45_000;
 /** A caller counts as throttled for this long after a message has waited for a rate limit. */
 const throttledMillis = 100;
 /** A larger payload is written separately from its protocol line, which saves a copy. */
@@ -160,7 +160,9 @@ export class CallerConnection {
       [utf8Bytes(`CONNECT ${JSON.stringify(options)}\r\n`)],
       [],
       maxLoginMillis,
-    );
+    ).catch((error: unknown) => {
+      throw error === timedOut ? protocolFailure(violation.loginUnavailable.text) : error;
+    });
     if (this.#state === "connecting") {
       this.#state = "open";
       this.requestAsServer = this.#deps.clients.serverRequestFor(this.#clientId);

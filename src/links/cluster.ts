@@ -3,6 +3,7 @@
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
+import { CurrentPassword } from "../auth/password.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type PermissionSet, PermissionSets } from "../broker/session/permission-sets.ts";
@@ -93,6 +94,7 @@ export class Cluster {
   /** Whether the URLs of other servers have ever been advertised to clients. */
   #hasAdvertisedPeers = false;
   #isStopped = false;
+  readonly #password = new CurrentPassword();
 
   constructor(deps: ClusterDeps) {
     const { host, broker, accounts, name } = deps;
@@ -138,8 +140,7 @@ export class Cluster {
       ownInfo: () => this.#info(),
       slotOptions: () => this.#slotOptions(),
       wantAccount: deps.wantAccount,
-      isWelcome: (connect, certificate) =>
-        authenticateServer(connect, certificate, this.#loginRules),
+      isWelcome: (connect, connection) => authenticateServer(connect, connection, this.#loginRules),
       onServersChanged: () => this.#onServersChanged(),
       hashOf: (serverId) => deps.gateways.hashOf(serverId),
       knownClusters: () => deps.gateways.knownClusters(),
@@ -157,7 +158,12 @@ export class Cluster {
   }
 
   get #loginRules(): MeshLoginRules {
-    return { options: this.#options, urls: this.#options.routes, crypto: this.#deps.host.crypto };
+    return {
+      options: this.#options,
+      urls: this.#options.routes,
+      crypto: this.#deps.host.crypto,
+      password: this.#password,
+    };
   }
 
   /** The route listener's port; 0 if there is none. */

@@ -2,6 +2,7 @@
 // clusters receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { CurrentPassword } from "../auth/password.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -50,6 +51,7 @@ export class Gateways implements GatewayGossip, Disposable {
   readonly #server: GatewaysDeps;
   readonly #listener: LinkListener;
   #urls: readonly string[] = [];
+  readonly #password = new CurrentPassword();
 
   constructor(server: GatewaysDeps, identities: PeerIdentities) {
     const { host, broker, accounts } = server;
@@ -79,7 +81,7 @@ export class Gateways implements GatewayGossip, Disposable {
       options: () => this.#options,
       ownInfo: () => this.#info(),
       isWelcome: ({ connection }, connect) =>
-        authenticateServer(connect, connection.tls?.peerCertificate ?? null, this.#loginRules),
+        authenticateServer(connect, connection, this.#loginRules),
       isOwnName: (name) => this.#isOwnName(name),
       dialSystem: (gateway, cluster) => this.#dialSystem(gateway, cluster),
       interest: new UndecidedInterest({
@@ -98,7 +100,12 @@ export class Gateways implements GatewayGossip, Disposable {
 
   get #loginRules(): MeshLoginRules {
     const urls = this.#options.gateways.flatMap((gateway) => gateway.urls);
-    return { options: this.#options, urls, crypto: this.#server.host.crypto };
+    return {
+      options: this.#options,
+      urls,
+      crypto: this.#server.host.crypto,
+      password: this.#password,
+    };
   }
 
   /**

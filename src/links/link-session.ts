@@ -210,7 +210,11 @@ export abstract class LinkSession implements Link {
   }
 
   awaitPeer(): void {
-    this.connection.dueAfter(this.#timing.authTimeoutMillis);
+    this.startLoginDeadline(this.#timing.authTimeoutMillis);
+  }
+
+  protected startLoginDeadline(millis: number): void {
+    this.connection.dueAfter(millis);
   }
 
   /**
@@ -680,7 +684,9 @@ export abstract class LinkSession implements Link {
 
   /** Called if the peer has not identified itself in time. */
   protected onLate(): void {
-    this.end(violation.authenticationTimeout);
+    // The input is suspended while this server checks the credentials.
+    const { loginUnavailable, authenticationTimeout } = violation;
+    this.end(this.connection.isSuspended ? loginUnavailable : authenticationTimeout);
   }
 
   // --- closing

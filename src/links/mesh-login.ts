@@ -2,11 +2,13 @@
 // configured user and password.
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
-import { isSameText, Password } from "../auth/password.ts";
+import type { SecretMatch } from "../auth/hash-checks.ts";
+import { type CurrentPassword, isSameText } from "../auth/password.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
+import { violation } from "../protocol/violation.ts";
 import type { LinkConnect } from "./link-connect.ts";
 
 export interface MeshLoginRules {
@@ -14,24 +16,23 @@ export interface MeshLoginRules {
   /** The configured addresses of other servers, for `verify_cert_and_check_known_urls`. */
   readonly urls: readonly LinkUrl[];
   readonly crypto: Host["crypto"];
+  readonly password: CurrentPassword;
 }
 
 /** Returns a promise if the password is a bcrypt hash. */
 export function authenticateServer(
   { user, password }: Pick<LinkConnect, "user" | "password">,
-  certificate: PeerCertificate | null,
-  { options, urls, crypto }: MeshLoginRules,
-): boolean | Promise<boolean> {
+  { host, tls }: Pick<Connection, "host" | "tls">,
+  { options, urls, crypto, password: configured }: MeshLoginRules,
+): SecretMatch {
   const { login } = options;
-  const isKnown = isKnownCertificate(certificate, options, urls);
+  const isKnown = isKnownCertificate(tls?.peerCertificate ?? null, options, urls);
   if (isKnown !== null || login === null) {
     return isKnown ?? true;
   }
   const isUser = isSameText(user, login.user, crypto);
-  const matches = new Password(login.password, crypto).matches(password);
-  return typeof matches === "boolean"
-    ? isUser && matches
-    : matches.then((isRight) => isUser && isRight);
+  const claimant = { address: host, isUrgent: true };
+  return configured.of(login.password, crypto).matchesFor(isUser, password, claimant);
 }
 
 /** Closes an accepted route or gateway if its credentials are no longer valid after a reload. */
@@ -45,9 +46,10 @@ export function reauthenticateServer(
       link.refuse();
     }
   };
-  const certificate = connection.tls?.peerCertificate ?? null;
-  const result = connect === null || authenticateServer(connect, certificate, rules);
-  if (typeof result === "boolean") {
+  const result = connect === null || authenticateServer(connect, connection, rules);
+  if (result === null) {
+    connection.sendViolation(violation.loginUnavailable);
+  } else if (typeof result === "boolean") {
     decide(result);
   } else {
     result.then(decide, () => decide(false));

@@ -1,6 +1,8 @@
 // MeshSession is the handshake that routes and gateways share: an accepted connection sends one
 // CONNECT before anything else, and the first INFO then registers or closes the connection.
 
+import type { SecretMatch } from "../auth/hash-checks.ts";
+import { maxLoginQueueMillis } from "../config/options/auth-timeout.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import { emptyLinkInfo, type LinkInfo } from "../protocol/server-info.ts";
 import { violation } from "../protocol/violation.ts";
@@ -86,13 +88,18 @@ export abstract class MeshSession extends LinkSession {
    * Calls `onValid` if the credentials are valid, and otherwise closes. No input is read while the
    * check is pending.
    */
-  whenAuthenticated(check: boolean | Promise<boolean>, onValid: () => void): void {
+  whenAuthenticated(check: SecretMatch, onValid: () => void): void {
+    if (check === null) {
+      this.reject(violation.loginUnavailable.text, closedReason.loginUnavailable);
+      return;
+    }
     const decide = (isValid: boolean): void => (isValid ? onValid() : this.refuse());
     if (typeof check === "boolean") {
       decide(check);
       return;
     }
     this.connection.suspendInput();
+    this.connection.dueAfter(maxLoginQueueMillis);
     const resume = (isValid: boolean): void => {
       if (!this.connection.isClosed) {
         decide(isValid);

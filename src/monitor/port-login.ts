@@ -1,25 +1,19 @@
 // Implements optional HTTP Basic authentication for the monitoring port, which browsers, probes and
 // Prometheus all support.
 
-import { isSameText, Password } from "../auth/password.ts";
+import { CurrentPassword, isSameText } from "../auth/password.ts";
 import { utf8Text } from "../base/bytes.ts";
 import type { HttpLogin } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { HttpRequest, HttpResponse } from "../ports/http.ts";
 
-/** Limit on concurrent bcrypt checks, each of which occupies a CPU for a while. */
-const maxConcurrentChecks = 4;
 const unauthorized = 401;
 const tooManyRequests = 429;
 
 export class PortLogin {
   readonly #crypto: Crypto;
   readonly #configured: () => HttpLogin | null;
-  #login: HttpLogin | null = null;
-  #password: Password | null = null;
-  /** A password that has passed the bcrypt check, cached so that later requests avoid that cost. */
-  #proven: Password | null = null;
-  #checks = 0;
+  readonly #password = new CurrentPassword();
 
   /** `configured` may return different credentials after each reload. */
   constructor(crypto: Crypto, configured: () => HttpLogin | null) {
@@ -33,53 +27,23 @@ export class PortLogin {
 
   /** Returns null if the request is authenticated, otherwise the error response. */
   refusalOf(
-    request: Pick<HttpRequest, "header">,
+    request: Pick<HttpRequest, "header" | "remoteAddress">,
   ): Promise<HttpResponse | null> | HttpResponse | null {
     const login = this.#configured();
     if (login === null) {
       return null;
     }
     const given = credentialsIn(request.header("authorization"));
-    return given === null || !isSameText(given.user, login.user, this.#crypto)
-      ? refusal
-      : this.#authenticate(login, given.password);
-  }
-
-  #authenticate(
-    login: HttpLogin,
-    given: string,
-  ): Promise<HttpResponse | null> | HttpResponse | null {
-    if (this.#login !== login) {
-      this.#login = login;
-      this.#password = new Password(login.password, this.#crypto);
-      this.#proven = null;
+    if (given === null || !isSameText(given.user, login.user, this.#crypto)) {
+      return refusal;
     }
-    if (this.#proven?.matches(given) === true) {
-      return null;
-    }
-    if (this.#checks >= maxConcurrentChecks) {
+    const claimant = { address: request.remoteAddress, isUrgent: true };
+    const match = this.#password.of(login.password, this.#crypto).matches(given.password, claimant);
+    if (match === null) {
       return { ...refusal, status: tooManyRequests, body: "too many concurrent logins\n" };
     }
-    const isMatch = this.#password?.matches(given) ?? false;
-    return isMatch instanceof Promise
-      ? this.#later(isMatch, login, given)
-      : isMatch
-        ? null
-        : refusal;
-  }
-
-  async #later(
-    isMatch: Promise<boolean>,
-    login: HttpLogin,
-    given: string,
-  ): Promise<HttpResponse | null> {
-    this.#checks += 1;
-    const isRight = await isMatch;
-    this.#checks -= 1;
-    if (isRight && this.#login === login) {
-      this.#proven = new Password(given, this.#crypto);
-    }
-    return isRight ? null : refusal;
+    const decide = (isRight: boolean): HttpResponse | null => (isRight ? null : refusal);
+    return match instanceof Promise ? match.then(decide) : decide(match);
   }
 }
 

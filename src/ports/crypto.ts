@@ -4,14 +4,22 @@
 export interface Crypto {
   /**
    * Verifies a password, truncated to 72 bytes as usual for bcrypt. Resolves to false for a
-   * malformed hash, and also if `signal` is aborted before the check starts.
+   * malformed hash, and also if `signal` is aborted before the check starts. An urgent check goes
+   * to the front of the queue.
    */
-  verifyBcrypt(password: Uint8Array, hash: string, signal?: AbortSignal): Promise<boolean>;
+  verifyBcrypt(
+    password: Uint8Array,
+    hash: string,
+    signal?: AbortSignal,
+    isUrgent?: boolean,
+  ): Promise<boolean>;
   verifyEd25519(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
   signEd25519(seed: Uint8Array, message: Uint8Array): Uint8Array;
   ed25519PublicKey(seed: Uint8Array): Uint8Array;
   readonly mlDsa: MlDsa;
   sha256(bytes: Uint8Array): Uint8Array;
+  /** An HMAC with a random key that never leaves this object. */
+  keyedDigest(bytes: Uint8Array): Uint8Array;
   /**
    * Compares in a time that does not depend on the contents. Returns false if the lengths differ.
    */

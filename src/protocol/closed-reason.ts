@@ -60,6 +60,7 @@ export const causeOfClose: Readonly<Partial<Record<ClosedReason, RejectionCause>
   [closedReason.maxPayloadExceeded]: "payload",
   [closedReason.maxControlLineExceeded]: "controlLine",
   [closedReason.authenticationViolation]: "credentials",
+  [closedReason.loginUnavailable]: "loginTimeout",
   [closedReason.missingAccount]: "credentials",
   [closedReason.proxyRequired]: "credentials",
   [closedReason.proxyNotTrusted]: "credentials",

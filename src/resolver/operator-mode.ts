@@ -3,9 +3,10 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import { type ServiceResult, unanswered } from "../auth/auth-result.ts";
 import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
-import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
+import { type AccountResolver, ResolverUnavailable } from "../auth/jwt/account-resolver.ts";
 import { decodeJwtOf, isMlDsa, issueTimeOf, previewJwt, timeError } from "../auth/jwt/jwt.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
@@ -64,7 +65,7 @@ const ownRequestExports: readonly ExportOptions[] = systemExports
 
 const accountMissing = "account missing";
 
-type Lookup = Result<TrustedAccount, string>;
+type Lookup = ServiceResult<TrustedAccount>;
 
 interface OperatorTrust {
   readonly trust: Trust;
@@ -390,7 +391,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     } catch (failure) {
       const why = messageOf(failure);
       this.#host.log.warn(`Account fetch failed: ${why}`);
-      return refused(why);
+      return failure instanceof ResolverUnavailable ? unanswered(why) : refused(why);
     }
     return text === null ? refused(accountMissing) : this.#take(publicKey, text);
   }

@@ -2,7 +2,11 @@
 // configuration file, a directory, an account server, or other servers reached through the system
 // account.
 
-import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-resolver.ts";
+import {
+  type AccountResolver,
+  MemoryResolver,
+  ResolverUnavailable,
+} from "../auth/jwt/account-resolver.ts";
 import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
 import { messageOf } from "../base/server-error.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
@@ -25,6 +29,7 @@ export interface ResolverDeps extends JwtLookup {
 
 const fetchTimeoutMillis = 1900;
 const found = 200;
+const serverError = 500;
 
 type CacheOptions = Extract<ResolverOptions, { readonly kind: "cache" }>;
 
@@ -111,10 +116,13 @@ class UrlResolver implements AccountResolver {
     const { status, body } = await this.#client
       .get(`${this.#url}${publicKey}`, options)
       .catch((cause: unknown) => {
-        throw new Error(`could not fetch ${this.#loggedUrl}: ${messageOf(cause)}`, { cause });
+        throw new ResolverUnavailable(`could not fetch ${this.#loggedUrl}: ${messageOf(cause)}`, {
+          cause,
+        });
       });
     if (status !== found) {
-      throw new Error(`could not fetch ${this.#loggedUrl}: status ${status}`);
+      const message = `could not fetch ${this.#loggedUrl}: status ${status}`;
+      throw status >= serverError ? new ResolverUnavailable(message) : new Error(message);
     }
     return body.trim();
   }

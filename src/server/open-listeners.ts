@@ -6,6 +6,7 @@ import type { Identity } from "../auth/identity.ts";
 import { readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { previewJwt } from "../auth/jwt/jwt.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
+import { CurrentPassword } from "../auth/password.ts";
 import type { MeshOptions } from "../config/options/link-options.ts";
 import { isExposed, type ListenOptions } from "../config/options/listen-options.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
@@ -210,8 +211,8 @@ function accessOf({ proof, account, user }: Identity): string {
 
 function admitsAnyServer(options: MeshOptions, crypto: Crypto): boolean {
   const login = { user: options.login?.user ?? "", password: "" };
+  const rules = { options, urls: [], crypto, password: new CurrentPassword() };
   return (
-    !options.login?.password &&
-    authenticateServer(login, null, { options, urls: [], crypto }) === true
+    !options.login?.password && authenticateServer(login, { host: "", tls: null }, rules) === true
   );
 }

@@ -4,7 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Kvm } from "@nats-io/kv";
-import { createUser } from "@nats-io/nkeys";
+import { createAccount, createUser } from "@nats-io/nkeys";
 import type { NatsConnection } from "@nats-io/transport-node";
 import fc from "fast-check";
 import { BunClock } from "../../src/host/bun-clock.ts";
@@ -386,4 +386,49 @@ test("settings that the gateway cannot honour are rejected", async () => {
   expect(() => gateway.reload('http_gateway { listen: "localhost:-1" }')).toThrow(
     "not supported for HTTPGateway",
   );
+});
+
+test("a missing or silent auth callout service is 503, and locks no caller out", async () => {
+  const callout = `auth_callout { issuer: ${createAccount().getPublicKey()}, auth_users: [auth] }`;
+  await using gateway = await TestGateway.start(
+    `authorization { users: [{ user: auth, password: secret }], ${callout} }`,
+    false,
+  );
+  const statuses = async (): Promise<Set<number>> =>
+    new Set(
+      await Promise.all(
+        Array.from({ length: 12 }, (_, at) => gateway.status(publish, bearer(`key${at}`))),
+      ),
+    );
+  expect(await statuses()).toEqual(new Set([503]));
+  const service = await gateway.client({ user: "auth", pass: "secret" });
+  service.subscribe("$SYS.REQ.USER.AUTH");
+  await service.flush();
+  expect(await statuses()).toEqual(new Set([503]));
+  service.subscribe("$SYS.REQ.USER.AUTH", { callback: (_, request) => void request.respond() });
+  await service.flush();
+  expect(await statuses()).toEqual(new Set([401, 429]));
+}, 30_000);
+
+test("a failing account server is 503, and an account that it does not know is 401", async () => {
+  const operator = new TestOperator();
+  const account = createAccount();
+  let status = 502;
+  await using accounts = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ url }) =>
+      url.endsWith(account.getPublicKey())
+        ? new Response("", { status })
+        : new Response(operator.system.token()),
+  });
+  await using gateway = await TestGateway.start(
+    `operator: ${operator.token()}\nresolver: "URL(${accounts.url})"`,
+    false,
+  );
+  const subject = createUser().getPublicKey();
+  const login = bearer(signToken(account, { kind: "user", subject, nats: { bearer_token: true } }));
+  expect(await gateway.status(publish, login)).toBe(503);
+  status = 404;
+  expect(await gateway.status(publish, login)).toBe(401);
 });

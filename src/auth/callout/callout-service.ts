@@ -23,6 +23,7 @@ import type { Random } from "../../ports/random.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
+import { type ServiceResult, unanswered } from "../auth-result.ts";
 import {
   decodeJwtOf,
   isMlDsa,
@@ -123,11 +124,11 @@ export class CalloutService {
   }
 
   /** On failure, returns a message for the log. */
-  async ask(callout: CalloutRequest): Promise<Result<CalloutResponse, string>> {
+  async ask(callout: CalloutRequest): Promise<ServiceResult<CalloutResponse>> {
     const { crypto, random } = this.#deps;
     const transport = this.#deps.transport();
     if (transport === null) {
-      return refused("Authorization callouts are not available yet");
+      return unanswered("Authorization callouts are not available yet");
     }
     // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
@@ -146,7 +147,7 @@ export class CalloutService {
     const waitMillis = Math.min(transport.timeoutMillis, callout.maxWaitMillis ?? Infinity);
     const reply = await transport.request(callout.account, body, headers, waitMillis);
     return reply === null
-      ? refused(
+      ? unanswered(
           `Authorization callout response not received in time on account "${callout.account}"`,
         )
       : await this.#read(reply, callout, userKey, signer.id);

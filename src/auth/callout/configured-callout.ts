@@ -2,7 +2,7 @@
 // and derives their identity from its response.
 
 import { withDenied } from "../../accounts/permissions.ts";
-import { accepted, type Result, refused } from "../../base/result.ts";
+import { accepted, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AuthCalloutOptions, PermissionOptions } from "../../config/options/user-options.ts";
 import { nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
@@ -10,6 +10,7 @@ import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { MlDsa } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
+import type { ServiceResult } from "../auth-result.ts";
 import { type Claim, claimOf, claimText, displayUser } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
 import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
@@ -86,7 +87,7 @@ export class ConfiguredCallout {
     request: ConnectOptions,
     client: TransportInfo,
     implied: Partial<ConnectOptions>,
-  ): Promise<Result<Identity, string>> {
+  ): Promise<ServiceResult<Identity>> {
     const fallback = this.#isDelegated(known) ? null : known;
     const validated = await this.#authenticate(
       { ...request, ...implied },
@@ -112,7 +113,7 @@ export class ConfiguredCallout {
     client: TransportInfo,
     proof: Proof,
     maxWaitMillis: number | undefined,
-  ): Promise<Result<Identity, string>> {
+  ): Promise<ServiceResult<Identity>> {
     const { account, issuer: key, xkey, users } = this.#options;
     const issuer = nkeyIdOf(key, this.#deps.mlDsa);
     const claimed = claimOf(request);

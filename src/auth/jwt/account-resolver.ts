@@ -8,6 +8,9 @@ export interface AccountResolver {
   fetch(publicKey: string, signal?: AbortSignal): string | null | Promise<string | null>;
 }
 
+/** The failure of a lookup that says nothing about the account. */
+export class ResolverUnavailable extends Error {}
+
 /** Serves only the JWTs preloaded in the configuration. */
 export class MemoryResolver implements AccountResolver {
   readonly #jwts: ReadonlyMap<string, string>;

@@ -9,7 +9,8 @@ import { loginSignatureError, signatureError } from "../../formats/nonce-signatu
 import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
-import { type ClosingViolation, violation } from "../../protocol/violation.ts";
+import { violation } from "../../protocol/violation.ts";
+import type { AuthRefusal, ServiceResult } from "../auth-result.ts";
 import type { CalloutResponse, CalloutService } from "../callout/callout-service.ts";
 import { withCalloutSubjectsDenied } from "../callout/configured-callout.ts";
 import { type Claim, claimOf } from "../claim.ts";
@@ -37,7 +38,7 @@ export interface TrustedAccounts {
   find(
     publicKey: string,
     signal?: AbortSignal,
-  ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
+  ): ServiceResult<TrustedAccount> | Promise<ServiceResult<TrustedAccount>>;
   /** The account if it is in use, even if it has expired. Fetches nothing. */
   loaded(publicKey: string): TrustedAccount | null;
   /**
@@ -49,11 +50,7 @@ export interface TrustedAccounts {
   allows(algorithm: string): boolean;
 }
 
-export interface JwtRefusal {
-  readonly violation: ClosingViolation;
-  readonly detail: string;
-  readonly calloutAccount?: string;
-}
+export type JwtRefusal = Omit<AuthRefusal, "logText">;
 
 export type JwtAuthResult = Result<Identity, JwtRefusal>;
 
@@ -157,9 +154,9 @@ export class JwtUsers {
     };
     const claim = claimOf(request);
     const loggedClaim: Claim = claim.kind === "jwt" ? { kind: "jwt", name: subject } : claim;
-    const authenticate = (found: Result<TrustedAccount, string>): JwtAuthResult => {
+    const authenticate = (found: ServiceResult<TrustedAccount>): JwtAuthResult => {
       if (!found.ok) {
-        return denied(`Account JWT lookup error: ${found.refusal}`);
+        return denied(`Account JWT lookup error: ${found.refusal}`, found.isUnanswered);
       }
       const { publicKeys } = found.value.claims;
       const verified = isMlDsa(user.algorithm)
@@ -180,7 +177,7 @@ export class JwtUsers {
       );
     };
     const decide = (
-      found: Result<TrustedAccount, string>,
+      found: ServiceResult<TrustedAccount>,
     ): JwtAuthResult | Promise<JwtAuthResult> => {
       const result = authenticate(found);
       const service = found.ok ? found.value.claims.authorization : null;
@@ -202,7 +199,7 @@ export class JwtUsers {
   }
 
   /** When the operator expires, existing connections stay open but new logins are rejected. */
-  #forNewLogins(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
+  #forNewLogins(found: ServiceResult<TrustedAccount>): ServiceResult<TrustedAccount> {
     const error = found.ok ? this.#deps.accounts.expiryError(found.value.claims.issuer) : null;
     if (error === null) {
       return found;
@@ -241,12 +238,15 @@ export class JwtUsers {
     const error = reply.ok ? answerError(reply.value, serviceAccount, service) : reply.refusal;
     if (error !== null || !reply.ok) {
       this.#deps.warn(error ?? "");
-      return denied(error ?? "");
+      return denied(error ?? "", reply.isUnanswered);
     }
     const granted = reply.value.user;
     const target = this.#forNewLogins(await this.#deps.accounts.find(granted.account));
     if (!target.ok) {
-      return denied(`no valid account for auth callout response: ${target.refusal}`);
+      return denied(
+        `no valid account for auth callout response: ${target.refusal}`,
+        target.isUnanswered,
+      );
     }
     const claim: Claim = granted.name === "" ? claimed : { kind: "user", name: granted.name };
     const result = this.#validateInAccount(target.value, granted, { claim, proof }, client, true);
@@ -423,8 +423,11 @@ function isRevoked(revocations: AccountClaims["revocations"], user: UserClaims):
   return [user.subject, "*"].some((key) => (revocations.get(key) ?? -1) >= user.issuedAt);
 }
 
-function denied(detail: string): { readonly ok: false; readonly refusal: JwtRefusal } {
-  return refused({ violation: violation.authorization, detail });
+function denied(
+  detail: string,
+  isUnanswered?: boolean,
+): { readonly ok: false; readonly refusal: JwtRefusal } {
+  return refused({ violation: violation.authorization, detail, isUnanswered });
 }
 
 /**

@@ -50,7 +50,7 @@ const maxLoginsAwaitingKeys = 16_384;
  * A login waits this long for refreshes. It covers discovery and the key set, each at its time
  * limit.
  */
-export const maxKeyWaitMillis = 11_000;
+const maxKeyWaitMillis = 11_000;
 
 export class IssuerKeys implements Disposable {
   /** Null if the keys are kept only in memory. */

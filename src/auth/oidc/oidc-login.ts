@@ -14,7 +14,6 @@ import { type Identity, isConnectionTypeAllowed } from "../identity.ts";
 import type { TransportInfo } from "../transport-info.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
 import { globalAccount } from "../user-list.ts";
-import { maxKeyWaitMillis } from "./issuer-keys.ts";
 import { expandGrants, expandList, expandPermissions, unmetCondition } from "./rules.ts";
 import {
   entryFor,
@@ -27,9 +26,6 @@ import {
 import type { TokenVerifier } from "./token-verifier.ts";
 
 type Client = Pick<TransportInfo, "connectionType" | "proxy">;
-
-/** The time for the signature checks before and after the wait for keys. */
-const checkMarginMillis = 5000;
 
 export class OidcLogin {
   readonly #options: Options;
@@ -50,14 +46,6 @@ export class OidcLogin {
   ): Promise<AuthResult> | null {
     const token = this.#tokenIn(request);
     return token && this.#byToken(token, client, signal);
-  }
-
-  /**
-   * The login timeout limits the client, and must not end a login that waits for the provider's
-   * keys.
-   */
-  maxCheckMillis(request: ConnectOptions): number | null {
-    return this.#tokenIn(request) === null ? null : maxKeyWaitMillis + checkMarginMillis;
   }
 
   #tokenIn(request: ConnectOptions): UnverifiedToken | null {

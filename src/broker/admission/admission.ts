@@ -27,6 +27,7 @@ import type { Fabric, SlotOptions } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { LogThrottle } from "../log-throttle.ts";
 import type { RateLimiter } from "../rate/rate-limiter.ts";
+import type { LoginLoad, LoginWait } from "./login-load.ts";
 
 /** What admission needs from a session. */
 export interface AdmittedSession {
@@ -63,6 +64,7 @@ export interface AdmissionDeps {
   readonly fabric: Pick<Fabric, "slotCounters">;
   readonly log: Log;
   readonly throttle: LogThrottle;
+  readonly load: LoginLoad;
   readonly rates: Pick<RateLimiter, "apply" | "hasTooManyBacklogs">;
   /** `authenticator` and `serverLimits` return the values currently in effect. */
   authenticator(): Authenticator;
@@ -108,6 +110,8 @@ export class Admission {
   readonly #progress: AuthenticationProgress<AuthResult> = new AuthenticationProgress();
   #identity: Identity | null = null;
   #proxy: string | null = "";
+  /** The wait for CONNECT, and then for the result of a pending check. */
+  #wait: LoginWait | null = null;
 
   constructor(deps: AdmissionDeps, session: AdmittedSession, nonce: string) {
     this.#deps = deps;
@@ -148,20 +152,54 @@ export class Admission {
 
   // --- authentication
 
+  /** Starts a deadline of the login. The session calls `isPeerLate` when it is due. */
+  startDeadline(millis: number): void {
+    this.#wait = this.#deps.load.beginWait(millis);
+    this.session.connection.dueAfter(millis);
+  }
+
+  /**
+   * Returns true if the session must close with an authentication timeout. If the server may have
+   * caused the delay, this extends the deadline or closes with an error after which clients retry.
+   */
+  isPeerLate(nowMillis: number): boolean {
+    const { connection } = this.session;
+    const wait = this.#wait;
+    const isChecking = this.state === "judging";
+    if (wait === null || !(isChecking || this.#deps.load.wasBehind(wait))) {
+      return true;
+    }
+    const { maxCheckMillis } = this.#deps.authenticator();
+    if (isChecking || nowMillis - connection.startMillis >= maxCheckMillis) {
+      const { text } = violation.loginUnavailable;
+      if (this.#deps.throttle.allows(text)) {
+        this.#log("error", `${text}: the server could not check the credentials in time`);
+      }
+      connection.sendViolation(violation.loginUnavailable);
+    } else {
+      this.startDeadline(wait.timeoutMillis);
+    }
+    return false;
+  }
+
   /**
    * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the
-   * connection is suspended until it is, and the session's authentication deadline keeps running,
-   * unless the check has a time limit of its own.
+   * connection is suspended until it is, and the authentication timeout no longer applies.
    */
   authenticate(request: ConnectOptions, onAuthenticated: (identity: Identity) => void): void {
     const { connection } = this.session;
+    const { load } = this.#deps;
     const act = (result: AuthResult): void => {
       if (result.ok) {
         onAuthenticated(result.value);
       } else {
-        const { logText, detail, violation: error } = result.refusal;
+        const { logText, detail } = result.refusal;
         this.#log("error", logText);
         this.#log("debug", detail);
+        const error = this.#violationOf(result.refusal);
+        if (result.refusal.isUnanswered && error !== violation.loginUnavailable) {
+          connection.noteRejection("loginTimeout", "");
+        }
         this.#refuse(error, request, result.refusal);
       }
     };
@@ -172,7 +210,7 @@ export class Admission {
           // A check that a reload replaced must not overwrite the proxy that the new check found.
           signal.throwIfAborted();
           this.#proxy = key;
-          return authenticator.authenticate(request, this.#transport, signal);
+          return load.measure(() => authenticator.authenticate(request, this.#transport, signal));
         };
         const proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
         return proxy instanceof Promise ? proxy.then(through) : through(proxy);
@@ -188,13 +226,22 @@ export class Admission {
     });
     if (immediate === null) {
       connection.suspendInput();
-      const maxCheckMillis = this.#deps.authenticator().maxCheckMillis(request);
-      if (maxCheckMillis !== null) {
-        connection.dueAfter(maxCheckMillis);
-      }
+      this.startDeadline(this.#deps.authenticator().maxCheckMillis);
     } else {
       act(immediate);
     }
+  }
+
+  /**
+   * Some callout services reject a login by not responding, so NATS clients get the authorization
+   * error of nats-server then. That is wrong if the server was too busy to read the response, and
+   * for HTTP callers, whose failed logins lead to a lockout.
+   */
+  #violationOf({ violation: error, isUnanswered }: AuthRefusal): ClosingViolation {
+    const { origin } = this.session.connection;
+    const isHttp = (origin?.dashboard ?? origin?.httpGateway) !== undefined;
+    const wasBehind = this.#wait !== null && this.#deps.load.wasBehind(this.#wait);
+    return isUnanswered && (isHttp || wasBehind) ? violation.loginUnavailable : error;
   }
 
   /**
@@ -256,6 +303,7 @@ export class Admission {
     } else if (this.#limitsIn(account).maxSubscriptions === 0) {
       this.exceed(account, violation.maxSubscriptions);
     } else {
+      this.#wait = null;
       this.#progress.joined();
       this.#applyRates(account);
     }

@@ -11,8 +11,9 @@ import { violation } from "../../protocol/violation.ts";
 import { LogThrottle } from "../log-throttle.ts";
 import { Admission, type AdmissionDeps, type AdmittedSession } from "./admission.ts";
 import { Expiries } from "./expiries.ts";
+import { LoginLoad } from "./login-load.ts";
 
-export interface AdmissionsDeps extends Omit<AdmissionDeps, "throttle" | "expireAt"> {
+export interface AdmissionsDeps extends Omit<AdmissionDeps, "throttle" | "expireAt" | "load"> {
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -32,6 +33,7 @@ export class Admissions implements Disposable {
     });
     this.#deps = {
       ...deps,
+      load: new LoginLoad(clock),
       throttle: new LogThrottle(clock),
       expireAt: (cid, wallMillis) => this.#expiries.set(cid, wallMillis),
     };

@@ -169,7 +169,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   awaitPeer(): void {
     if (this.#deps.login.isRequired) {
-      this.connection.dueAfter(this.#deps.authTimeoutMillis);
+      this.admission.startDeadline(this.#deps.authTimeoutMillis);
     } else {
       this.#deps.keepalive.onAccepted(this.connection);
       this.admission.limitRate();
@@ -228,10 +228,10 @@ export class ClientSession implements Client, AdmittedSession {
   onDue(nowMillis: number): void {
     const { state } = this.admission;
     if (state === "judging" || (state === "greeted" && this.#deps.login.isRequired)) {
-      this.#debug(violation.authenticationTimeout.text);
-      // A health probe also times out, but it never sends CONNECT.
-      this.connection.noteRejection(state === "judging" ? "loginTimeout" : null, "");
-      this.connection.sendViolation(violation.authenticationTimeout);
+      if (this.admission.isPeerLate(nowMillis)) {
+        this.#debug(violation.authenticationTimeout.text);
+        this.connection.sendViolation(violation.authenticationTimeout);
+      }
     } else {
       this.#deps.keepalive.onDue(this.connection, nowMillis);
     }
@@ -289,9 +289,6 @@ export class ClientSession implements Client, AdmittedSession {
       admission.authenticate(options, (found) => this.#begin(found, options));
     }
     const isPending = admission.state === "judging" && !connection.isClosed;
-    if (isPending && hasJoined) {
-      connection.dueAfter(this.#deps.authTimeoutMillis);
-    }
     return isPending || connection.isClosed ? opResult.stop : opResult.resume;
   }
 

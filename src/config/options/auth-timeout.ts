@@ -5,6 +5,11 @@ import { type TlsOptions, tlsTimeoutMillis } from "./tls-options.ts";
 
 const defaultMillis = 2000;
 const afterHandshakeMillis = 1000;
+/**
+ * How long a login may wait for the server, which then asks the peer to retry. The authentication
+ * timeout limits only the wait for the peer's CONNECT.
+ */
+export const maxLoginQueueMillis = 30_000;
 
 export function authTimeoutMillis({
   authorization,

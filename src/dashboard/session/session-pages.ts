@@ -30,6 +30,7 @@ const unauthorized = 401;
 const forbidden = 403;
 const tooLarge = 413;
 const tooManyRequests = 429;
+const serviceUnavailable = 503;
 const badGateway = 502;
 
 const usualPrefix = "$JS.API";
@@ -151,6 +152,9 @@ export class SessionPages implements Disposable {
     }
     if (anonymousError !== null && found.refusal === violation.secretRequired.text) {
       return refusal(forbidden, anonymousError);
+    }
+    if (found.refusal === violation.loginUnavailable.text) {
+      return refusal(serviceUnavailable, found.refusal);
     }
     return refusal(found.refusal === tooManyLogins ? tooManyRequests : unauthorized, found.refusal);
   }

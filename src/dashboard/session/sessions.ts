@@ -8,6 +8,7 @@ import { ClientConnection, type ClientDeps, type Joined } from "../../client/cli
 import type { JsonObject } from "../../formats/json-fields.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
+import { violation } from "../../protocol/violation.ts";
 
 const maxSessions = 64;
 /**
@@ -115,7 +116,9 @@ export class Sessions implements Disposable {
     );
     this.#checking.delete(client);
     if (!joined.ok) {
-      this.#noteFailure(address);
+      if (joined.refusal !== violation.loginUnavailable.text) {
+        this.#noteFailure(address);
+      }
       client.close();
       return joined;
     }

@@ -2,14 +2,17 @@
 
 import {
   createHash,
+  createHmac,
   createPrivateKey,
   createPublicKey,
   type KeyObject,
+  randomBytes,
   sign,
   timingSafeEqual,
   verify,
 } from "node:crypto";
 import { availableParallelism } from "node:os";
+import { Semaphore } from "../../base/semaphore.ts";
 import type { Crypto, MlDsa } from "../../ports/crypto.ts";
 import { occupyingThread } from "../shared-pool.ts";
 import { bunMlDsa } from "./bun-ml-dsa.ts";
@@ -37,8 +40,9 @@ const onThread: VerifyPassword = (password, hash) =>
 export class BunCrypto implements Crypto {
   readonly mlDsa: MlDsa = bunMlDsa;
   readonly #verifyPassword: VerifyPassword;
-  #checks = 0;
-  readonly #waiting: (() => void)[] = [];
+  /** The callers limit its size to one check for each configured hash. */
+  readonly #checks = new Semaphore(maxConcurrentChecks);
+  #digestKey: Buffer | null = null;
 
   /**
    * Callers that need deterministic scheduling can pass a `verifyPassword` that does not use a
@@ -48,35 +52,23 @@ export class BunCrypto implements Crypto {
     this.#verifyPassword = verifyPassword;
   }
 
-  async verifyBcrypt(password: Uint8Array, hash: string, signal?: AbortSignal): Promise<boolean> {
+  async verifyBcrypt(
+    password: Uint8Array,
+    hash: string,
+    signal?: AbortSignal,
+    isUrgent = false,
+  ): Promise<boolean> {
     const rest = bcryptPattern.exec(hash)?.[1];
     // Bun rejects an empty password, and no stored hash is meant to match one.
     if (rest === undefined || password.length === 0) {
       return false;
     }
-    await this.#begin();
-    try {
-      if (signal?.aborted) {
-        return false;
-      }
-      // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer
-      // password. All version prefixes are treated as $2b$.
-      const truncated = password.slice(0, bcryptLongest);
-      return await this.#verifyPassword(truncated, `$2b$${rest}`);
-    } catch {
-      return false;
-    } finally {
-      this.#checks -= 1;
-      this.#waiting.shift()?.();
-    }
-  }
-
-  /** Waits until fewer than `maxConcurrentChecks` checks are running. */
-  async #begin(): Promise<void> {
-    while (this.#checks >= maxConcurrentChecks) {
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    this.#checks += 1;
+    // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer password.
+    // All version prefixes are treated as $2b$.
+    const truncated = password.slice(0, bcryptLongest);
+    return await this.#checks
+      .run(() => !signal?.aborted && this.#verifyPassword(truncated, `$2b$${rest}`), isUrgent)
+      .catch(() => false);
   }
 
   verifyEd25519(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
@@ -103,6 +95,11 @@ export class BunCrypto implements Crypto {
 
   sha256(bytes: Uint8Array): Uint8Array {
     return new Uint8Array(createHash("sha256").update(bytes).digest());
+  }
+
+  keyedDigest(bytes: Uint8Array): Uint8Array {
+    this.#digestKey ??= randomBytes(32);
+    return new Uint8Array(createHmac("sha256", this.#digestKey).update(bytes).digest());
   }
 
   equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {

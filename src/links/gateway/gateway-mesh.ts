@@ -3,6 +3,7 @@
 // clusters and from the servers of this one.
 
 import type { Account } from "../../accounts/account.ts";
+import type { SecretMatch } from "../../auth/hash-checks.ts";
 import { digestToken } from "../../base/ids.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
@@ -44,7 +45,7 @@ export interface GatewayMeshDeps {
   /** The INFO that this server sends. */
   readonly ownInfo: () => LinkInfo;
   /** Authenticates an inbound connection. */
-  readonly isWelcome: (gateway: GatewaySession, connect: LinkConnect) => boolean | Promise<boolean>;
+  readonly isWelcome: (gateway: GatewaySession, connect: LinkConnect) => SecretMatch;
   /**
    * Whether a server of this cluster has the name. Server names must be unique across all clusters.
    */

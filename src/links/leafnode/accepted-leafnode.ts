@@ -86,6 +86,16 @@ export class AcceptedLeafnode extends LeafnodeSession {
     );
   }
 
+  protected override startLoginDeadline(millis: number): void {
+    this.admission.startDeadline(millis);
+  }
+
+  override onDue(nowMillis: number): void {
+    if (this.isRegistered || this.admission.isPeerLate(nowMillis)) {
+      super.onDue(nowMillis);
+    }
+  }
+
   onRefused(reason: ClosedReason, request: ConnectOptions | null, refusal?: AuthRefusal): void {
     const claimed = request && { name: request.name, user: displayUser(claimOf(request)) };
     this.#deps.refused({ ...this.record(), ...claimed }, reason, refusal);

@@ -1,8 +1,9 @@
 // Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted
 // one. RouteMesh handles everything after that.
 
+import type { SecretMatch } from "../../auth/hash-checks.ts";
+import type { Connection } from "../../broker/connection/connection.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
@@ -19,10 +20,7 @@ export interface IntroductionDeps {
   /** The INFO that this server sends. */
   readonly ownInfo: () => LinkInfo;
   /** Authenticates an inbound route. */
-  readonly isWelcome: (
-    connect: LinkConnect,
-    certificate: PeerCertificate | null,
-  ) => boolean | Promise<boolean>;
+  readonly isWelcome: (connect: LinkConnect, connection: Connection) => SecretMatch;
   readonly onNameChanged: () => void;
 }
 
@@ -56,7 +54,7 @@ export class RouteIntroduction {
   }
 
   authenticate(route: RouteSession, connect: LinkConnect): void {
-    const welcome = this.#deps.isWelcome(connect, route.connection.tls?.peerCertificate ?? null);
+    const welcome = this.#deps.isWelcome(connect, route.connection);
     route.whenAuthenticated(welcome, () => this.#checkConnect(route, connect));
   }
 

@@ -69,8 +69,8 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "connections_rejected",
     "error",
     "login",
-    "the credentials could not be checked within the authentication timeout",
-    "check the auth callout service or the account resolver, lower the bcrypt cost, or raise timeout in authorization",
+    "the credentials could not be checked in time",
+    "check the auth callout service, the account resolver or the OIDC provider, or lower the bcrypt cost",
   ],
   permissions: [
     "access_denied",

@@ -243,7 +243,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   awaitPeer(): void {
     const { isRequired } = this.deps.broker.authenticator.requirementsFor(this.connectionType);
     const millis = this.deps.authTimeoutMillis();
-    this.connection.dueAfter(isRequired ? millis : Math.max(millis, openConnectMillis));
+    this.admission.startDeadline(isRequired ? millis : Math.max(millis, openConnectMillis));
   }
 
   get isWaiting(): boolean {
@@ -298,7 +298,9 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     if (this.#pending !== null) {
       this.end(reasonCode.quotaExceeded, "the rate limit does not allow another will");
     } else if (this.#accepted === null) {
-      connection.closeFor(closedReason.authenticationTimeout);
+      if (this.admission.isPeerLate(nowMillis)) {
+        connection.closeFor(closedReason.authenticationTimeout);
+      }
     } else if (this.isWaiting) {
       this.#accepted.mqttAccount.warn(
         "clients are disconnected because JetStream does not respond",

@@ -10,6 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { ChainLink, Ocsp, OcspAssertion, OcspCertificate } from "../../ports/ocsp.ts";
 import { responseIn } from "./cache-file.ts";
+import { RequestQueue } from "./request-queue.ts";
 import type { ResponseCache } from "./response-cache.ts";
 
 /** A hub is the server that a leaf node remote dials. */
@@ -32,6 +33,7 @@ interface OcspVerifierDeps {
 
 export class OcspVerifier {
   readonly #deps: OcspVerifierDeps;
+  readonly #requests: RequestQueue;
   /**
    * The checks in progress, by certificate and options, so that clients that reconnect together
    * cause one request.
@@ -40,6 +42,7 @@ export class OcspVerifier {
 
   constructor(deps: OcspVerifierDeps) {
     this.#deps = deps;
+    this.#requests = new RequestQueue(deps.ocsp, deps.clock);
   }
 
   /**
@@ -139,7 +142,7 @@ export class OcspVerifier {
   async #request(link: ChainLink, options: OcspPeerOptions): Promise<Result<Uint8Array, string>> {
     let lastError = "";
     for (const responder of link.certificate.responders) {
-      const response = await this.#deps.ocsp.request(
+      const response = await this.#requests.request(
         responder,
         link,
         options.responderTimeoutMillis,

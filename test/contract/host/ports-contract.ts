@@ -189,6 +189,14 @@ export function cryptoContract(name: string, crypto: Crypto): void {
       expect(await Promise.all(checks)).toEqual(checks.map(() => true));
     });
 
+    test("a keyed digest repeats, and differs from the plain one", () => {
+      const digest = crypto.keyedDigest(ascii("a"));
+      expect(crypto.keyedDigest(ascii("a"))).toEqual(digest);
+      expect([crypto.keyedDigest(ascii("b")), crypto.sha256(ascii("a"))]).not.toContainEqual(
+        digest,
+      );
+    });
+
     test("bcrypt rejects an invalid hash without throwing", async () => {
       for (const bad of [
         "",

@@ -54,6 +54,10 @@ export class TestCrypto implements Crypto {
     return new Uint8Array(createHash("sha256").update(bytes).digest());
   }
 
+  keyedDigest(bytes: Uint8Array): Uint8Array {
+    return this.sha256(bytes);
+  }
+
   equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {
     this.plainChecks++;
     return Buffer.compare(a, b) === 0;

@@ -103,7 +103,7 @@ class PlayedCrypto implements Crypto {
         finish();
       }
       // Lets the dependent promises settle, which may request further checks.
-      for (let step = 0; step < 10; step++) {
+      for (let step = 0; step < 30; step++) {
         await Promise.resolve();
       }
     } while (this.#waiting.length > 0);
@@ -121,6 +121,10 @@ class PlayedCrypto implements Crypto {
   sha256(bytes: Uint8Array): Uint8Array {
     return new Uint8Array(Bun.SHA256.hash(bytes).buffer);
   }
+  keyedDigest(bytes: Uint8Array): Uint8Array {
+    return this.sha256(bytes);
+  }
+
   equalInConstantTime(a: Uint8Array, b: Uint8Array): boolean {
     return a.length === b.length && a.every((byte, at) => byte === b[at]);
   }

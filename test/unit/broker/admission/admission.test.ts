@@ -1,10 +1,14 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { Authenticator } from "../../../../src/auth/authenticator.ts";
+import { maxGuessesPerAddress } from "../../../../src/auth/hash-checks.ts";
 import {
   type AuthenticationCheck,
   AuthenticationProgress,
 } from "../../../../src/broker/admission/admission.ts";
-import { authTimeoutMillis } from "../../../../src/config/options/auth-timeout.ts";
+import {
+  authTimeoutMillis,
+  maxLoginQueueMillis,
+} from "../../../../src/config/options/auth-timeout.ts";
 import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
 import type { UserOptions } from "../../../../src/config/options/user-options.ts";
 import {
@@ -39,6 +43,7 @@ function judged(rig: Rig): FakeClient {
 }
 
 const timeoutMillis = authTimeoutMillis(defaultOptions);
+const unavailable = "-ERR 'Login Temporarily Unavailable'\r\n";
 
 describe.each(fabrics)("a client whose password is being checked over %s", (_name, makeFabric) => {
   test("is refused when a reload removed the user", async () => {
@@ -67,32 +72,42 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     expect(client.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("is closed by the authentication timeout when the check never ends", () => {
+  test("is told to retry when the check never ends", () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const client = judged(rig);
     rig.time.advance(timeoutMillis + 60_000);
-    expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
+    expect(client.hear()).toBe(unavailable);
     expect(rig.broker.connections.open.size).toBe(0);
   });
 
-  test("has only the rest of the authentication timeout for the check", () => {
+  test("is not closed by the authentication timeout", async () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const client = rig.client();
     rig.time.advance(timeoutMillis - 100);
     client.connect({ user: "h", pass: slowPassword });
-    rig.time.advance(200);
-    expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
+    rig.time.advance(timeoutMillis * 5);
+    await rig.crypto.finishBcrypt();
+    expect(client.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("is closed by the timeout too when it was connected before", () => {
+  test("is told to retry if too many guesses wait", () => {
+    const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
+    for (let guess = 0; guess < maxGuessesPerAddress; guess++) {
+      expect(rig.client().connect({ user: "h", pass: `${guess}` })).toBe("");
+    }
+    expect(rig.client().connect({ user: "h", pass: slowPassword })).toBe(unavailable);
+    expect(rig.log.has("authentication error")).toBe(false);
+  });
+
+  test("is told to retry too when it was connected before", () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash), user("b", "b")));
     const client = rig.client();
     expect(client.connect({ user: "b", pass: "b" })).toBe("");
     rig.time.advance(timeoutMillis * 2);
     client.say("PONG\r\n");
     expect(client.connect({ user: "h", pass: slowPassword })).toBe("");
-    rig.time.advance(timeoutMillis + 100);
-    expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
+    rig.time.advance(timeoutMillis + maxLoginQueueMillis + 100);
+    expect(client.hear()).toBe(unavailable);
   });
 
   test("is pinged like any other client once it is accepted", async () => {
@@ -101,6 +116,47 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     await rig.crypto.finishBcrypt();
     rig.time.advance(timeoutMillis + 1000);
     expect(client.hear()).toBe("PING\r\n");
+  });
+});
+
+describe("a CONNECT that the server may not have read", () => {
+  const open = (): Rig =>
+    openRig(fabrics[0]?.[1] ?? expect.unreachable(), withUsers(user("b", "b")));
+
+  function checkOtherLogin(rig: Rig): void {
+    using _check = spyOn(rig.crypto, "equalInConstantTime").mockImplementation(() => {
+      rig.time.spend(timeoutMillis / 2);
+      return true;
+    });
+    rig.client().connect({ user: "b", pass: "b" });
+    rig.time.advance(timeoutMillis / 2 + 100);
+  }
+
+  function stall(rig: Rig): void {
+    rig.time.spend(timeoutMillis + 500);
+    rig.time.advance(1);
+  }
+
+  test.each([
+    ["other logins", checkOtherLogin],
+    ["a long turn", stall],
+  ])("gets more time after %s", (_, delay) => {
+    const rig = open();
+    const [client, silent] = [rig.client(), rig.client()];
+    delay(rig);
+    expect(client.connect({ user: "b", pass: "b" })).toBe("");
+    expect(client.say("PING\r\n")).toBe("PONG\r\n");
+    rig.time.advance(timeoutMillis + 100);
+    expect(silent.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
+  });
+
+  test("is not awaited without end", () => {
+    const rig = open();
+    const silent = rig.client();
+    for (let millis = 0; millis <= maxLoginQueueMillis; millis += timeoutMillis) {
+      stall(rig);
+    }
+    expect(silent.hear()).toBe(unavailable);
   });
 });
 
