@@ -60,6 +60,14 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
     : refused(`parse "${text}": invalid port "${port}" after host`);
 }
 
+/**
+ * Whether the text is a DNS name, with which a webhook sender identifies itself. A browser's Origin
+ * never is: it has a scheme, or is "null".
+ */
+export function isSenderName(text: string): boolean {
+  return /^[\w.-]+$/.test(text) && text.toLowerCase() !== "null";
+}
+
 /** Splits host, host:port or [host]:port, as in a Host header. Returns null for any other form. */
 export function splitHostPort(
   text: string,

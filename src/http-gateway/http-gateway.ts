@@ -16,10 +16,10 @@ import {
 } from "./http-failure.ts";
 import { openApiDescription } from "./openapi.ts";
 import { jsonReply, type Reply } from "./route.ts";
-import { isDownload, type Match, matchRequest, methods } from "./router.ts";
+import { isDownload, isForWebhooks, type Match, matchRequest, methods } from "./router.ts";
 import { Sessions, type SessionsDeps } from "./sessions.ts";
 import { containedFailure, retryReply } from "./streamed-replies.ts";
-import type { WebhookSettings } from "./webhooks.ts";
+import { isListedSender, type WebhookSettings } from "./webhooks.ts";
 
 interface HttpGatewaySettings extends ProxySettings, WebhookSettings {
   readonly allowedOrigins: readonly string[];
@@ -56,6 +56,10 @@ const indirectCaller = new HttpFailure(
     "HTTP/1.0, has a proxy's headers, names the server by a domain or comes from another machine",
 );
 const foreignOrigin = new HttpFailure(403, "the page's origin is not in allowed_origins");
+const unlistedSender = new HttpFailure(
+  403,
+  "the sender is not in webhook_origins, or this path takes no webhooks",
+);
 /** Synadia's client matches this reason. */
 const bucketNotFound = new HttpFailure(404, "bucket not found", {
   code: apiErrorCode.noStream,
@@ -75,12 +79,12 @@ export class HttpGateway {
 
   async respond(request: WebRequest): Promise<WebResponse> {
     const { path } = request;
-    const origin = request.headers.get("origin") ?? null;
+    const origin = this.#pageOriginOf(request);
     if (!this.#allows(origin, request)) {
       return this.#response(failureReply(foreignOrigin, request, null), null);
     }
     if (request.method === "OPTIONS") {
-      return this.#response(preflightReply, origin);
+      return this.#response(this.#optionsReply(request), origin);
     }
     if (request.method === "GET" && path === "/v1/openapi.json") {
       return this.#response(jsonReply(openApiDescription()), origin);
@@ -91,7 +95,7 @@ export class HttpGateway {
         this.sessions.checkRunning();
         return this.#response({ body: null, headers: {} }, origin);
       }
-      match = matchRequest(request);
+      match = matchRequest(request, this.#deps.settings());
       return this.#response(await this.#run(request, match), origin, match.route.status);
     } catch (error) {
       const failure = containedFailure(this.#deps.host, error);
@@ -102,6 +106,32 @@ export class HttpGateway {
   /** Makes the readers of event streams reconnect, so that their origins are checked again. */
   onOriginsReduced(): void {
     this.sessions.endEventStreams(new HttpFailure(503, "allowed_origins has changed"));
+  }
+
+  /** Version 1.0 of the CloudEvents webhook specification puts the sender's name in Origin. */
+  #pageOriginOf(request: WebRequest): string | null {
+    const origin = request.headers.get("origin");
+    return origin === undefined || this.#mayDeliver(origin, request) ? null : origin;
+  }
+
+  #mayDeliver(sender: string, request: WebRequest): boolean {
+    return isListedSender(sender, this.#deps.settings()) && isForWebhooks(request);
+  }
+
+  /** Responds to a browser's preflight, or to a webhook's handshake, which is not a login. */
+  #optionsReply(request: WebRequest): Reply {
+    const sender = request.headers.get("webhook-request-origin");
+    if (sender === undefined || this.#deps.settings().webhookOrigins.length === 0) {
+      return preflightReply;
+    }
+    const headers = {
+      allow: "POST",
+      "webhook-allowed-origin": sender,
+      "webhook-allowed-rate": "*",
+    };
+    return this.#mayDeliver(sender, request)
+      ? { body: null, headers }
+      : errorReply(unlistedSender, request);
   }
 
   #allows(origin: string | null, request: WebRequest): boolean {

@@ -58,6 +58,12 @@ export function openApiDescription(): object {
         basic: { type: "http", scheme: "basic" },
         bearer: { type: "http", scheme: "bearer" },
         query: { type: "apiKey", in: "query", name: "authorization" },
+        webhook: {
+          type: "apiKey",
+          in: "query",
+          name: "access_token",
+          description: "Requires the setting webhook_origins.",
+        },
       },
     },
   };
@@ -70,6 +76,7 @@ function operationOf(route: Route): object {
     operationId: id,
     summary,
     ...(acceptsQueryLogin(route) && { security: [...security, { query: [] }] }),
+    ...(route.takesWebhooks && { security: [...security, { webhook: [] }] }),
     parameters: [
       ...pathNamesOf(route).map((name) => parameterOf(route, name, "path")),
       ...query.map((name) => parameterOf(route, name, "query")),

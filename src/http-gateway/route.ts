@@ -22,6 +22,8 @@ export interface Route {
   readonly returns: readonly ("bytes" | "file" | "events" | SchemaName)[];
   /** Rate limits do not delay this request. */
   readonly isUnmetered?: true;
+  /** The sender of a CloudEvents webhook may deliver to this route. */
+  readonly takesWebhooks?: true;
   handle(call: Call): Promise<Reply>;
 }
 

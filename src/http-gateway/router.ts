@@ -11,6 +11,7 @@ import { coreRoutes } from "./routes/core.ts";
 import { keyValueRoutes } from "./routes/key-values.ts";
 import { objectRoutes } from "./routes/objects.ts";
 import { streamRoutes } from "./routes/streams.ts";
+import type { WebhookSettings } from "./webhooks.ts";
 
 export const routes: readonly Route[] = [
   ...coreRoutes,
@@ -45,8 +46,17 @@ export function isDownload({ method, path }: WebRequest): boolean {
   return router.match(method, path)[0][0]?.[0].route.returns.includes("file") ?? false;
 }
 
+/** Whether the request can be a webhook's delivery or handshake. */
+export function isForWebhooks({ method, path }: WebRequest): boolean {
+  const found = router.match(method === "OPTIONS" ? "POST" : method, path)[0][0];
+  return found?.[0].route.takesWebhooks ?? false;
+}
+
 /** Throws HttpFailure. */
-export function matchRequest({ method, headers, path, query }: WebRequest): Match {
+export function matchRequest(
+  { method, headers, path, query }: WebRequest,
+  settings: WebhookSettings,
+): Match {
   const found = router.match(method, path)[0][0];
   if (found === undefined) {
     throw unmatched(path);
@@ -65,7 +75,7 @@ export function matchRequest({ method, headers, path, query }: WebRequest): Matc
     }
   }
   checkWriteHeaders(route, headers, given);
-  const inQuery = query === "" ? "" : readQuery(route, query, given);
+  const inQuery = query === "" ? "" : readQuery(route, query, given, settings);
   return { route, given, authorization: headers.get("authorization") ?? inQuery };
 }
 
@@ -94,7 +104,12 @@ function checkWriteHeaders(route: Route, headers: WebRequest["headers"], given: 
  * Adds the parameters to `given`, and returns the credentials. Unknown names are errors, because
  * one may be a misspelled condition.
  */
-function readQuery(route: Route, query: string, given: Map<ParameterName, string>): string {
+function readQuery(
+  route: Route,
+  query: string,
+  given: Map<ParameterName, string>,
+  settings: WebhookSettings,
+): string {
   let authorization = "";
   for (const [key, value] of new URLSearchParams(query)) {
     const name = route.query?.find((known) => known === key);
@@ -106,6 +121,8 @@ function readQuery(route: Route, query: string, given: Map<ParameterName, string
         );
       }
       authorization = value;
+    } else if (key === "access_token" && route.takesWebhooks) {
+      authorization = bearerOf(value, settings);
     } else if (name === undefined) {
       throw new HttpFailure(400, `unknown query parameter ${JSON.stringify(key)}`);
     } else if (value !== "" || name === "previousRevision") {
@@ -113,6 +130,13 @@ function readQuery(route: Route, query: string, given: Map<ParameterName, string
     }
   }
   return authorization;
+}
+
+function bearerOf(accessToken: string, { webhookOrigins }: WebhookSettings): string {
+  if (webhookOrigins.length === 0) {
+    throw new HttpFailure(400, "access_token requires the setting webhook_origins");
+  }
+  return `Bearer ${accessToken}`;
 }
 
 /** Only `filter` can have several values. */

@@ -1,11 +1,21 @@
 // Selects the headers of a webhook delivery that enter its message, and derives a message ID from
-// them. Only listed names pass, because proxies add credentials under many names.
+// them. Only listed names pass, because proxies add credentials under many names. It also
+// recognizes the senders that follow the CloudEvents webhook specification.
 
+import { isSenderName } from "../formats/http-origin.ts";
 import type { WebRequest } from "../ports/http.ts";
 
 export interface WebhookSettings {
   readonly webhookHeaders: readonly string[];
   readonly webhookIdHeaders: readonly string[];
+  readonly webhookOrigins: readonly string[];
+}
+
+export function isListedSender(name: string, { webhookOrigins }: WebhookSettings): boolean {
+  return (
+    (webhookOrigins.includes("*") || webhookOrigins.includes(name.toLowerCase())) &&
+    isSenderName(name)
+  );
 }
 
 /** Names are stored as their senders document them, whatever case a proxy has given them. */

@@ -78,3 +78,46 @@ test("settings add the headers of other senders, but no credentials", async () =
     );
   }
 });
+
+test("webhook_origins admits CloudEvents senders, and no page", async () => {
+  const config = (names: string): string =>
+    `authorization { token: s3cret }\nhttp_gateway { webhook_origins: [${names}] }`;
+  await using gateway = await TestGateway.start(config(""));
+  const manager = await jetstreamManager(await gateway.client({ token: "s3cret" }));
+  await manager.streams.add({ name: "HOOKS", subjects: ["hooks.*"] });
+  const withToken = `${deliver}?access_token=s3cret`;
+  const consentTo = async (sender: string, request = withToken): Promise<string | null> => {
+    const response = await fetch(request.replace("POST ", `${gateway.url}/v1`), {
+      method: "OPTIONS",
+      headers: { "webhook-request-origin": sender },
+    });
+    return response.headers.get("webhook-allowed-origin");
+  };
+  const from = (origin: string) => ({ origin, authorization: "Bearer s3cret" });
+  expect(await consentTo("events.example")).toBeNull();
+  expect(await gateway.status(withToken)).toBe(400);
+  expect(await gateway.status(deliver, from("events.example"))).toBe(403);
+
+  gateway.reload(config('"Events.example"'));
+  expect(await consentTo("events.Example")).toBe("events.Example");
+  expect(await consentTo("other.example")).toBeNull();
+  expect(await consentTo("events.example", "POST /kvm/buckets/b")).toBeNull();
+  expect(await gateway.status(withToken)).toBe(201);
+  const stored = await manager.streams.getMessage("HOOKS", { seq: 1 });
+  expect(String(stored?.header)).not.toContain("s3cret");
+  expect(await gateway.status(`${withToken}x`)).toBe(401);
+  expect(await gateway.status(deliver, { origin: "events.example" })).toBe(401);
+  expect(await gateway.status(deliver, from("other.example"))).toBe(403);
+  const { status, headers } = await gateway.call(deliver, from("events.example"));
+  expect([status, headers.get("access-control-allow-origin")]).toEqual([201, null]);
+
+  gateway.reload(config('"*"'));
+  expect(await consentTo("other.example")).toBe("other.example");
+  for (const origin of ["null", "https://events.example", "file://"]) {
+    expect(await gateway.status(withToken, from(origin))).toBe(403);
+  }
+  expect(await gateway.status(withToken, { "sec-fetch-site": "cross-site" })).toBe(403);
+  expect(await gateway.status("POST /kvm/buckets/b", from("events.example"))).toBe(403);
+  expect(await gateway.status("POST /kvm/buckets/b?access_token=s3cret")).toBe(400);
+  expect(() => gateway.reload(config('"https://events.example"'))).toThrow("DNS name");
+});

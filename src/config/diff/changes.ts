@@ -418,6 +418,7 @@ const httpGatewaySettings = [
   ["trustedProxies", "trusted_proxies", "http-gateway"],
   ["webhookHeaders", "webhook_headers", "http-gateway"],
   ["webhookIdHeaders", "webhook_id_headers", "http-gateway"],
+  ["webhookOrigins", "webhook_origins", "http-gateway"],
   ["addressHeader", "address_header", "http-gateway"],
 ] as const;
 

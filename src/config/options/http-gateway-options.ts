@@ -21,6 +21,8 @@ export interface HttpGatewayOptions extends ListenOptions {
   readonly webhookHeaders: readonly string[];
   /** The same, for headers that identify a delivery. */
   readonly webhookIdHeaders: readonly string[];
+  /** The DNS names of CloudEvents webhook senders, in lower case, or "*" for all. */
+  readonly webhookOrigins: readonly string[];
   readonly maxSessions: number;
 }
 
@@ -35,5 +37,6 @@ export const defaultHttpGatewayOptions: HttpGatewayOptions = {
   addressHeader: "x-forwarded-for",
   webhookHeaders: [],
   webhookIdHeaders: [],
+  webhookOrigins: [],
   maxSessions: 10_000,
 };

@@ -3,6 +3,7 @@
 import { type AddressRange, parseAddressOrRange } from "../../formats/address-range.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { isHeaderName, isPrivateHeader } from "../../formats/http-header.ts";
+import { isSenderName } from "../../formats/http-origin.ts";
 import {
   defaultHttpGatewayOptions,
   type HttpGatewayOptions,
@@ -27,6 +28,7 @@ const readers: BlockKeys<HttpGatewayOptions> = {
   address_header: field("addressHeader", (node) => headerName(node, stringOf(node)).toLowerCase()),
   webhook_headers: field("webhookHeaders", webhookHeadersOf),
   webhook_id_headers: field("webhookIdHeaders", webhookHeadersOf),
+  webhook_origins: field("webhookOrigins", senderNamesOf),
   max_sessions: field("maxSessions", (node) => integerBetween(node, 1, 1_000_000)),
 };
 
@@ -49,6 +51,18 @@ function webhookHeadersOf(node: ConfigNode): readonly string[] {
       );
     }
     return headerName(node, name);
+  });
+}
+
+function senderNamesOf(node: ConfigNode): readonly string[] {
+  return stringsOf(node).map((name) => {
+    if (name !== "*" && !isSenderName(name)) {
+      throw new WrongType(
+        node,
+        `${goQuote(name)} is not "*" or a DNS name without scheme and port`,
+      );
+    }
+    return name.toLowerCase();
   });
 }
 

@@ -37,6 +37,7 @@ export const coreRoutes: readonly Route[] = [
     headers: ["Idempotency-Key"],
     body: "bytes",
     returns: ["bytes", "Message"],
+    takesWebhooks: true,
     handle: request,
   },
   {

@@ -36,6 +36,7 @@ export const streamRoutes: readonly Route[] = [
     body: "bytes",
     status: 201,
     returns: ["PubAck"],
+    takesWebhooks: true,
     handle: publish,
   },
   {

@@ -36,6 +36,7 @@ export const pointers: readonly Pointer[] = [
     "acceptance/http-gateway-webhooks",
     "settings add",
   ],
+  ["http_gateway: webhook_origins", "acceptance/http-gateway-webhooks", "webhook_origins"],
   ["http_gateway: max_sessions", "acceptance/http-gateway-access", "sessions are shared"],
   ["rate_limit: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],
   ["rate_limit.per_user: messages message_burst bytes byte_burst", rates, "a flood gets its rate"],
