@@ -13,7 +13,7 @@ const right = { user: "a", pass: "s3cret" };
 const login = `user: a, password: "${bcrypt}"`;
 
 async function timeOutSilentClient({ server }: AdmissionServer): Promise<void> {
-  using silent = await RawClient.open(server.port, null);
+  using silent = await RawClient.open(server.clientPort, null);
   expect(await silent.untilClosed()).toContain("Authentication Timeout");
 }
 
