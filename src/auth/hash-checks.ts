@@ -1,6 +1,6 @@
 // Checks secrets against one bcrypt hash. Clients that send the same secret share a check, and the
-// right secret is remembered as a keyed digest. The checks of one hash run one at a time, so guesses
-// at one user take only one position in the server's queue.
+// right secret is remembered as a keyed digest. The checks of one hash run one at a time, so
+// guesses at one user take only one position in the server's queue.
 
 import { Semaphore } from "../base/semaphore.ts";
 import { utf8Bytes } from "../base/text.ts";

@@ -295,17 +295,20 @@ function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
   }
 }
 
-/** A check that throws rejects the peer. */
+/** A check that throws ends the handshake with an alert that does not blame the certificate. */
 async function checkSession(
   check: PeerCheck,
   session: TlsSession,
 ): Promise<Result<TlsSession, Rejection>> {
-  const reason = await check(session.verifiedChain()).catch(
-    (cause: unknown) => `tls: failed to check certificate: ${loggable(messageOf(cause))}`,
-  );
-  return reason === null
-    ? accepted(session)
-    : refused({ alert: alert.badCertificate, error: new NetworkError("EACCES", reason) });
+  try {
+    const reason = await check(session.verifiedChain());
+    return reason === null
+      ? accepted(session)
+      : refused({ alert: alert.badCertificate, error: new NetworkError("EACCES", reason) });
+  } catch (cause) {
+    const reason = `tls: failed to check certificate: ${loggable(messageOf(cause))}`;
+    return refused({ alert: alert.internalError, error: new NetworkError("EACCES", reason) });
+  }
 }
 
 function handshakeFailure(cause: Error | null): NetworkError {

@@ -11,6 +11,7 @@ export const alert = {
   badCertificate: 42,
   certificateExpired: 45,
   unknownCa: 48,
+  internalError: 80,
   certificateRequired: 116,
 } as const;
 
