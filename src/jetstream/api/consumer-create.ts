@@ -15,12 +15,14 @@ import { isReservedDestination } from "../reserved-destination.ts";
 import { isTimeCold } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import { readModeOf, readsHeader } from "../stream/config/read-config.ts";
 import { firstBroken } from "../stream/config/stream-check.ts";
 import { misleadsConsumers } from "../stream/durable-state.ts";
 import {
   identityHeader,
   lastSequenceHeader,
+  previousHeader,
   readerHeader,
 } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -228,7 +230,21 @@ function deadLetterError(
 export function originHeaders(call: ApiCall, stream: ApiStream): HeaderLines {
   const identity = [identityHeader, identityOf(call, stream)] as const;
   const mode = readModeOf(stream.access.config);
-  return mode === "linearizable" ? [identity, [readsHeader, mode]] : [identity];
+  const lines = [identity, ...previousLines(call, stream)];
+  return mode === "linearizable" ? [...lines, [readsHeader, mode]] : lines;
+}
+
+/** Empty if the message would have to be loaded. The requester then reads it like any other. */
+function previousLines(call: ApiCall, { access: { store } }: ApiStream): HeaderLines {
+  const position = Number(call.header(lastSequenceHeader) ?? 0);
+  if (!(Number.isSafeInteger(position) && position > 0 && position <= store.state.lastSequence)) {
+    return [];
+  }
+  const view = new MessageView("background");
+  const isFound = attemptRead(() => store.describePrevious(SubjectFilter.all, position, view));
+  return isFound === "unavailable"
+    ? []
+    : [[previousHeader, isFound ? `${view.sequence} ${view.timeMicros}` : "0 0"]];
 }
 
 /**

@@ -30,6 +30,7 @@ export interface StreamCore extends StreamAccess, PublishedStream {
     encoded(): Uint8Array | null;
     whenDurable(onDurable: () => void): void;
   };
+  readonly direct: { serveOrigin(name: string): void };
   readonly readGate: ReadGate;
   readonly waitingGets: WaitingGets;
   /** Returns null on a standalone server. */

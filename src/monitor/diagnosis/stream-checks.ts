@@ -9,6 +9,8 @@ import { type Finding, formatRanges, nearLimit } from "./diagnostic.ts";
 const silentSeconds = 30;
 /** A mirror or source is reported after its lag has not become smaller for this long. */
 const maxNotGainingMillis = 60_000;
+/** Messages that may have been copied twice are reported for this long. */
+const repeatReportMillis = 24 * 3_600_000;
 
 export interface StreamName {
   readonly account: string;
@@ -38,6 +40,10 @@ export interface OriginSample {
   readonly silentNanos: number;
   /** Absent if the sample comes from /jsz. */
   readonly lag?: { readonly messages: number; readonly notGainingMillis: number };
+  /** The amount by which a mirror's sequences exceed its origin's. */
+  readonly offset?: number;
+  /** The time since copying last resumed without evidence. */
+  readonly sinceRepeatMillis?: number;
 }
 
 export interface LeaderSample {
@@ -138,6 +144,7 @@ export function* checkLeader(stream: StreamName, sample: LeaderSample): Iterable
   }
   for (const origin of sample.origins) {
     yield* checkOrigin(stream, origin);
+    yield* checkHistory(stream, origin);
   }
 }
 
@@ -208,6 +215,30 @@ function* checkOrigin(
       problem: `it is ${plural(lag.messages, "message")} behind its origin stream ${name}, and is not catching up`,
       advice:
         "check that the link to the origin has more bandwidth than the origin's publishers use, or filter the subjects",
+    };
+  }
+}
+
+function* checkHistory(
+  stream: StreamName,
+  { name, offset = 0, sinceRepeatMillis = Number.POSITIVE_INFINITY }: OriginSample,
+): Iterable<Finding> {
+  const finding = { ...about(stream), check: "stream_origin", severity: "warning" } as const;
+  if (offset > 0) {
+    yield {
+      ...finding,
+      problem: `the mirror's sequences differ from those of its origin stream ${name} by ${offset}, so it serves no direct gets for the origin, and compare-and-set with its revisions fails`,
+      advice:
+        "back the mirror up if you need the messages that the origin has lost, then delete it and create it again, with its consumers",
+    };
+  }
+  if (sinceRepeatMillis < repeatReportMillis) {
+    const minutes = plural(Math.max(0, Math.round(sinceRepeatMillis / 60_000)), "minute");
+    yield {
+      ...finding,
+      problem: `it may have repeated messages of its origin stream ${name}, which changed ${minutes} ago without evidence of which messages were already copied`,
+      advice:
+        "check the stream and its consumers for duplicates; the server log has the origin's sequence, and this warning ends after a day",
     };
   }
 }

@@ -3,6 +3,7 @@
 
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
+import { parseJson } from "../../../formats/json-fields.ts";
 import {
   decodeText,
   type Kind,
@@ -14,9 +15,10 @@ import {
 import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { sourceKind } from "../config/stream-config-json.ts";
-import { mirrorState } from "./mirror.ts";
+import { startOf } from "./inherited-position.ts";
+import { mirrorState, positionIn } from "./mirror-position.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
-import { type Position, positionsState } from "./source-positions.ts";
+import { detailsOf, newPosition, type Position, positionsState } from "./source-positions.ts";
 
 /** An identity is written into headers. */
 const identityForm = /^\w{0,64}$/;
@@ -32,6 +34,8 @@ export interface BackedUpOrigins {
     readonly identity: string;
     readonly seen_ms: number;
     readonly start_us: number;
+    /** JSON text. */
+    readonly details: string;
   }[];
 }
 
@@ -44,6 +48,7 @@ export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("BackedUpOrigins
       identity: plainText,
       seen_ms: sequence,
       start_us: sequence,
+      details: plainText,
     }),
   ),
 });
@@ -54,13 +59,14 @@ const migratedKind = shape("SourcePositions", {
 });
 
 export function backedUpSource(indexName: string, position: Position): object {
-  const { sequence: seq, identity, seenMillis = 0, startMicros = 0 } = position;
+  const { sequence: seq, identity, seenMillis, startMicros } = position;
   return {
     name: indexName,
     seq,
     identity,
     seen_ms: omitEmpty(seenMillis),
     start_us: omitEmpty(startMicros),
+    details: JSON.stringify(detailsOf(position)),
   };
 }
 
@@ -71,18 +77,30 @@ export function restoredOrigins(
   lastSequence: number,
 ): readonly unknown[] | null {
   if (config.mirror !== null) {
-    return offset > 0 && offset <= lastSequence
-      ? mirrorState({ identity: "", offset, isNear: false })
-      : null;
+    return offset > 0 && offset <= lastSequence ? mirrorState({ ...positionIn([]), offset }) : null;
   }
   const positions = new Map<string, Position>();
-  for (const { name, seq, identity, seen_ms: seenMillis, start_us: startMicros } of sources) {
+  for (const {
+    name,
+    seq,
+    identity,
+    seen_ms: seenMillis,
+    start_us: startMicros,
+    details,
+  } of sources) {
     if (
       identityForm.test(identity) &&
       [seq, startMicros].every(Number.isSafeInteger) &&
       seenMillis < timeRangeMillis
     ) {
-      positions.set(name, { sequence: seq, identity, seenMillis, startMicros });
+      const parsed = parseJson(details);
+      const position = newPosition(seq, identity, parsed.ok ? parsed.value : null);
+      positions.set(name, {
+        ...position,
+        history: position.history.upTo(seq),
+        seenMillis,
+        startMicros,
+      });
     }
   }
   return positions.size > 0 ? positionsState(positions, lastSequence) : null;
@@ -122,7 +140,7 @@ export function migratedOrigins(
   }
   const positions = new Map<string, Position>();
   for (const { source, seq } of decoded.value.positions) {
-    positions.set(sourceIndexName(source, hashOf), { sequence: seq, identity: "" });
+    positions.set(sourceIndexName(source, hashOf), { ...newPosition(seq), start: startOf(source) });
   }
   return positionsState(positions, decoded.value.up_to);
 }

@@ -1,32 +1,45 @@
 // Implements a mirror, which stores the messages of an origin stream with their original sequences
 // and timestamps and reproduces the origin's gaps. Nothing else is written to a mirror.
 
+import { assert, required } from "../../../base/assert.ts";
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
 import { isMigrationCopy } from "../../../protocol/migration-copy.ts";
 import type { ApiError } from "../../api-error.ts";
+import { MessageView } from "../../store/message-view.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
+import { attemptRead } from "../../store/unreadable.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
+import type { Agreement, Candidate } from "./history-search.ts";
+import { type Branch, MirrorPosition } from "./mirror-position.ts";
+import type { Likeness, OriginHistory } from "./origin-history.ts";
 import type { OriginJournal } from "./origin-journal.ts";
+import type { OriginRecord } from "./origin-record.ts";
+import { bestAgreement, type ResumedOrigin } from "./position-check.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import type { HashOf } from "./source-header.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
-import type { OriginConsumer } from "./source-request.ts";
+import { keepsPosition, type OriginConsumer } from "./source-request.ts";
 
 /** A mirror may serve direct gets for its origin once it lags by fewer messages than this. */
 const maxLagToServe = 10;
 
+type MirrorCandidate = Candidate & Branch;
+
 export class Mirror implements OriginSink {
   readonly kind = "mirror" as const;
+  readonly isEdited = false;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
   readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #draft: MessageDraft = new MessageDraft();
+  readonly #view: MessageView = new MessageView();
   readonly #position: MirrorPosition;
   #direct: Disposable | null = null;
   #isOriginLinearizable = false;
@@ -55,6 +68,7 @@ export class Mirror implements OriginSink {
 
   stop(): void {
     this.reader.stop();
+    this.#position.stop();
     this.#endDirect();
   }
 
@@ -62,6 +76,7 @@ export class Mirror implements OriginSink {
   configured(current: StreamConfig): void {
     if (current.mirror === null) {
       this.reader.abandon();
+      this.#position.stop();
     } else if (isMigrationCopy(current.metadata)) {
       // The command that feeds this mirror has started again, and writes may be paused until the
       // mirror responds.
@@ -78,12 +93,60 @@ export class Mirror implements OriginSink {
    */
   get position(): number {
     const { store, view } = this.#core;
-    const isEmpty = store.state.lastTimeMicros === 0;
+    const isEmpty = store.state.lastTimeMicros === 0 && this.record.history.lastMicros === 0;
     return isEmpty ? 0 : Math.max(0, view.lastSequence - this.#position.offset);
   }
 
   get identity(): string {
     return this.#position.identity;
+  }
+
+  get offset(): number {
+    return this.#position.offset;
+  }
+
+  get record(): OriginRecord {
+    return this.#position;
+  }
+
+  current(): MirrorCandidate {
+    const { position: sequence, offset, identity } = this;
+    return this.#candidate({ sequence, offset, identity, history: this.record.history }, true);
+  }
+
+  candidates(): readonly MirrorCandidate[] {
+    return [...this.#position.former.map((one) => this.#candidate(one, false)), this.current()];
+  }
+
+  #candidate(branch: Branch, isSameName: boolean): MirrorCandidate {
+    const compare = this.#compare.bind(this, branch);
+    return { ...branch, isSameName, filter: SubjectFilter.all, compare };
+  }
+
+  /** The messages that the mirror still has are better evidence than the sample. */
+  #compare({ offset, history }: Branch, sequence: number, timeMicros: number): Likeness {
+    const { store } = this.#core;
+    const local = sequence + offset;
+    if (local === store.state.lastSequence && timeMicros === store.state.lastTimeMicros) {
+      return "same";
+    }
+    const isStored = attemptRead(() => store.describe(local, this.#view)) === true;
+    if (isStored && this.#view.timeMicros === timeMicros) {
+      return "same";
+    }
+    // With an offset, the stored message may be from before that offset applied.
+    return isStored && offset === 0 ? "different" : history.compare(sequence, timeMicros);
+  }
+
+  verified(history: OriginHistory): void {
+    this.#position.history = history;
+    this.#position.writeLater();
+    this.#serveDirect(this.reader.status().lag);
+  }
+
+  originChanged(): void {
+    this.#endDirect();
+    this.#position.setNear(false);
   }
 
   /**
@@ -98,9 +161,10 @@ export class Mirror implements OriginSink {
     }
   }
 
-  opened({ deliveredSequence, pending }: OriginConsumer, identity: string): number {
+  opened(consumer: OriginConsumer, identity: string): number {
+    const { deliveredSequence, pending } = consumer;
     const { offset } = this.#position;
-    this.#position.identified(identity);
+    this.#position.identified(identity, keepsPosition(consumer, identity));
     if (deliveredSequence + offset > this.#core.view.lastSequence) {
       this.#core.skipTo(deliveredSequence + offset + 1);
     }
@@ -109,10 +173,30 @@ export class Mirror implements OriginSink {
     return Math.max(0, this.#core.view.lastSequence - offset);
   }
 
-  /** Keeps the stored messages, because they may be all that remains of the former origin. */
-  restart(position: number, onReady: () => void): void {
-    this.#endDirect();
-    this.#position.restart(this.#core.view.lastSequence - position, onReady);
+  /**
+   * Keeps the stored messages, because they may be all that remains of the former origin. The
+   * offset is the smallest with which the origin's next message follows them.
+   */
+  resume(
+    agreements: readonly Agreement<MirrorCandidate>[],
+    origin: ResumedOrigin,
+    onReady: () => void,
+  ): void {
+    const { candidate, common, settled, history } = required(
+      bestAgreement(agreements),
+      "the mirror's own position",
+    );
+    const { lastSequence } = this.#core.view;
+    const offset = Math.max(common > 0 ? candidate.offset : 0, lastSequence - settled);
+    assert(lastSequence - offset <= settled, "a mirror resumes before the first new message");
+    assert(
+      this.#direct === null,
+      "a mirror serves no gets for its origin while its offset changes",
+    );
+    if (offset !== this.offset) {
+      this.#position.leave(this.current());
+    }
+    this.#position.resume({ ...origin, offset, history }, onReady);
   }
 
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
@@ -122,7 +206,9 @@ export class Mirror implements OriginSink {
     draft.timeMicros = delivery.timeMicros;
     draft.restNanos = delivery.restNanos;
     const refusal = this.#core.publishing.storeCopy(draft);
-    if (this.#direct === null && refusal === null) {
+    if (refusal === null) {
+      this.#position.history.add(delivery.streamSequence, delivery.timeMicros);
+      this.#position.writeLater();
       this.#serveDirect(delivery.pending);
     }
     return refusal;
@@ -197,92 +283,4 @@ const originOnlyHeaders = [
 
 function isOriginOnly(key: string): boolean {
   return key.startsWith("Nats-Expected-") || key.startsWith("Nats-Batch-");
-}
-
-interface StoredPosition {
-  readonly identity: string;
-  readonly offset: number;
-  readonly isNear: boolean;
-}
-
-export function mirrorState({ identity, offset, isNear }: StoredPosition): readonly unknown[] {
-  return [0, [], isNear ? [identity, offset, 1] : [identity, offset]];
-}
-
-/** Reads the position from the persisted state. The defaults apply if there is none. */
-export function positionIn(state: readonly unknown[]): StoredPosition {
-  // The first two elements are for sources, which a former mirror may have.
-  const [, , position] = state;
-  const [identity, offset, near]: unknown[] = Array.isArray(position) ? position : [];
-  return typeof identity === "string" && typeof offset === "number"
-    ? { identity, offset, isNear: near === 1 }
-    : { identity: "", offset: 0, isNear: false };
-}
-
-/**
- * Whether a mirror's followers may serve direct gets for its origin: it has caught up at least once
- * and has the same sequences.
- */
-export function isCopyIn(state: readonly unknown[]): boolean {
-  const { isNear, offset } = positionIn(state);
-  return isNear && offset === 0;
-}
-
-/**
- * Records which origin stream a mirror follows and the offset between their sequences. The offset
- * is 0 until the origin is recreated or rolled back. From then on, its messages are appended after
- * those that the mirror already has.
- */
-class MirrorPosition {
-  /** The identity of the origin stream, or "" if it is unknown. */
-  identity = "";
-  /** The local sequence of a message minus its sequence in the origin. */
-  offset = 0;
-  /**
-   * Whether the mirror has nearly caught up at least once since it began to follow this origin.
-   * Never for linearizable reads.
-   */
-  isNear = false;
-  readonly #core: StreamCore;
-  readonly #journal: OriginJournal;
-
-  constructor(core: StreamCore, journal: OriginJournal) {
-    this.#core = core;
-    this.#journal = journal;
-    Object.assign(this, positionIn(journal.state));
-  }
-
-  /**
-   * Records whether the mirror may serve direct gets for its origin, and replicates that to the
-   * followers.
-   */
-  setNear(isNear: boolean): void {
-    if (this.isNear !== isNear) {
-      this.isNear = isNear;
-      this.#write();
-    }
-  }
-
-  identified(identity: string): void {
-    if (identity !== this.identity) {
-      this.identity = identity;
-      this.#write();
-    }
-  }
-
-  /**
-   * The new offset is durable before `onDone` is called. Otherwise a restart in between would
-   * resume at the wrong origin sequence.
-   */
-  restart(offset: number, onDone: () => void): void {
-    this.identity = "";
-    this.offset = offset;
-    this.isNear = false;
-    this.#write(onDone);
-  }
-
-  #write(onDone: () => void = (): void => {}): void {
-    const state = mirrorState(this);
-    this.#core.propose({ kind: "origins", state }, () => this.#journal.whenDurable(onDone));
-  }
 }

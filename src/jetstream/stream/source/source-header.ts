@@ -35,6 +35,11 @@ export const identityHeader = "Nats-Stream-Identity";
  * last sequence.
  */
 export const lastSequenceHeader = "Nats-Last-Stream";
+/**
+ * In a response: the sequence and the timestamp in microseconds of the origin's last message up to
+ * the requester's last sequence, or "0 0". It saves the requester from reading that message.
+ */
+export const previousHeader = "Midge-Previous";
 /** The ID of the server of a mirror or source. It asks a Midge origin to pace the consumer. */
 export const readerHeader = "Midge-Reader";
 /**
@@ -67,6 +72,22 @@ export function natsIndexName(source: StreamSourceConfig, hashOf: HashOf): strin
   const filters = subjectTransforms.map(({ src }) => src || everything).join(separator);
   const destinations = subjectTransforms.map(({ dest }) => dest || everything).join(separator);
   return `${name} ${filters} ${destinations}`;
+}
+
+/** Returns the first part of an index name, with which every form of the header begins. */
+export function nameInHeaders(indexName: string): string {
+  return indexName.slice(0, indexName.indexOf(" "));
+}
+
+/** Returns the part of an index name that names the origin stream and its API prefix. */
+export function originInName(indexName: string): string {
+  return nameInHeaders(indexName).split(":C=")[0] ?? "";
+}
+
+/** The filters of an existing consumer are unknown, and everything that it delivers is copied. */
+export function filtersInName(indexName: string): readonly string[] {
+  const [name = "", filters = ""] = indexName.split(" ");
+  return name.includes(":C=") ? [everything] : filters.split(separator);
 }
 
 /** `subject` is the message's subject in the origin. `identity` may be "". */
@@ -117,8 +138,8 @@ function positionInAck(reply: string): SourcePosition | null {
 
 /**
  * Derives a stream's identity from its creation time, to distinguish it from a later stream with
- * the same name. Mirrors and sources store it with their position, because a sequence is only
- * meaningful for one identity.
+ * the same name. Mirrors and sources store it with their position, and compare histories when it
+ * changes.
  */
 export function streamIdentity(createdNanos: bigint, hashOf: HashOf): string {
   return hashOf(goTime(createdNanos));

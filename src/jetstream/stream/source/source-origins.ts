@@ -10,12 +10,13 @@ import type { StreamCore } from "../stream-core.ts";
 import type { StreamDeps } from "../stream-deps.ts";
 import type { StreamEntry } from "../stream-entry.ts";
 import { migratedOrigins, restoredStartMicros } from "./carried-positions.ts";
-import { isCopyIn, Mirror, positionIn } from "./mirror.ts";
+import { Mirror } from "./mirror.ts";
+import { isCopyIn, positionIn } from "./mirror-position.ts";
 import { encodeOrigins, OriginJournal } from "./origin-journal.ts";
-import { parseSourceHeader, sourceIndexName } from "./source-header.ts";
+import { nameInHeaders, parseSourceHeader, sourceIndexName } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
 import type { SourceReader, SourceStatus } from "./source-reader.ts";
-import { nameInHeaders, Sources } from "./sources.ts";
+import { Sources } from "./sources.ts";
 
 type OriginDeps = Pick<StreamDeps, "hashOf" | "openOrigins">;
 
@@ -84,6 +85,10 @@ export class Origins {
   applied(state: readonly unknown[]): void {
     this.#openJournal().replace(state);
     this.#positions?.replaced(state);
+    if (!isCopyIn(state)) {
+      // A follower must stop before it applies a message with another sequence than the origin's.
+      this.#core.direct.serveOrigin("");
+    }
   }
 
   /**

@@ -5,13 +5,16 @@
 
 import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
 import { Timer } from "../../../base/timer.ts";
+import { omitEmpty } from "../../../formats/go-json.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { maxSamples, OriginHistory } from "./origin-history.ts";
 import type { OriginJournal } from "./origin-journal.ts";
+import { fieldsOf, type OriginRecord, recordIn, recordJson } from "./origin-record.ts";
 import {
   type HashOf,
   natsIndexName,
@@ -32,23 +35,74 @@ const maxRemembered = 10_000;
  */
 const maxExtraHeaders = 10_000;
 
+/** The most removed sources whose history is kept and compared with the origin of a source. */
+export const maxCandidates = 256;
+/** The histories of a stream's sources share this many samples, because each entry has them all. */
+const maxSharedSamples = 2048;
+const minSamples = 6;
+
 type Positions = Map<string, Position>;
 
-export interface Position {
+export interface Position extends OriginRecord {
   /** The last origin sequence taken, or 0 if there is none. */
   sequence: number;
   /** The identity of the origin stream, or "" if it is unknown. */
   identity: string;
   /**
    * From a restore until the origin responds: the wall time at which the backed-up stream last
-   * heard from it. Otherwise 0 or absent.
+   * heard from it. Otherwise 0.
    */
-  seenMillis?: number;
+  seenMillis: number;
   /**
    * After the restore of a backup without positions: the time from which the origin is read while
-   * `sequence` is 0. Otherwise 0 or absent.
+   * `sequence` is 0. Otherwise 0.
    */
-  startMicros?: number;
+  startMicros: number;
+  /** The configured start from which the position was reached. Null if it is unknown. */
+  start: string | null;
+  /** The position belongs to no configured source. */
+  isRemoved: boolean;
+  /** The messages after `sequence` that were copied before an edit, in the order of `upTo`. */
+  copied: readonly { readonly filter: SubjectFilter; readonly upTo: number }[];
+}
+
+/** `details` is the result of `detailsOf`. Whatever is absent or malformed gets its default. */
+export function newPosition(sequence = 0, identity = "", details: unknown = null): Position {
+  const fields = fieldsOf(details);
+  const copied = fields
+    .array("copied")
+    .slice(-maxCandidates)
+    .map(fieldsOf)
+    .map((range) => ({
+      filter: new SubjectFilter(textOfLatin1(range.string("filters", "")).split(" ")),
+      upTo: range.integer("up_to", 0),
+    }));
+  const start = fields.has("start") ? fields.string("start", "") : null;
+  const isRemoved = fields.boolean("removed", false);
+  return {
+    sequence,
+    identity,
+    seenMillis: 0,
+    startMicros: 0,
+    start,
+    isRemoved,
+    copied,
+    ...recordIn(fields),
+  };
+}
+
+/** The parts of a position that releases before 1.8 do not have, as JSON. */
+export function detailsOf(position: Position, samples?: number): object {
+  const copied = position.copied.map(({ filter, upTo }) => ({
+    filters: bytesAsLatin1(filter.patterns.join(" ")),
+    up_to: upTo,
+  }));
+  return {
+    ...recordJson(position, samples),
+    ...(position.start !== null && { start: position.start }),
+    removed: omitEmpty(position.isRemoved),
+    copied: omitEmpty(copied),
+  };
 }
 
 /**
@@ -133,7 +187,10 @@ export class SourcePositions {
     if (isWhole) {
       this.#isFollowed = true;
       this.#ahead = new Map(
-        [...this.#positions].map(([name, position]) => [name, { ...position }]),
+        [...this.#positions].map(([name, position]) => [
+          name,
+          { ...position, history: position.history.upTo(position.sequence) },
+        ]),
       );
     }
     return isWhole;
@@ -149,8 +206,8 @@ export class SourcePositions {
   ): void {
     if (this.recover([...starts.keys()], streamOf)) {
       for (const [name, startMicros] of starts) {
-        if (startMicros > 0 && this.of(name) === 0) {
-          this.#positions.set(name, { sequence: 0, identity: "", startMicros });
+        if (startMicros > 0 && this.of(name).sequence === 0) {
+          this.#positions.set(name, { ...newPosition(), startMicros });
         }
       }
       this.#journal.replace(this.state);
@@ -180,25 +237,23 @@ export class SourcePositions {
   #found(indexName: string, { sequence, identity }: SourcePosition): void {
     const former = this.#positions.get(indexName);
     const isSameOrigin = former?.identity === identity || former?.identity === "";
-    const known = isSameOrigin ? former.sequence : 0;
+    const position = isSameOrigin ? former : newPosition();
+    position.sequence = Math.max(sequence, position.sequence);
+    position.identity = identity;
+    position.seenMillis = 0;
+    position.startMicros = 0;
+    position.isRemoved = false;
     this.#positions.delete(indexName);
-    this.#positions.set(indexName, { sequence: Math.max(sequence, known), identity });
+    this.#positions.set(indexName, position);
   }
 
-  of(indexName: string): number {
-    return (this.#ahead ?? this.#positions).get(indexName)?.sequence ?? 0;
+  /** The positions including the proposed entries, in order of last change. */
+  get all(): ReadonlyMap<string, Position> {
+    return this.#ahead ?? this.#positions;
   }
 
-  identityOf(indexName: string): string {
-    return (this.#ahead ?? this.#positions).get(indexName)?.identity ?? "";
-  }
-
-  seenMillisOf(indexName: string): number {
-    return (this.#ahead ?? this.#positions).get(indexName)?.seenMillis ?? 0;
-  }
-
-  startMicrosOf(indexName: string): number {
-    return (this.#ahead ?? this.#positions).get(indexName)?.startMicros ?? 0;
+  of(indexName: string): Readonly<Position> {
+    return this.all.get(indexName) ?? newPosition();
   }
 
   /** The positions according to the applied entries, by index name. */
@@ -206,26 +261,27 @@ export class SourcePositions {
     return this.#positions;
   }
 
-  moved(indexName: string, sequence: number): void {
+  moved(indexName: string, sequence: number, timeMicros: number): void {
     const position = this.#touch(indexName);
     position.sequence = sequence;
     position.startMicros = 0;
+    position.history.add(sequence, timeMicros);
+    if (sequence >= (position.copied[0]?.upTo ?? Number.POSITIVE_INFINITY)) {
+      position.copied = position.copied.slice(1);
+    }
     this.#writeLater();
   }
 
-  identified(indexName: string, identity: string): void {
-    if (this.identityOf(indexName) !== identity || this.seenMillisOf(indexName) > 0) {
-      Object.assign(this.#touch(indexName), { identity, seenMillis: 0 });
+  update(indexName: string, changes: Partial<Position>): void {
+    const former = new Map(Object.entries(this.of(indexName)));
+    if (Object.entries(changes).some(([key, value]) => former.get(key) !== value)) {
+      Object.assign(this.#touch(indexName), changes);
       this.#writeLater();
     }
   }
 
-  /**
-   * Resets the position after the origin was recreated or rolled back. The change is durable before
-   * `onDone` is called.
-   */
-  restart(indexName: string, sequence: number, onDone: () => void): void {
-    Object.assign(this.#touch(indexName), { sequence, identity: "", seenMillis: 0 });
+  /** Proposes the positions now, and calls back when they are durable. */
+  save(onDone: () => void): void {
     this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
@@ -235,7 +291,7 @@ export class SourcePositions {
    */
   #touch(indexName: string): Position {
     const positions = this.#ahead ?? this.#positions;
-    const position = positions.get(indexName) ?? { sequence: 0, identity: "" };
+    const position = positions.get(indexName) ?? newPosition();
     positions.delete(indexName);
     positions.set(indexName, position);
     return position;
@@ -319,7 +375,7 @@ export class SourcePositions {
       return 0;
     }
     for (const entry of positions) {
-      const [name, sequence, identity = "", seen, start]: unknown[] = Array.isArray(entry)
+      const [name, sequence, identity = "", seen, start, details]: unknown[] = Array.isArray(entry)
         ? entry
         : [];
       if (
@@ -330,8 +386,7 @@ export class SourcePositions {
         const seenMillis = typeof seen === "number" ? seen : 0;
         const startMicros = typeof start === "number" ? start : 0;
         this.#positions.set(this.#ownName(textOfLatin1(name)), {
-          sequence,
-          identity,
+          ...newPosition(sequence, identity, details),
           seenMillis,
           startMicros,
         });
@@ -392,15 +447,22 @@ export function positionsState(positions: Positions, upTo: number): readonly unk
     }
     positions.delete(name);
   }
-  const rows = [...positions].map(([key, { sequence, identity, seenMillis = 0, startMicros }]) => {
-    const name = bytesAsLatin1(key);
-    if (startMicros) {
-      return [name, sequence, identity, seenMillis, startMicros];
-    }
-    if (seenMillis) {
-      return [name, sequence, identity, seenMillis];
-    }
-    return identity === "" ? [name, sequence] : [name, sequence, identity];
+  const removed = [...positions.values()].filter(({ isRemoved }) => isRemoved);
+  for (const position of removed.slice(0, -maxCandidates)) {
+    position.history = new OriginHistory();
+  }
+  const share = Math.floor(maxSharedSamples / positions.size);
+  const samples = Math.max(minSamples, Math.min(share, maxSamples));
+  const rows = [...positions].map(([name, position]) => {
+    const { sequence, identity, seenMillis, startMicros } = position;
+    return [
+      bytesAsLatin1(name),
+      sequence,
+      identity,
+      seenMillis,
+      startMicros,
+      detailsOf(position, samples),
+    ];
   });
   return [upTo, rows];
 }

@@ -4,7 +4,7 @@
 
 import { backoffMillis } from "../../../base/backoff.ts";
 import { newToken } from "../../../base/ids.ts";
-import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
@@ -15,8 +15,11 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { FlowStall } from "./flow-stall.ts";
+import type { SearchStep } from "./history-search.ts";
 import { OriginContact } from "./origin-contact.ts";
 import { OriginLag } from "./origin-lag.ts";
+import { type CopyPosition, type OriginKind, PositionCheck } from "./position-check.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import { arrivalHeader, readerHeader } from "./source-header.ts";
 import {
@@ -85,25 +88,14 @@ const refusedByOlder: ReadonlySet<number> = new Set([
 
 const otherStream = apiErrors.consumerStreamIdentityMismatch("").errCode;
 
-export type OriginKind = "mirror" | "source";
-
 /** Stores the messages of an origin. It is implemented by the mirror and by each source. */
-export interface OriginSink {
-  readonly kind: OriginKind;
-  readonly source: StreamSourceConfig;
+export interface OriginSink extends CopyPosition {
   /** The name of the consumer to create on the origin. A suffix may be appended to it. */
   readonly consumerName: string;
   /** The names that nats-server and earlier releases use, which may include the current one. */
   readonly formerConsumerNames: readonly string[];
-  /** The origin sequence of the last stored message, or 0 if there is none. */
-  readonly position: number;
-  /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
-  readonly identity: string;
-  /**
-   * Positive if `position` is from a backup: the wall time at which the backed-up stream last heard
-   * from the origin.
-   */
-  readonly seenMillis?: number;
+  /** The amount by which a mirror's sequences exceed its origin's. */
+  readonly offset?: number;
   /** If positive, this time replaces the configured start. */
   readonly startMicros?: number;
   /**
@@ -113,21 +105,9 @@ export interface OriginSink {
   opened(consumer: OriginConsumer, identity: string): number;
   /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
   setLinearizable?(isLinearizable: boolean): void;
-  /**
-   * Called when the origin was recreated or has lost messages. Reading resumes after its sequence
-   * `position`.
-   */
-  restart(position: number, onReady: () => void): void;
   /** `subject` is already transformed. If an error is returned, the message is requested again. */
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null;
 }
-
-const maxStalledHeartbeats = 3;
-/**
- * Heartbeats that were queued after a large message arrive together, so they must also span this
- * time.
- */
-const minStalledMillis = 1500;
 
 /** The status of a mirror or source, as reported in stream info. */
 export interface SourceStatus
@@ -140,6 +120,10 @@ export interface SourceStatus
    * last sequence shows it.
    */
   readonly sequence: number;
+  /** The amount by which a mirror's sequences exceed its origin's. */
+  readonly offset?: number;
+  /** The time since copying last resumed without evidence, if it ever has. */
+  readonly sinceRepeatMillis?: number;
   /** The time since the origin was last heard from, or null if it never was. */
   readonly activeNanos: bigint | null;
   readonly error: ApiError | null;
@@ -160,10 +144,14 @@ export class SourceReader implements Subscriber {
    */
   #retry: Disposable | null = null;
   readonly #health = new Timer();
-  /** The origin sequence of the last message taken. */
+  /** The origin sequence of the last message taken or compared. */
   #position = 0;
   /** The consumer sequence of the last delivered message. */
   #delivered = 0;
+  #deliveredAtHeartbeat = -1;
+  readonly #check: PositionCheck;
+  /** During a search: the consumer sequence and the origin sequence that may be acknowledged. */
+  #confirmed: readonly [number, number] = [0, 0];
   readonly #lag: OriginLag = new OriginLag();
   readonly #contact: OriginContact;
   /** Whether each request resets the same consumer, instead of creating another. */
@@ -188,6 +176,7 @@ export class SourceReader implements Subscriber {
   constructor(core: StreamCore, sink: OriginSink) {
     this.#core = core;
     this.#sink = sink;
+    this.#check = new PositionCheck(core, sink);
     this.#contact = new OriginContact(core);
     this.#createdAt = core.clock.monotonicMillis();
     this.#transforms = transformsOf(sink.source);
@@ -232,7 +221,11 @@ export class SourceReader implements Subscriber {
   }
 
   status(): SourceStatus {
-    const { source } = this.#sink;
+    const {
+      source,
+      offset = 0,
+      record: { repeatedMillis },
+    } = this.#sink;
     const now = this.#core.clock.monotonicMillis();
     // A migration takes the reported position, so it must include the messages that a restored
     // source has skipped.
@@ -245,6 +238,10 @@ export class SourceReader implements Subscriber {
       lag: this.#lag.messages,
       notGainingMillis: this.#lag.notGainingMillis(now),
       sequence: this.#sink.kind === "source" ? position : 0,
+      offset,
+      ...(repeatedMillis > 0 && {
+        sinceRepeatMillis: this.#core.clock.wallMillis() - repeatedMillis,
+      }),
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
       error: this.#error ?? this.#stallError(now),
       filterSubject: source.filterSubject,
@@ -275,7 +272,7 @@ export class SourceReader implements Subscriber {
   // --- creating the consumer
 
   #requestConsumer(setsSourcing: boolean): void {
-    const { source, kind, consumerName, position } = this.#sink;
+    const { source, kind, consumerName } = this.#sink;
     const core = this.#core;
     this.#requestedAt = core.clock.monotonicMillis();
     if (source.consumer !== null) {
@@ -296,7 +293,7 @@ export class SourceReader implements Subscriber {
       source: startNanos > 0n ? { ...source, optStartTimeNanos: startNanos } : source,
       name: setsSourcing ? consumerName : `${consumerName}_${random}`,
       deliverSubject: deliverSubject(source, kind, random),
-      position,
+      start: this.#check.start,
       metadata,
       extraMillis: this.#contact.extraMillis,
       setsSourcing,
@@ -307,7 +304,7 @@ export class SourceReader implements Subscriber {
 
   #send(request: OriginRequest, timeoutMillis: number, setsSourcing: boolean): void {
     const { subject, body } = request;
-    const { identity, position } = this.#sink;
+    const { identity, position } = this.#check.expected;
     const { accountClient } = this.#core;
     const requestedAt = this.#requestedAt;
     const requests = this.#requests;
@@ -352,8 +349,7 @@ export class SourceReader implements Subscriber {
     if (response === null) {
       this.#failed(this.#setupError("invalid consumer create response"));
     } else if (this.#isOther(response, stream)) {
-      this.#cancel();
-      this.#restart(stream, setsSourcing);
+      this.#follow("changed");
     } else if (response.kind === "consumer") {
       this.#contact.responded(reply, requestedAt);
       this.#open(response.consumer, stream);
@@ -368,11 +364,11 @@ export class SourceReader implements Subscriber {
   }
 
   /**
-   * Whether the origin was recreated or rolled back, so that the known position no longer applies
+   * Whether the origin was recreated or rolled back, so that the known position may not apply
    * to it.
    */
   #isOther(response: OriginResponse, stream: OriginStream): boolean {
-    const { identity, position } = this.#sink;
+    const { identity, position } = this.#check.expected;
     if (response.kind === "refusal") {
       const isKnown = identity !== "" || position > 0;
       return isKnown && response.error.errCode === otherStream;
@@ -380,70 +376,41 @@ export class SourceReader implements Subscriber {
     return identity !== "" && stream.identity !== "" && identity !== stream.identity;
   }
 
-  #restart({ identity, lastSequence }: OriginStream, setsSourcing: boolean): void {
-    const { seenMillis = 0, source } = this.#sink;
-    if (identity !== "" && identity === this.#sink.identity) {
-      const what = `has lost its messages after sequence ${lastSequence}; resuming from there`;
-      this.#resumeAfter(lastSequence, what, setsSourcing);
-    } else if (seenMillis > 0 && source.consumer === null) {
-      this.#findRestoredPosition(seenMillis, setsSourcing);
+  /** Takes the next step of the position check. Returns whether the consumer remains in use. */
+  #follow(step: SearchStep): boolean {
+    const check = this.#check;
+    if (step === "read") {
+      if (check.search?.isConfirmed) {
+        this.#confirmed = [this.#delivered, this.#position];
+      }
+      return true;
+    }
+    if (step === "done" && check.hasPosition) {
+      check.confirm();
+      this.#position = this.#sink.position;
+      return true;
+    }
+    this.#cancel();
+    if (step === "done") {
+      check.resume(() => this.#requestAtOnce());
+      return false;
+    }
+    if (step === "changed") {
+      check.originChanged();
     } else {
-      this.#resumeAfter(0, "was recreated; reading it from the beginning", setsSourcing);
+      check.seek(step);
+    }
+    this.#requestAtOnce();
+    return false;
+  }
+
+  #requestAtOnce(): void {
+    if (this.#isOpen) {
+      this.#setRetry(1, () => this.#requestConsumer(true));
     }
   }
 
-  /**
-   * An origin that was restored too has a new identity, like a recreated one. Only a restored
-   * origin has messages from before the last contact, and the position still applies to those. A
-   * consumer that starts at that time, and is never read, shows where they end.
-   */
-  #findRestoredPosition(seenMillis: number, setsSourcing: boolean): void {
-    const { source, kind, consumerName, position } = this.#sink;
-    const random = newToken(this.#core.random, inboxLength);
-    const { subject, body } = createRequest({
-      source: {
-        ...source,
-        optStartSequence: 0n,
-        optStartTimeNanos: BigInt(seenMillis) * bigNanosPerMilli,
-      },
-      name: `${consumerName}_${random}`,
-      deliverSubject: deliverSubject(source, kind, random),
-      position: 0,
-      metadata: {},
-      extraMillis: 0,
-      setsSourcing: false,
-    });
-    const onReply = (reply: PassingMessage | null): void => {
-      const response = reply && parseResponse(reply.body);
-      if (response?.kind === "consumer") {
-        const kept = Math.max(0, Math.min(position, response.consumer.deliveredSequence));
-        this.#deleteConsumer(`${consumerName}_${random}`);
-        this.#resumeAfter(
-          kept,
-          `was restored or recreated; resuming after its sequence ${kept}`,
-          setsSourcing,
-        );
-      } else {
-        this.#failed(response?.error ?? null);
-      }
-    };
-    this.#requests.push(this.#core.accountClient.request(subject, body, maxTimeoutMillis, onReply));
-  }
-
-  #resumeAfter(position: number, reason: string, setsSourcing: boolean): void {
-    const sink = this.#sink;
-    const { account, name, log } = this.#core;
-    log.warn(
-      `JetStream: the ${sink.kind} ${sink.source.name} of stream ${name} of account ${account} ${reason}`,
-    );
-    sink.restart(position, () => {
-      if (this.#isOpen) {
-        this.#requestConsumer(setsSourcing);
-      }
-    });
-  }
-
-  #open(consumer: OriginConsumer, { identity, isLinearizable }: OriginStream): void {
+  #open(consumer: OriginConsumer, stream: OriginStream): void {
     const { source, kind } = this.#sink;
     const named = source.consumer;
     if (named !== null && consumer.ackPolicy !== "flow_control") {
@@ -461,8 +428,16 @@ export class SourceReader implements Subscriber {
     this.#lag.messages = consumer.pending;
     this.#consumer = consumer.name;
     this.#delivered = 0;
-    this.#sink.setLinearizable?.(isLinearizable);
-    this.#position = this.#sink.opened(consumer, identity);
+    this.#deliveredAtHeartbeat = -1;
+    this.#confirmed = [0, 0];
+    this.#sink.setLinearizable?.(stream.isLinearizable);
+    const check = this.#check;
+    const step = check.opened(consumer, stream);
+    const position = check.hasPosition ? this.#sink.opened(consumer, stream.identity) : 0;
+    this.#position = check.search === null ? position : 0;
+    if (!this.#follow(step)) {
+      return;
+    }
     this.#subscription = this.#core.accountClient.subscribe(
       named === null ? consumer.deliverSubject : named.deliverSubject,
       { deliver: this.#core.guarded((message) => this.deliver(message)) },
@@ -608,9 +583,26 @@ export class SourceReader implements Subscriber {
       delivery.read(message.bytes, message.replyStart, message.replyLength) &&
       delivery.isOf(this.#consumer) &&
       delivery.deliveries <= 1;
-    if (isOurs) {
+    if (isOurs && (this.#check.search === null || this.#compare(message, delivery))) {
       this.#take(message, delivery);
     }
+  }
+
+  /** Shows a message to the search. Returns true if that confirms the position. */
+  #compare({ displaySubject: subject }: PassingMessage, delivery: SourceDelivery): boolean {
+    const { streamSequence: sequence, consumerSequence, timeMicros, pending } = delivery;
+    const check = this.#check;
+    if (consumerSequence !== this.#delivered + 1) {
+      this.#reconnect();
+      return false;
+    }
+    this.#lag.stored(pending);
+    const step = check.search?.delivered({ sequence, timeMicros, subject }) ?? "read";
+    if (step === "read") {
+      this.#position = sequence;
+      this.#delivered = consumerSequence;
+    }
+    return this.#follow(step) && check.search === null;
   }
 
   #take(message: PassingMessage, delivery: SourceDelivery): void {
@@ -618,6 +610,10 @@ export class SourceReader implements Subscriber {
     const isNext = consumerSequence === this.#delivered + 1;
     if (streamSequence <= this.#position) {
       this.#delivered += isNext ? 1 : 0;
+      // A durable consumer in an old image of the origin resumes without a request.
+      if (this.#check.contradicts(streamSequence, delivery.timeMicros)) {
+        this.#follow("changed");
+      }
       return;
     }
     if (!isNext && streamSequence !== this.#position + 1) {
@@ -700,6 +696,18 @@ export class SourceReader implements Subscriber {
     }
     if (stalled !== "") {
       this.#respondToFlow(stalled, null);
+    } else {
+      this.#onIdle();
+    }
+  }
+
+  #onIdle(): void {
+    const { search } = this.#check;
+    // A consumer that announces a message twice is waiting for acknowledgements.
+    const isBlocked = this.#isDurable && this.#deliveredAtHeartbeat === this.#delivered;
+    this.#deliveredAtHeartbeat = this.#delivered;
+    if (search !== null && (isBlocked || !this.#isAnnounced)) {
+      this.#follow(search.idle(this.#isDurable && this.#lag.messages > 0));
     }
   }
 
@@ -729,9 +737,11 @@ export class SourceReader implements Subscriber {
     if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
       return;
     }
+    const [delivered, position] =
+      this.#check.search === null ? [this.#delivered, this.#position] : this.#confirmed;
     const headers = headerBlock([
-      ["Nats-Last-Consumer", String(this.#delivered)],
-      ["Nats-Last-Stream", String(this.#position)],
+      ["Nats-Last-Consumer", String(delivered)],
+      ["Nats-Last-Stream", String(position)],
       [readerHeader, this.#core.accountClient.serverId],
       ...(arrivedMillis === null
         ? []
@@ -778,40 +788,4 @@ function deliverSubject(source: StreamSourceConfig, kind: OriginKind, random: st
   const letter = kind === "mirror" ? "M" : "S";
   const prefix = source.external?.deliver || "$JS";
   return `${prefix}.${letter}.${random}`.replaceAll("..", ".");
-}
-
-/**
- * Detects an origin whose heartbeats keep reporting the same unanswered flow control request. The
- * responses are not reaching it, usually because its account does not export `$JS.FC.>`.
- */
-class FlowStall {
-  isStalled = false;
-  #subject = "";
-  #heartbeats = 0;
-  #sinceMillis = 0;
-
-  clear(): void {
-    this.#subject = "";
-    this.isStalled = false;
-  }
-
-  /**
-   * `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a
-   * stall is first detected.
-   */
-  onHeartbeat(subject: string, contact: OriginContact): boolean {
-    if (subject === "" || subject !== this.#subject) {
-      this.#subject = subject;
-      this.#heartbeats = 0;
-      this.#sinceMillis = contact.lastSeenAt ?? 0;
-      this.isStalled = false;
-    }
-    this.#heartbeats += 1;
-    const isNew =
-      !this.isStalled &&
-      this.#heartbeats >= maxStalledHeartbeats &&
-      contact.isOverdue(this.#sinceMillis, minStalledMillis);
-    this.isStalled ||= isNew;
-    return isNew;
-  }
 }

@@ -2,9 +2,9 @@
 // consumer on the origin, and parses the responses. The origin may be in another account or domain.
 
 import { utf8Text } from "../../../base/bytes.ts";
-import { nanosPerSecond } from "../../../base/time-units.ts";
+import { bigNanosPerMicro, nanosPerSecond } from "../../../base/time-units.ts";
 import { exactInteger } from "../../../formats/exact-json.ts";
-import { goTime } from "../../../formats/go-time.ts";
+import { goTime, parseGoTime } from "../../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../../formats/json-fields.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
@@ -12,7 +12,13 @@ import type { ApiError } from "../../api-error.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import { readsHeader } from "../config/read-config.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
-import { identityHeader, lastSequenceHeader, readerHeader } from "./source-header.ts";
+import type { MessageStamp } from "./origin-history.ts";
+import {
+  identityHeader,
+  lastSequenceHeader,
+  previousHeader,
+  readerHeader,
+} from "./source-header.ts";
 
 const apiPrefix = "$JS.API";
 /** The idle heartbeat interval of the origin's consumer. */
@@ -35,8 +41,8 @@ export interface OriginConsumerSpec {
   readonly source: StreamSourceConfig;
   readonly name: string;
   readonly deliverSubject: string;
-  /** The origin sequence of the last stored message, or 0 if there is none. */
-  readonly position: number;
+  /** The first sequence to deliver, or 0 for the configured start. */
+  readonly start: number;
   /** Identifies the requesting stream to operators of the origin. */
   readonly metadata: Readonly<Record<string, string>>;
   /** Added to the inactive threshold, so that the consumer outlives a slow response. */
@@ -55,13 +61,16 @@ export interface OriginConsumer {
   readonly deliveredSequence: number;
   /** The number of messages that the consumer has yet to deliver. */
   readonly pending: number;
+  /** The origin's wall time, or Infinity if it is not reported. */
+  readonly nowMicros: number;
 }
 
 /** The origin stream as described by the headers of a response. */
 export interface OriginStream {
   /** "" if the origin does not report it. */
   readonly identity: string;
-  readonly lastSequence: number;
+  /** See `previousHeader`. Null if the origin does not report it. */
+  readonly previous: MessageStamp | null;
   readonly isLinearizable: boolean;
 }
 
@@ -81,7 +90,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   const config = {
     name,
     deliver_subject: wanted.deliverSubject,
-    ...startOf(source, wanted.position),
+    ...startOf(source, wanted.start),
     ack_policy: "none",
     ack_wait: ackWaitNanos,
     max_deliver: 1,
@@ -100,6 +109,14 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
     subject: apiSubject(source, subject),
     body: JSON.stringify({ stream_name: source.name, config, action: "" }),
   };
+}
+
+/**
+ * Whether the consumer keeps its own position, on an origin whose history can be compared. See
+ * `PositionCheck.start`.
+ */
+export function keepsPosition({ ackPolicy }: OriginConsumer, identity: string): boolean {
+  return ackPolicy === "flow_control" && identity !== "";
 }
 
 /** Resets an existing consumer on the origin, so that it redelivers its unacknowledged messages. */
@@ -134,10 +151,12 @@ export function expectation(identity: string, position: number, reader: string |
 }
 
 export function originStream(headers: Uint8Array): OriginStream {
-  const lastSequence = Number(headerValue(headers, lastSequenceHeader) ?? 0);
+  const [sequence = 0, timeMicros = Number.NaN] = (headerValue(headers, previousHeader) ?? "")
+    .split(" ", 2)
+    .map(Number);
   return {
     identity: headerValue(headers, identityHeader) ?? "",
-    lastSequence: Number.isSafeInteger(lastSequence) ? Math.max(lastSequence, 0) : 0,
+    previous: [sequence, timeMicros].every(Number.isSafeInteger) ? { sequence, timeMicros } : null,
     isLinearizable: headerValue(headers, readsHeader) === "linearizable",
   };
 }
@@ -163,12 +182,14 @@ export function parseResponse(body: Uint8Array): OriginResponse | null {
   const delivered = fields.object(
     fields.integer("num_ack_pending", 0) > 0 ? "ack_floor" : "delivered",
   );
+  const nowNanos = parseGoTime(fields.string("ts", ""));
   const consumer = {
     name,
     deliverSubject: configured.string("deliver_subject", ""),
     ackPolicy: configured.string("ack_policy", ""),
     deliveredSequence: delivered === null ? 0 : new Fields(delivered).integer("stream_seq", 0),
     pending: fields.integer("num_pending", 0),
+    nowMicros: nowNanos === null ? Number.POSITIVE_INFINITY : Number(nowNanos / bigNanosPerMicro),
   };
   return { kind: "consumer", consumer };
 }
@@ -187,9 +208,8 @@ function filtersOf(source: StreamSourceConfig): readonly string[] {
     : [source.filterSubject];
 }
 
-/** Starts after the last stored message, or at the configured start if nothing is stored yet. */
-function startOf(source: StreamSourceConfig, position: number): object {
-  const sequence = position > 0 ? BigInt(position) + 1n : source.optStartSequence;
+function startOf(source: StreamSourceConfig, start: number): object {
+  const sequence = start > 0 ? BigInt(start) : source.optStartSequence;
   if (sequence > 0n) {
     return { deliver_policy: "by_start_sequence", opt_start_seq: exactInteger(sequence) };
   }

@@ -12,12 +12,22 @@ import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { backedUpSource } from "./carried-positions.ts";
+import type { Agreement, Candidate } from "./history-search.ts";
+import { candidateOf, inherit, inheritable, overrides, startOf } from "./inherited-position.ts";
 import { fillFromOrigin, natsReaderId, readerId } from "./mirror.ts";
+import type { OriginHistory } from "./origin-history.ts";
+import type { ResumedOrigin } from "./position-check.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
-import { type HashOf, natsIndexName, sourceHeader, sourceIndexName } from "./source-header.ts";
-import type { SourcePositions } from "./source-positions.ts";
+import {
+  type HashOf,
+  nameInHeaders,
+  natsIndexName,
+  sourceHeader,
+  sourceIndexName,
+} from "./source-header.ts";
+import type { Position, SourcePositions } from "./source-positions.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
-import type { OriginConsumer } from "./source-request.ts";
+import { keepsPosition, type OriginConsumer } from "./source-request.ts";
 
 const sourceHeaderName = "Nats-Stream-Source";
 
@@ -47,13 +57,20 @@ export class Sources {
    */
   backedUp(): readonly object[] {
     const nowNanos = this.#core.clock.wallNanos();
-    return [...(this.#isRecovered ? this.#positions.applied : [])].map(([name, position]) => {
+    return [...(this.#isRecovered ? this.#positions.applied : [])].map(([name, applied]) => {
+      // The last entry lacks the samples of the newest messages.
+      const ahead = this.#positions.of(name);
+      const isContinued =
+        ahead.sequence >= applied.sequence && [ahead.identity, ""].includes(applied.identity);
+      const position = isContinued
+        ? { ...applied, history: ahead.history.upTo(applied.sequence) }
+        : applied;
       const silentNanos = this.#sources.get(name)?.reader.status().activeNanos ?? null;
       if (silentNanos === null) {
         return backedUpSource(name, position);
       }
       const seenMillis = Number((nowNanos - silentNanos) / bigNanosPerMilli) + 1;
-      const identity = position.identity || this.#positions.identityOf(name);
+      const identity = position.identity || ahead.identity;
       return backedUpSource(name, { ...position, identity, seenMillis });
     });
   }
@@ -66,8 +83,18 @@ export class Sources {
       this.#retry.again(this.#core.store, () => this.start());
       return;
     }
-    for (const reader of this.readers) {
-      reader.start();
+    this.#begin([...this.#sources.values()]);
+  }
+
+  #begin(added: readonly Source[]): void {
+    for (const [name, { isRemoved }] of [...this.#positions.all]) {
+      if (!isRemoved && !this.#sources.has(name)) {
+        this.#positions.update(name, { isRemoved: true });
+      }
+    }
+    const removed = new Map([...this.#positions.all].filter(([, { isRemoved }]) => isRemoved));
+    for (const source of added) {
+      source.start(removed);
     }
   }
 
@@ -80,8 +107,8 @@ export class Sources {
   }
 
   configured(current: StreamConfig): void {
-    for (const { reader } of this.#isRecovered ? this.#match(current.sources) : []) {
-      reader.start();
+    if (this.#isRecovered) {
+      this.#begin(this.#match(current.sources));
     }
   }
 
@@ -91,7 +118,8 @@ export class Sources {
       configs.map((config) => [sourceIndexName(config, this.#hashOf), config] as const),
     );
     for (const [indexName, source] of this.#sources) {
-      if (!wanted.has(indexName)) {
+      const config = wanted.get(indexName);
+      if (config === undefined || source.isRestartedBy(config)) {
         source.reader.abandon();
         this.#sources.delete(indexName);
       }
@@ -115,10 +143,13 @@ class Source implements OriginSink {
   readonly consumerName: string;
   readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
+  isEdited = false;
   readonly #core: StreamCore;
   readonly #indexName: string;
   readonly #positions: SourcePositions;
   readonly #draft: MessageDraft = new MessageDraft();
+  /** The start in the current configuration. */
+  #start: string;
 
   constructor(
     core: StreamCore,
@@ -129,6 +160,7 @@ class Source implements OriginSink {
   ) {
     this.#core = core;
     this.source = source;
+    this.#start = startOf(source);
     this.#indexName = indexName;
     this.consumerName = names.current;
     this.formerConsumerNames = names.former;
@@ -136,32 +168,124 @@ class Source implements OriginSink {
     this.reader = new SourceReader(core, this);
   }
 
-  get position(): number {
+  /** `removed` has the positions of the removed sources. */
+  start(removed: ReadonlyMap<string, Position>): void {
+    const [name, start] = [this.#indexName, this.#start];
+    const own = this.#positions.all.get(name);
+    const isAdded = own === undefined || own.isRemoved;
+    this.isEdited =
+      (own !== undefined && overrides(start, own)) ||
+      (isAdded && inheritable(name, start, removed).some(([other]) => other !== name));
+    if (own !== undefined) {
+      this.#positions.update(
+        name,
+        this.isEdited ? { isRemoved: true } : { isRemoved: false, start },
+      );
+    }
+    this.reader.start();
+  }
+
+  /** Returns false, and notes the new start, if the source can continue as it is. */
+  isRestartedBy(config: StreamSourceConfig): boolean {
+    const start = startOf(config);
+    if (start === this.#start) {
+      return false;
+    }
+    if (this.isEdited || overrides(start, { ...this.record, start: this.#start })) {
+      return true;
+    }
+    this.#start = start;
+    this.#positions.update(this.#indexName, { start });
+    return false;
+  }
+
+  get record(): Readonly<Position> {
     return this.#positions.of(this.#indexName);
   }
 
-  get identity(): string {
-    return this.#positions.identityOf(this.#indexName);
+  get position(): number {
+    return this.record.sequence;
   }
 
-  get seenMillis(): number {
-    return this.#positions.seenMillisOf(this.#indexName);
+  get identity(): string {
+    return this.record.identity;
   }
 
   get startMicros(): number {
-    return this.#positions.startMicrosOf(this.#indexName);
+    return this.isEdited ? 0 : this.record.startMicros;
   }
 
-  opened({ deliveredSequence }: OriginConsumer, identity: string): number {
-    this.#positions.identified(this.#indexName, identity);
-    return Math.max(this.position, deliveredSequence);
+  current(): Candidate {
+    return candidateOf(this.#indexName, this.#indexName, this.record);
   }
 
-  restart(position: number, onReady: () => void): void {
-    this.#positions.restart(this.#indexName, position, onReady);
+  candidates(): readonly Candidate[] {
+    const removed = inheritable(this.#indexName, this.#start, this.#positions.all).map(
+      ([name, position]) => candidateOf(this.#indexName, name, position),
+    );
+    return this.isEdited ? removed : [...removed, this.current()];
+  }
+
+  verified(history: OriginHistory): void {
+    this.#positions.update(this.#indexName, { history });
+  }
+
+  resume(agreements: readonly Agreement[], origin: ResumedOrigin, onReady: () => void): void {
+    const name = this.#indexName;
+    const { record, startMicros } = this;
+    const inherited = inherit(name, agreements);
+    if (!this.isEdited && inherited.sequence < record.sequence) {
+      // A later restore may bring this history back. No stream has a dot in its name.
+      this.#positions.update(`${record.history.lastMicros}.${name}`, {
+        ...record,
+        isRemoved: true,
+      });
+    }
+    const start = this.#start;
+    this.isEdited = false;
+    this.#positions.update(name, {
+      ...inherited,
+      ...origin,
+      start,
+      startMicros,
+      seenMillis: 0,
+      isRemoved: false,
+    });
+    this.#positions.save(onReady);
+  }
+
+  opened(consumer: OriginConsumer, identity: string): number {
+    const isDurable = keepsPosition(consumer, identity);
+    this.#positions.update(this.#indexName, {
+      identity,
+      isDurable,
+      start: this.#start,
+      seenMillis: 0,
+    });
+    return Math.max(this.position, consumer.deliveredSequence);
   }
 
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
+    const { streamSequence, timeMicros } = delivery;
+    const refusal = this.#wasCopied(message, streamSequence)
+      ? null
+      : this.#copy(message, delivery, subject);
+    if (refusal === null) {
+      this.#positions.moved(this.#indexName, streamSequence, timeMicros);
+    }
+    return refusal;
+  }
+
+  #wasCopied(message: PassingMessage, sequence: number): boolean {
+    for (const { filter, upTo } of this.record.copied) {
+      if (sequence <= upTo && filter.matches(message.displaySubject)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  #copy(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
     const header = sourceHeader(
@@ -175,17 +299,8 @@ class Source implements OriginSink {
       ? withoutHeader(draft.headerBlock, sourceHeaderName)
       : draft.headerBlock;
     draft.setHeaders(withHeader(block, sourceHeaderName, header));
-    const refusal = this.#core.publishing.storeCopy(draft);
-    if (refusal === null) {
-      this.#positions.moved(this.#indexName, delivery.streamSequence);
-    }
-    return refusal;
+    return this.#core.publishing.storeCopy(draft);
   }
-}
-
-/** Returns the first part of an index name, with which every form of the header begins. */
-export function nameInHeaders(indexName: string): string {
-  return indexName.slice(0, indexName.indexOf(" "));
 }
 
 interface ConsumerNames {

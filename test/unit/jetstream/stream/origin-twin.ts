@@ -46,6 +46,9 @@ export class OriginTwin {
   identity = "";
   lastSequence = 0;
   isSilent = false;
+  #nanos = 1_700_000_000_123_456_789n;
+  /** The sequence and the time in microseconds of the last delivery. */
+  #previous = "0 0";
   readonly #rig: AccountRig;
 
   constructor(rig: AccountRig, api = "$JS.API") {
@@ -72,11 +75,20 @@ export class OriginTwin {
   deliver(delivery: Delivery): void {
     const { streamSequence, consumerSequence, pending = 0, deliveries = 1 } = delivery;
     const consumer = delivery.consumer ?? this.consumerName;
-    const nanos = delivery.nanos ?? 1_700_000_000_123_456_789n;
+    const nanos = delivery.nanos ?? this.#nanos;
+    this.#previous = `${streamSequence} ${nanos / 1000n}`;
     const reply = `$JS.ACK.${this.last.stream}.${consumer}.${deliveries}.${streamSequence}.${consumerSequence}.${nanos}.${pending}`;
     const entries = Object.entries(delivery.headers ?? {});
     const headers = entries.length > 0 ? headerBlock(entries) : new Uint8Array(0);
     this.#send(delivery.subject ?? "o.a", reply, headers, delivery.body ?? `m${streamSequence}`);
+  }
+
+  /** Delivers a message with a later time, and waits until the reader requests it again. */
+  revealNewHistory(streamSequence: number): void {
+    this.#nanos += 1_000_000_000n;
+    this.deliver({ streamSequence, consumerSequence: 1 });
+    this.#previous = "0 0";
+    this.#rig.time.advance(200);
   }
 
   heartbeat(consumerSequence: number, streamSequence: number, more: Headers = {}): void {
@@ -136,6 +148,7 @@ export class OriginTwin {
         : { error: refusal };
     const headers = headerBlock([
       ["Nats-Stream-Identity", this.identity],
+      ["Midge-Previous", this.#previous],
       ...(refusal === undefined ? [] : [["Nats-Last-Stream", String(this.lastSequence)] as const]),
     ]);
     const options = this.identity === "" ? undefined : { headers };

@@ -113,6 +113,7 @@ test("messages of a re-created origin are appended after the existing ones", () 
   rig.origin.identity = "two";
   again();
   expect(rig.origin.last).toMatchObject({ identity: "", config: { deliver_policy: "all" } });
+  rig.origin.revealNewHistory(1);
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   rig.origin.deliver({ streamSequence: 3, consumerSequence: 2 });
   expect(rig.sequences).toEqual([4, 5, 6, 8]);
@@ -399,7 +400,9 @@ test("a mirror whose sequences differ from its origin's does not answer direct g
   twin.deliver({ streamSequence: 5, consumerSequence: 1 });
   first.stop();
   twin.identity = "two";
-  open();
+  const second = open();
+  twin.revealNewHistory(5);
   twin.deliver({ streamSequence: 5, consumerSequence: 1 });
+  expect(second.store.state.lastSequence).toBe(6);
   expect(rig.repliesTo("$JS.API.DIRECT.GET.O", {}, '{"seq":5}')).toEqual([]);
 });

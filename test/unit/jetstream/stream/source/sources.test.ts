@@ -155,6 +155,7 @@ test("a re-created origin is sourced from its beginning", () => {
   const [refused, taken] = rig.origin.requests.slice(-2);
   expect(refused).toMatchObject({ identity: "one", position: 7, config: { opt_start_seq: 8 } });
   expect(taken).toMatchObject({ identity: "", position: 0, config: { deliver_policy: "all" } });
+  rig.origin.revealNewHistory(1);
   expect(rig.warnings.at(-1)).toContain("was recreated");
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   expect(rig.headers).toEqual(["O 7 > > o.a one", "O 1 > > o.a two"]);
@@ -170,6 +171,7 @@ test("an origin that lost its last messages is sourced from its new end", () => 
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   rig.origin.lastSequence = 4;
   rig.restart();
+  rig.origin.revealNewHistory(5);
   expect(rig.origin.last).toMatchObject({ position: 4, config: { opt_start_seq: 5 } });
   rig.origin.deliver({ streamSequence: 5, consumerSequence: 1, body: "anew" });
   expect(rig.stored(rig.stream).map(({ body }) => body)).toEqual(["m7", "anew"]);
