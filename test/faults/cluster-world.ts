@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { Dice } from "../fuzz/delivery-dice.ts";
+import { mixedWord } from "../support/renaming/words.ts";
 import { ServerCluster } from "../support/server-cluster.ts";
 import { serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
+import type { MqttLoad } from "./mqtt-load.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
 
 const names = ["one", "two", "three"] as const;
-const stream = "S";
-const consumer = "C";
 /** The wait that docs/upgrading.md prescribes after each server of a rollback. */
 const rollBackPauseMillis = 10_000;
 const timeoutMillis = 60_000;
@@ -43,7 +43,10 @@ export class ClusterWorld implements AsyncDisposable {
   readonly faults: string[] = [];
   readonly history: string[] = [];
   readonly #dice: Dice;
-  readonly #cluster: ServerCluster = new ServerCluster({ names, limitMillis: timeoutMillis });
+  readonly #cluster: ServerCluster;
+  readonly #mqtt: MqttLoad | null;
+  readonly #stream: string;
+  readonly #consumer: string;
   readonly #published: Published[] = [];
   /** The stream sequences of the consumed messages. */
   readonly #consumed: Set<number> = new Set();
@@ -60,7 +63,14 @@ export class ClusterWorld implements AsyncDisposable {
   /** Until this time the stream has only one replica, so no other server can take over. */
   #aloneUntil = 0;
 
-  constructor(seed: number) {
+  /** With an MQTT load, the stream and the consumer also have non-ASCII names. */
+  constructor(seed: number, mqtt: MqttLoad | null = null) {
+    const config = (at: number): string =>
+      mqtt === null ? "" : `mqtt { listen: "127.0.0.1:${mqtt.ports[at]}" }`;
+    this.#cluster = new ServerCluster({ names, limitMillis: timeoutMillis, config });
+    this.#mqtt = mqtt;
+    this.#stream = mqtt === null ? "S" : "Küche";
+    this.#consumer = mqtt === null ? "C" : mixedWord;
     this.#dice = new Dice(seed);
   }
 
@@ -92,10 +102,8 @@ export class ClusterWorld implements AsyncDisposable {
   }
 
   /** Starts the server under test, and replaces one server after another with this command. */
-  rollBackTo(command: readonly string[], publishers: number): Promise<void> {
-    return this.#underLoad(publishers, serverCommand(), () =>
-      this.#upgrade(command, rollBackPauseMillis),
-    );
+  rollBackTo(command: readonly string[], publishers: number, readsJournal = false): Promise<void> {
+    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command, readsJournal));
   }
 
   async #underLoad(
@@ -111,20 +119,26 @@ export class ClusterWorld implements AsyncDisposable {
     this.#cluster.routeThrough(this.#proxies);
     await this.#cluster.startAll(command);
     const client = await this.#connect();
-    client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${stream}`, {
+    client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${this.#stream}`, {
       callback: (_failure, message) => this.#note(adviceOf(message.string())),
     });
     const manager = await again(() => jetstreamManager(client));
     await again(() =>
-      manager.streams.add({ name: stream, subjects: ["s.*"], num_replicas: 3, allow_direct: true }),
+      manager.streams.add({
+        name: this.#stream,
+        subjects: ["s.*"],
+        num_replicas: 3,
+        allow_direct: true,
+      }),
     );
     await again(() =>
-      manager.consumers.add(stream, {
-        durable_name: consumer,
+      manager.consumers.add(this.#stream, {
+        durable_name: this.#consumer,
         ack_policy: "explicit",
         ack_wait: 3_000_000_000,
       }),
     );
+    await this.#mqtt?.start();
     const work = Array.from({ length: publishers }, (_, at) => this.#publish(`p${at}`));
     work.push(this.#publishBursts("bursts"));
     const consuming = this.#consume();
@@ -133,6 +147,7 @@ export class ClusterWorld implements AsyncDisposable {
     await Promise.all(work);
     this.#isAllPublished = true;
     await consuming;
+    this.faults.push(...((await this.#mqtt?.finish()) ?? []));
     await this.#check(client);
     await client.close();
   }
@@ -163,7 +178,7 @@ export class ClusterWorld implements AsyncDisposable {
         await this.#scale();
       } else if (way === "stepdown") {
         const client = await this.#connect();
-        await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`).catch(() => null);
+        await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`).catch(() => null);
         await client.close();
       } else {
         await this.#cluster.stop(at, way === "kill" ? "SIGKILL" : "SIGTERM");
@@ -178,12 +193,12 @@ export class ClusterWorld implements AsyncDisposable {
    * After each step an old and a new server lead in turn, so that each version replicates to the
    * other.
    */
-  async #upgrade(command?: readonly string[], pauseMillis = 0): Promise<void> {
+  async #upgrade(command?: readonly string[], readsJournal = true): Promise<void> {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
       await this.#cluster.stop(at, "SIGTERM");
-      if (command !== undefined) {
+      if (!readsJournal) {
         // An earlier release refuses the journal, so docs/upgrading.md has the operator take it
         // away.
         rmSync(join(this.#cluster.directory, name, "jetstream-cluster", "journal"), {
@@ -194,7 +209,7 @@ export class ClusterWorld implements AsyncDisposable {
       const isHealthy = async (): Promise<boolean> =>
         (await this.#cluster.servers[at]?.page("/healthz"))?.["status"] === "ok";
       await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);
-      await Bun.sleep(pauseMillis);
+      await Bun.sleep(readsJournal ? 0 : rollBackPauseMillis);
       await this.#serveFrom((at + 1) % names.length);
       await this.#serveFrom(at);
     }
@@ -209,18 +224,19 @@ export class ClusterWorld implements AsyncDisposable {
     const manager = await again(() => jetstreamManager(client));
     const request = JSON.stringify({ placement: { preferred: names[at] } });
     await again(async () => {
-      if ((await manager.streams.info(stream)).cluster?.leader !== names[at]) {
-        await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`, request);
+      if ((await manager.streams.info(this.#stream)).cluster?.leader !== names[at]) {
+        await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`, request);
         throw new Error(`${names[at]} does not become the leader`);
       }
     });
     await client.close();
     const wanted = this.acknowledged + 2 * burst;
     await waitUntil("acknowledgements", () => this.acknowledged >= wanted, timeoutMillis);
+    await this.#mqtt?.untilProgress();
     for (const port of this.#cluster.ports) {
       const reader = await again(() => connect({ servers: `127.0.0.1:${port}` }));
       await again(async () => {
-        const reply = await reader.request(`$JS.API.DIRECT.GET.${stream}`, '{"seq":1}');
+        const reply = await reader.request(`$JS.API.DIRECT.GET.${this.#stream}`, '{"seq":1}');
         if (reply.data.length === 0) {
           throw new Error(`a direct get at port ${port} returned ${reply.headers?.code}`);
         }
@@ -256,16 +272,16 @@ export class ClusterWorld implements AsyncDisposable {
     this.#aloneUntil = Number.POSITIVE_INFINITY;
     const client = await this.#connect();
     const manager = await again(() => jetstreamManager(client));
-    await again(() => manager.streams.update(stream, { num_replicas: 1 }));
+    await again(() => manager.streams.update(this.#stream, { num_replicas: 1 }));
     await Bun.sleep(this.#dice.below(3000));
-    const only = await again(() => manager.streams.info(stream));
+    const only = await again(() => manager.streams.info(this.#stream));
     const all: readonly string[] = names;
     const at = all.indexOf(only.cluster?.leader ?? "");
     if (at >= 0 && this.#dice.onceIn(2)) {
       await this.#cluster.stop(at, "SIGKILL");
       await this.#cluster.start(at);
     }
-    await again(() => manager.streams.update(stream, { num_replicas: names.length }));
+    await again(() => manager.streams.update(this.#stream, { num_replicas: names.length }));
     await this.#whole();
     this.#aloneUntil = performance.now();
     await client.close();
@@ -278,7 +294,7 @@ export class ClusterWorld implements AsyncDisposable {
     await waitUntil(
       "all replicas",
       async () => {
-        const info = await manager.streams.info(stream).catch(() => null);
+        const info = await manager.streams.info(this.#stream).catch(() => null);
         const replicas = info?.cluster?.replicas ?? [];
         return replicas.length === names.length - 1 && replicas.every(({ current }) => current);
       },
@@ -350,7 +366,7 @@ export class ClusterWorld implements AsyncDisposable {
 
   async #consume(): Promise<void> {
     const client = await this.#connect();
-    const found = await again(() => jetstream(client).consumers.get(stream, consumer));
+    const found = await again(() => jetstream(client).consumers.get(this.#stream, this.#consumer));
     const end = { millis: 0 };
     const isMore = (): boolean => {
       end.millis ||= this.#isAllPublished ? performance.now() + timeoutMillis : 0;
@@ -389,7 +405,7 @@ export class ClusterWorld implements AsyncDisposable {
       this.faults.push(`${missing.length} were never delivered: ${missing.slice(0, 10).join()}`);
     }
     const manager = await again(() => jetstreamManager(client));
-    const { state } = await again(() => manager.streams.info(stream));
+    const { state } = await again(() => manager.streams.info(this.#stream));
     const stored = await this.#stored(client, state.last_seq);
     for (const { publisher, acknowledged } of this.#published) {
       const sequences = stored.get(publisher) ?? new Map<number, number>();
@@ -413,7 +429,7 @@ export class ClusterWorld implements AsyncDisposable {
     last: number,
   ): Promise<ReadonlyMap<string, ReadonlyMap<number, number>>> {
     const stored = new Map<string, Map<number, number>>();
-    const reader = await again(() => jetstream(client).consumers.get(stream));
+    const reader = await again(() => jetstream(client).consumers.get(this.#stream));
     for (let next = 1; next <= last; ) {
       const before = next;
       for await (const message of await reader.fetch({ max_messages: 1000, expires: 2000 })) {

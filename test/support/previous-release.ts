@@ -12,7 +12,9 @@ const executable: string = process.env["MIDGE_PREVIOUS"] ?? "";
  * MIDGE_PREVIOUS names.
  */
 export const previousReleases: readonly string[] =
-  executable === "" ? ["6f5ed1f", "8ef10403", "350c2c8a", "562eb900"] : [executable];
+  executable === ""
+    ? ["6f5ed1f", "8ef10403", "350c2c8a", "562eb900", "22491272", "0d51ce99"]
+    : [executable];
 
 export interface PreviousRelease extends Disposable {
   readonly command: readonly string[];
