@@ -16,16 +16,7 @@ import { type Message, messageBytes } from "../message/message.ts";
 import { noIds, type Subscription } from "../message/subscription.ts";
 import { internalPrefix } from "../message/topics.ts";
 import { messageCodec } from "../store/operations.ts";
-import {
-  type Codec,
-  count,
-  decode,
-  encode,
-  flag,
-  listOf,
-  record,
-  text,
-} from "../store/record-codec.ts";
+import { count, decode, encode, flag, listOf, record, text } from "../store/record-codec.ts";
 import type { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StreamClient } from "../store/stream-client.ts";
@@ -45,26 +36,11 @@ const messageOverheadBytes = 256;
 /** A server that is stopping passes on at most this much. */
 export const maxFinalHandoverBytes: number = 16 * 1024 * 1024;
 
-interface Announcement {
-  readonly server: string;
-  readonly groups: readonly { readonly queue: string; readonly members: number }[];
-}
-
-interface Transfer {
-  readonly queue: string;
-  readonly message: Message;
-  readonly mayTravel: boolean;
-}
-
-export const announcementCodec: Codec<Announcement> = record({
+const announcementCodec = record({
   server: text,
   groups: listOf(record({ queue: text, members: count })),
 });
-export const transferCodec: Codec<Transfer> = record({
-  queue: text,
-  message: messageCodec,
-  mayTravel: flag,
-});
+const transferCodec = record({ queue: text, message: messageCodec, mayTravel: flag });
 
 export interface GroupMember {
   /** Returns false if the member may not receive the message, or has no space for it. */

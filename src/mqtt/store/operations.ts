@@ -226,7 +226,7 @@ export const willCodec: Codec<Will | null> = orNull(
 const session = count;
 const message = messageCodec;
 const turns = { served: listOf(text), passed: appended(listOf(text)) };
-export const operationVariants: Codec<Operation> = variants({
+const operationVariants: Codec<Operation> = variants({
   attach: {
     client: text,
     connection: count,
@@ -254,7 +254,7 @@ export const operationVariants: Codec<Operation> = variants({
  * Nearly all operations are "publish". Listing its fields is several times faster than looking them
  * up by name. The result must equal that of `operationVariants`.
  */
-export const operationCodec: Codec<Operation> = {
+const operationCodec: Codec<Operation> = {
   read: operationVariants.read,
   write: (operation) => {
     if (operation.kind !== "publish") {

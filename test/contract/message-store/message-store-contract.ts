@@ -33,7 +33,7 @@ export interface OpenedStore {
 export type OpenStore = (firstSequence: number) => Promise<OpenedStore>;
 
 const encoder: TextEncoder = new TextEncoder();
-const subjects = ["a", "a.b", "a.c", "b.1.x", "b.2.x", "b.2.y", "b.3.\xe9", "c"] as const;
+const subjects = ["a", "a.b", "a.c", "b.1.x", "b.2.x", "b.2.上\udce9", "b.3.\xe9", "c"] as const;
 const filters: readonly SubjectFilter[] = [
   SubjectFilter.all,
   ...subjects.map((subject) => new SubjectFilter([subject])),

@@ -114,7 +114,7 @@ function fill(store: MemoryStore, count: number): void {
           sequence: sequence * 2,
           timeMicros: time + sequence,
           restNanos: sequence % 1000,
-          subject: `s.${sequence % 7}.\xe9`,
+          subject: `s.${sequence % 7}.${["e", "é", "上", "\udce9"][sequence % 4]}`,
           headerBytes: headers,
           headerLength: headers.length,
           bodyBytes: body,

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { concatBytes, utf8Text } from "../../../../../src/base/bytes.ts";
 import { recordLayout } from "../../../../../src/base/delivery-batch.ts";
+import { utf8Length } from "../../../../../src/base/text.ts";
 import { unknownNeighbour } from "../../../../../src/jetstream/store/index/message-index.ts";
 import { messageCost } from "../../../../../src/jetstream/store/message-cost.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
@@ -41,7 +42,8 @@ function randomSamples(random: SimulatedRandom, count: number): Required<Sample>
   let sequence = random.pick([0, 2 ** 31 - 50, 2 ** 45]);
   let timeMicros = 1_800_000_000_000_000;
   while (samples.length < count) {
-    const subject = `s.${random.below(random.pick([2, 500]))}`;
+    const key = random.below(random.pick([2, 500]));
+    const subject = `s.${key}${["", "é", "上", "\udce9"][key % 4]}`;
     const body = "b".repeat(random.pick([0, 3, 200, 200, random.isOne(30) ? 70_000 : 9]));
     const headers = random.pick(["", "NATS/1.0\r\nA: b\r\n\r\n"]);
     const [tags, back] = [random.below(16), random.pick([0, 1, 1, 0xffff_ffff])];
@@ -96,7 +98,7 @@ describe("the index of an object", () => {
       own.length,
       own.reduce(
         (sum, one) =>
-          sum + messageCost("file", one.subject.length, one.headers.length, one.body.length),
+          sum + messageCost("file", utf8Length(one.subject), one.headers.length, one.body.length),
         0,
       ),
       own[0]?.sequence,
