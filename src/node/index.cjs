@@ -3,10 +3,9 @@
 // does not load TypeScript from node_modules.
 "use strict";
 
-const { spawn } = require("node:child_process");
 const { once } = require("node:events");
-const { join } = require("node:path");
 const { createInterface } = require("node:readline");
+const { spawnBun } = require("./spawn-bun.cjs");
 
 /** A server that has not stopped within this time is killed. */
 const stopLimitMillis = 10_000;
@@ -94,11 +93,7 @@ class Child {
 /** Returns the child, and the public object of the server or cluster that it runs. */
 async function launch(kind, options) {
   const request = JSON.stringify({ kind, options });
-  const stdio = ["pipe", "pipe", "inherit"];
-  const program =
-    process.platform === "win32"
-      ? require("./windows-bun.cjs").spawnBun("child", [], stdio)
-      : spawn("/bin/sh", [join(__dirname, "bun.sh"), "child"], { stdio });
+  const program = spawnBun("child", [], ["pipe", "pipe", "inherit"]);
   await once(program, "spawn");
   const child = new Child(program);
   const stop = () => child.stop();

@@ -10,5 +10,5 @@ if (process.platform === "win32" && __dirname.split(sep).includes("node_modules"
   const command = join(__dirname, "midge");
   // The file may be a hard link into the package manager's cache.
   rmSync(command);
-  writeFileSync(command, '#!/usr/bin/env node\nimport("./windows-command.cjs");\n');
+  writeFileSync(command, '#!/usr/bin/env node\nimport("./command.cjs");\n');
 }

@@ -1,26 +1,35 @@
-// Starts the program, or the child process of midge/node, on Windows. bun.sh does that on Unix.
+// Starts the program, or the child process of midge/node, from Node.js. It uses bun.sh, except on
+// Windows and under Yarn's Plug'n'Play, which has no node_modules for that script to search.
 "use strict";
 
 const { spawn } = require("node:child_process");
 const { existsSync, readFileSync, statSync } = require("node:fs");
+const { createRequire } = require("node:module");
 const { dirname, join } = require("node:path");
 
 const sources = { main: "../cli/main.ts", child: "child.ts" };
 /** If install scripts were not run, the package's bun.exe is only a small stub. */
 const maxStubBytes = 100_000;
+const isWindows = process.platform === "win32";
 
 /** Returns the Bun that the `bun` package has installed, or else the machine's Bun. */
 function findBun() {
+  const name = isWindows ? "bun.exe" : "bun";
   try {
-    const directory = dirname(require.resolve("bun/package.json"));
-    const installed = join(directory, "bin", "bun.exe");
-    const build = `@oven/bun-windows-${process.arch.replace("arm64", "aarch64")}/bin/bun.exe`;
+    const manifest = require.resolve("bun/package.json");
+    const installed = join(dirname(manifest), "bin", "bun.exe");
     return statSync(installed).size > maxStubBytes
       ? installed
-      : require.resolve(build, { paths: [directory] });
+      : createRequire(manifest).resolve(`@oven/bun-${platformName()}/bin/${name}`);
   } catch {
-    return "bun.exe";
+    return name;
   }
+}
+
+function platformName() {
+  const system = isWindows ? "windows" : process.platform;
+  const isMusl = system === "linux" && !process.report.getReport().header.glibcVersionRuntime;
+  return `${system}-${process.arch.replace("arm64", "aarch64")}${isMusl ? "-musl" : ""}`;
 }
 
 function environment() {
@@ -34,6 +43,9 @@ function environment() {
 
 /** `entry` is "main" or "child". A packed package has a bundle for each. */
 exports.spawnBun = (entry, args, stdio) => {
+  if (!isWindows && process.versions.pnp === undefined) {
+    return spawn("/bin/sh", [join(__dirname, "bun.sh"), entry, ...args], { stdio });
+  }
   const bundle = join(__dirname, `../../dist/package/${entry}.js`);
   const script = existsSync(bundle) ? bundle : join(__dirname, sources[entry]);
   // Files in the working directory (.env, bunfig.toml) must not change the program's behaviour.
