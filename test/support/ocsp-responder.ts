@@ -2,7 +2,7 @@
 // because that of OpenSSL 3.0 cannot be bound to the loopback address alone.
 
 import { X509Certificate } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
@@ -96,15 +96,16 @@ export class OcspResponder implements Disposable {
       rkey: signer.key,
       reqin: request,
     };
-    const command = ["openssl", "ocsp", "-noverify", "-respout", "-", ...flags];
+    // LibreSSL cannot write the response to its standard output.
+    const command = ["openssl", "ocsp", "-noverify", "-respout", "response", ...flags];
     for (const [name, content] of Object.entries(files)) {
       writeFileSync(join(this.directory, name), content);
       command.push(`-${name}`, name);
     }
-    const { success, stdout, stderr } = Bun.spawnSync(command, { cwd: this.directory });
+    const { success, stderr } = Bun.spawnSync(command, { cwd: this.directory });
     if (!success) {
       throw new Error(`openssl ocsp failed: ${stderr}`);
     }
-    return new Uint8Array(stdout);
+    return new Uint8Array(readFileSync(join(this.directory, "response")));
   }
 }

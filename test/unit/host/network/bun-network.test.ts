@@ -191,10 +191,11 @@ describe("dialling", () => {
   };
 
   test("an unresolvable name or an invalid port fails with a descriptive error", async () => {
-    expect(await dial("no-such-host.invalid", 4222)).toMatchObject({
+    // A name with an empty label fails in the same way with and without a DNS server.
+    expect(await dial("no-such-host..invalid", 4222)).toMatchObject({
       name: "NetworkError",
       code: "ENOTFOUND",
-      message: "dial tcp: lookup no-such-host.invalid: no such host",
+      message: "dial tcp: lookup no-such-host..invalid: no such host",
     });
     const failure = (await dial("127.0.0.1", 70_000)) as NetworkError;
     expect(failure).toBeInstanceOf(NetworkError);
