@@ -18,8 +18,6 @@ export interface HttpRequestOptions {
   readonly tls: TlsSettings | null;
   /** A redirect is returned instead of followed. */
   readonly returnsRedirects?: boolean;
-  /** A proxy that the environment names is not used. */
-  readonly isDirect?: boolean;
 }
 
 export interface HttpClient {

@@ -89,9 +89,7 @@ async function get(
   let url = first;
   try {
     for (let redirects = 0; redirects <= maxRedirects; redirects++) {
-      // A proxy would carry a plaintext request off this machine.
-      const isDirect = isLoopbackHost(new URL(url).hostname);
-      const response = await httpClient.get(url, { ...settings, isDirect });
+      const response = await httpClient.get(url, settings);
       if (!redirectStatuses.includes(response.status)) {
         return response.status === 200
           ? accepted(response.body)

@@ -15,6 +15,7 @@ import type { TlsSettings } from "../../ports/tls.ts";
 import { occupyingThread } from "../shared-pool.ts";
 import { tlsOptions, tlsVersions } from "../tls/bun-tls-context.ts";
 import { hostNameError } from "../tls/certificate-names.ts";
+import { proxyFor } from "./proxy-rules.ts";
 
 export const defaultTls: TlsSettings = {
   certificate: null,
@@ -29,6 +30,8 @@ export const defaultTls: TlsSettings = {
  * notice.
  */
 const idleSeconds = 10;
+/** The redirects that a request to an account server or OCSP responder follows. */
+const maxFollowedRedirects = 20;
 
 export class BunHttpClient implements HttpClient {
   readonly #sessions: WeakMap<TlsSettings, Bun.FetchSession> = new WeakMap();
@@ -40,16 +43,15 @@ export class BunHttpClient implements HttpClient {
 
   async getBytes(
     url: string,
-    { timeoutMillis, maxBytes, tls, returnsRedirects, isDirect }: HttpRequestOptions,
+    { timeoutMillis, maxBytes, tls, returnsRedirects }: HttpRequestOptions,
   ): Promise<Omit<HttpClientResponse, "body"> & { readonly body: Uint8Array }> {
     const signal = AbortSignal.timeout(timeoutMillis);
     try {
-      const response = await countedFetch(url, {
+      const response = await (returnsRedirects ? countedFetch : followRedirects)(url, {
         signal,
         // Also for an http:// URL, which may redirect to an https:// one.
         session: this.#sessionFor(tls ?? defaultTls),
-        redirect: returnsRedirects ? "manual" : "follow",
-        ...(isDirect && { proxy: false }),
+        redirect: "manual",
       });
       const location = response.headers.get("location");
       const body = await bodyWithin(response, maxBytes);
@@ -83,9 +85,33 @@ export function fetchSession(settings: TlsSettings): Bun.FetchSession {
   return new Bun.FetchSession({ tls, keepAlive: { idleTimeout: idleSeconds } });
 }
 
-/** A request may have to look up its host, on a thread of the runtime's pool. */
+/**
+ * Sends a request, through the environment's proxy unless the options say otherwise. It may have to
+ * look up its host, on a thread of the runtime's pool.
+ */
 export function countedFetch(url: string, options: BunFetchRequestInit): Promise<Response> {
-  return occupyingThread(fetch(url, options), `dial ${URL.parse(url)?.hostname}`);
+  const target = new URL(url);
+  const chosen = proxyFor(target, process.env);
+  const proxy = chosen !== null && { url: chosen, respectNoProxy: false };
+  return occupyingThread(fetch(url, { proxy, ...options }), `dial ${target.hostname}`);
+}
+
+/** The runtime would follow every redirect through the proxy of the first request. */
+async function followRedirects(first: string, options: BunFetchRequestInit): Promise<Response> {
+  let url = first;
+  for (let count = 0; count <= maxFollowedRedirects; count++) {
+    const response = await countedFetch(url, options);
+    const location = response.headers.get("location");
+    if (location === null || ![301, 302, 303, 307, 308].includes(response.status)) {
+      return response;
+    }
+    await response.body?.cancel();
+    url = URL.parse(location, url)?.href ?? "";
+    if (!/^https?:/.test(url)) {
+      throw new NetworkError("EPROTO", "the redirect target is not an HTTP URL");
+    }
+  }
+  throw new RangeError(`stopped after ${maxFollowedRedirects} redirects`);
 }
 
 function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {
