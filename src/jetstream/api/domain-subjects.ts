@@ -82,9 +82,17 @@ export function forwardPulls(
   const startedMillis = clock.monotonicMillis();
   const isStarting = (): boolean => clock.monotonicMillis() < startedMillis + maxEarlyMillis;
   const liveServers = (): readonly string[] => client.liveServers ?? [];
-  let early: Pick<KeptMessage, "subject" | "reply" | "headers" | "body">[] = [];
+  const early: Pick<KeptMessage, "subject" | "reply" | "headers" | "body">[] = [];
+  // The number of receivers would also count a subscriber to ">", which serves no request.
+  const mustWait = (subject: string): boolean => isStarting() && !client.hasListener(subject);
   const retry = (): void => {
-    early = early.filter((one) => client.publish(one.subject, one.body, one) === 0 && isStarting());
+    for (const one of early.splice(0)) {
+      if (mustWait(one.subject)) {
+        early.push(one);
+      } else {
+        client.publish(one.subject, one.body, one);
+      }
+    }
     if (early.length > 0) {
       timer.start(timers, retryMillis, retry);
     }
@@ -99,11 +107,12 @@ export function forwardPulls(
     const subject = `$JS.API.${message.subject.slice(prefix.length)}`;
     const headers = isOfHub ? markedAsOfHub(message.headers) : message.headers.slice();
     const body = message.body.slice();
-    const isLost = client.publish(subject, body, { reply, headers, origin }) === 0;
     const fits = early.length < maxEarlyPulls && headers.length + body.length <= maxEarlyPullBytes;
-    if (isLost && isOfHub && fits && isStarting()) {
+    if (isOfHub && fits && mustWait(subject)) {
       early.push({ subject, reply, headers, body });
       timer.ensure(timers, retryMillis, retry);
+    } else {
+      client.publish(subject, body, { reply, headers, origin });
     }
   };
   resources.defer(() => timer.close());

@@ -2,8 +2,9 @@
 // expiry, so it stops if one is lost.
 
 import { expect, test } from "bun:test";
-import { pickedSeeds, seeds } from "../../../support/seeds.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { isStatus } from "../../host/simulated-client.ts";
+import { countRace, isReplacingLink } from "../support/accepted-races.ts";
 import { elect, play } from "../support/leader-failures.ts";
 import { leaderOf } from "../support/maintained-stream.ts";
 import { addressOf, StreamCluster } from "../support/stream-cluster.ts";
@@ -11,29 +12,39 @@ import { addressOf, StreamCluster } from "../support/stream-cluster.ts";
 const workers = 12;
 const pullMillis = 400;
 
-/** Sends requests for one job each, at intervals. The result has the responses to each request. */
+/**
+ * Sends requests for one job each, at intervals. The result has the responses to each request. A
+ * request that a leaf node refuses while it replaces its link is sent again.
+ */
 async function pullAll(cluster: StreamCluster, name = ""): Promise<readonly string[][]> {
   const root = cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
   const client = cluster.client(3);
   const all = Array.from({ length: workers }, (): string[] => []);
   for (const [at, responses] of all.entries()) {
-    client.subscribe(`_INBOX.${name}${at}`, (message) => {
+    const reply = `_INBOX.${name}${at}`;
+    const pull = (): void => client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", reply);
+    void isReplacingLink(cluster, 3).then((wasWithoutLink) => {
+      if (wasWithoutLink && responses.length === 1 && responses[0]?.startsWith("NATS/1.0 503")) {
+        countRace("a leaf node had no link for a pull request");
+        responses.pop();
+        pull();
+      }
+    });
+    client.subscribe(reply, (message) => {
       responses.push(isStatus(message) ? message.headers : message.body);
       if (message.reply) {
         client.publish(message.reply, "+ACK");
       }
     });
-    client.publish(`${root}.API.CONSUMER.MSG.NEXT.S.w`, "1", `_INBOX.${name}${at}`);
+    pull();
     await cluster.pause(pullMillis);
   }
   return all;
 }
 
-// With some seeds, a request arrives while a leaf node of another domain replaces its link, and
-// gets "no responders".
 const cases = ["H", "L"].flatMap((region) =>
   (["leafnodes", "domains"] as const).flatMap((joint) =>
-    [0, 1, 2].flatMap((at) => pickedSeeds([2]).map((seed) => [region, joint, at, seed] as const)),
+    [0, 1, 2].flatMap((at) => seeds(1).map((seed) => [region, joint, at, seed] as const)),
   ),
 );
 
@@ -217,4 +228,29 @@ test("a hub's request is served if the hub notices the leader's crash before the
       expect(all).toEqual(all.map(() => ["job"]));
     },
     2,
+  ));
+
+test("a leaf server that has no routes yet keeps a hub's requests, although a wildcard matches them", () =>
+  play(
+    new StreamCluster(1, [0, 1, 2, 3], {}, ["C", "C", "C", "H"], "domains"),
+    {},
+    async (cluster, leader) => {
+      const { network } = cluster.simulation;
+      const restarted = (leader + 1) % 3;
+      cluster.client(restarted).subscribe("$JS.>", () => undefined);
+      cluster.kill(restarted);
+      await cluster.pause(100);
+      for (const other of [leader, (leader + 2) % 3]) {
+        network.cut(addressOf(restarted), addressOf(other));
+      }
+      cluster.start(restarted);
+      const all = (await Promise.all([..."abc"].map((name) => pullAll(cluster, name)))).flat();
+      network.healAll();
+      await cluster.pause(3000);
+      for (let count = 0; count < 8 * workers; count++) {
+        cluster.client(leader).publish("s.a", "job");
+      }
+      await cluster.pause(1000);
+      expect(all).toEqual(all.map(() => ["job"]));
+    },
   ));

@@ -4,14 +4,23 @@
 
 import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../../src/jetstream/failover/timing.ts";
-import { pickedSeeds } from "../../../support/seeds.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { isStatus, type Received } from "../../host/simulated-client.ts";
+import { countRace, isReplacingLink } from "../support/accepted-races.ts";
 import { clientsAt, leaderOf, prepare, stream } from "../support/maintained-stream.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { succeeded } from "../support/stored-files.ts";
 import { type Joint, StreamCluster } from "../support/stream-cluster.ts";
 
-interface Pull {
+/** A simulated client has reconnected, and its interest has spread, within this time. */
+const maxResubscribeMillis = 100;
+
+interface Responses {
+  messages: number;
+  readonly statuses: { readonly text: string; readonly afterMillis: number }[];
+}
+
+interface Pull extends Responses {
   readonly at: number;
   readonly sentMillis: number;
   readonly options: {
@@ -21,19 +30,22 @@ interface Pull {
     readonly idle_heartbeat: number;
     readonly no_wait: boolean;
   };
-  messages: number;
-  readonly statuses: { readonly text: string; readonly afterMillis: number }[];
+  /** What a wildcard subscriber got on the reply subject. */
+  readonly overheard: Responses;
+  wasWithoutLink: boolean;
 }
 
 class PullRun {
   readonly cluster: StreamCluster;
   readonly addresses: readonly object[];
   readonly #pulls: Pull[] = [];
+  readonly #disconnections: { readonly at: number; readonly millis: number }[] = [];
   readonly #jobs: string[] = [];
   /** The clients that send requests. Each one that is sent must arrive. */
   senders: readonly number[];
   outageMillis: readonly number[] = [800, 1600, 2400, 3200, 4500];
   #published = 0;
+  #hasObserver = false;
 
   readonly #prefixes: readonly string[];
 
@@ -82,7 +94,18 @@ class PullRun {
       idle_heartbeat: random.pick([0, expires / 4]),
       no_wait: random.below(6) === 0,
     };
-    const pull: Pull = { at, sentMillis: this.#now, options, messages: 0, statuses: [] };
+    const pull: Pull = {
+      at,
+      sentMillis: this.#now,
+      options,
+      messages: 0,
+      statuses: [],
+      overheard: { messages: 0, statuses: [] },
+      wasWithoutLink: false,
+    };
+    void isReplacingLink(this.cluster, at).then((wasWithoutLink) =>
+      Object.assign(pull, { wasWithoutLink }),
+    );
     const reply = `${random.pick(this.#prefixes)}r${this.#pulls.push(pull)}`;
     client.subscribe(reply, (message) => this.#receive(pull, message));
     const root = this.cluster.options(0).jetStream.domain ? "$JS.C" : "$JS";
@@ -90,14 +113,53 @@ class PullRun {
   }
 
   #receive(pull: Pull, message: Received): void {
-    const text = message.headers.slice("NATS/1.0 ".length);
+    this.#record(pull, pull, message);
     if (!isStatus(message)) {
-      pull.messages++;
       this.#jobs.push(message.body);
       this.cluster.client(pull.at).publish(message.reply, "+ACK");
-    } else if (!text.startsWith("100")) {
-      pull.statuses.push({ text, afterMillis: this.#now - pull.sentMillis });
     }
+  }
+
+  #record(pull: Pull, responses: Responses, message: Received): void {
+    const text = message.headers.slice("NATS/1.0 ".length);
+    if (!isStatus(message)) {
+      responses.messages++;
+    } else if (!text.startsWith("100")) {
+      responses.statuses.push({ text, afterMillis: this.#now - pull.sentMillis });
+    }
+  }
+
+  /** Adds a wildcard subscriber, which makes every matching subject look subscribed. */
+  observe(at: number, pattern: string): void {
+    this.#hasObserver = true;
+    this.cluster.roamingClient(at).subscribe(pattern, (message) => {
+      const pull = this.#pulls[Number(/\br(\d+)$/.exec(message.subject)?.[1]) - 1];
+      if (pull !== undefined) {
+        this.#record(pull, pull.overheard, message);
+      }
+    });
+  }
+
+  /** Names the accepted race that explains a request's wrong end, if one does. */
+  #raceOf(pull: Pull, event: string): string | null {
+    const codes = pull.statuses.map(({ text }) => text.slice(0, 3)).join();
+    const isRefused = codes === "503" || (codes === "" && this.#hasObserver);
+    if (pull.wasWithoutLink && pull.messages === 0 && isRefused) {
+      return "a leaf node had no link for a pull request";
+    }
+    const { statuses } = pull.overheard;
+    const endMillis = pull.sentMillis + (statuses[0]?.afterMillis ?? Number.NaN);
+    const wasReconnecting = this.#disconnections.some(
+      ({ at, millis }) =>
+        at === pull.at && endMillis >= millis && endMillis <= millis + maxResubscribeMillis,
+    );
+    return codes === "" && wasReconnecting && hasEndedWell({ ...pull, statuses }, event)
+      ? "a wildcard subscriber got the status of a reconnecting client"
+      : null;
+  }
+
+  noteDisconnection(at: number): void {
+    this.#disconnections.push({ at, millis: this.#now });
   }
 
   /** Publishes more jobs than all requests can take. */
@@ -107,7 +169,10 @@ class PullRun {
     }
     await this.cluster.pause(4000);
     expect(this.#pulls.length).toBeGreaterThan(10);
-    expect(this.#pulls.filter((pull) => !hasEndedWell(pull, event))).toEqual([]);
+    const wrong = this.#pulls.filter((pull) => !hasEndedWell(pull, event));
+    const races = wrong.map((pull) => this.#raceOf(pull, event));
+    expect(wrong.filter((_, at) => races[at] === null)).toEqual([]);
+    races.filter((race) => race !== null).forEach(countRace);
     if (!event.endsWith("crashes")) {
       expect(new Set(this.#jobs).size).toBe(this.#jobs.length);
     }
@@ -149,11 +214,15 @@ const restart =
     await cluster.pause(150);
     const [address, next] = [run.addresses[leader], run.addresses[(leader + 1) % 3]];
     run.senders = cluster.alive.filter((at) => cluster.client(at).server !== address);
-    for (const at of cluster.alive.filter((one) => !run.senders.includes(one))) {
+    const moving = cluster.alive.filter((at) => !run.senders.includes(at));
+    for (const at of moving) {
       Object.assign(cluster.client(at), { server: next });
     }
     await before?.(cluster, leader);
     cluster.kill(leader);
+    for (const at of moving) {
+      run.noteDisconnection(at);
+    }
     await cluster.pause(cluster.simulation.random.pick([100, 1500]));
     cluster.start(leader);
     await untilHealthy(cluster);
@@ -212,26 +281,21 @@ const events: Record<string, Event> = {
  * Each letter is the cluster of one server. C has the stream, H is its hub, and L is its leaf
  * cluster.
  */
-type Layout = readonly [regions: string, joint: Joint, seed: number];
-
-const layouts: readonly Layout[] = [
-  // With seeds 20 and 110, a gateway ends at the frozen leader. With 59, the others ask that server
-  // who leads.
-  ...pickedSeeds([1, 2, 3, 4, 20, 59, 110]).map(
-    (seed): Layout => [seed % 2 === 0 ? "CCCD" : "CCC", "gateways", seed],
-  ),
-  ...pickedSeeds([1, 2]).flatMap((seed): Layout[] => [
-    ["CCCHH", "leafnodes", seed],
-    ["CCCLL", "leafnodes", seed],
-  ]),
-  // With some seeds, a request arrives while a leaf node of another domain has no link, and gets
-  // "no responders". With others, a request from another domain gets no reply after a crash, and
-  // times out.
-  ...pickedSeeds([2, 4]).map((seed): Layout => ["CCCHH", "domains", seed]),
-  ...pickedSeeds([2, 9]).map((seed): Layout => ["CCCLL", "domains", seed]),
+const layouts: readonly (readonly [regions: string, joint: Joint])[] = [
+  ["CCC", "gateways"],
+  ["CCCD", "gateways"],
+  ["CCCHH", "leafnodes"],
+  ["CCCLL", "leafnodes"],
+  ["CCCHH", "domains"],
+  ["CCCLL", "domains"],
 ];
 
-test.each(Object.keys(events).flatMap((name) => layouts.map((one) => [name, ...one] as const)))(
+// Each combination has its own seed, so that half of them have a wildcard subscriber.
+const cases = Object.keys(events)
+  .flatMap((name) => layouts.map((layout) => [name, ...layout] as const))
+  .flatMap((one, at) => seeds(1, at + 1).map((seed) => [...one, seed] as const));
+
+test.each(cases)(
   "pull requests are served or ended through %s, in %s with %s: seed %d",
   async (name, [...regions], joint, seed) => {
     const cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, joint);
@@ -240,16 +304,14 @@ test.each(Object.keys(events).flatMap((name) => layouts.map((one) => [name, ...o
       clientsAt(cluster, cluster.alive);
       cluster.delayAll(random.pick([0, 1, 8]));
       await prepare(cluster, {}, { ack_wait: 60e9, max_ack_pending: -1 });
-      if (seed % 4 < 2 && name !== "restarts") {
-        cluster
-          .roamingClient(random.pick(cluster.alive))
-          .subscribe(random.pick([">", "$JS.>"]), () => undefined);
-      }
       // A stopping server keeps the messages in flight only for inboxes.
       const run = new PullRun(
         cluster,
         name === "restarts" ? ["_INBOX."] : ["_INBOX.", "", "till.a.b."],
       );
+      if (seed % 4 < 2 && name !== "restarts") {
+        run.observe(random.pick(cluster.alive), random.pick([">", "$JS.>"]));
+      }
       if (regions.includes("H") && name === "freezes") {
         // A longer freeze can serve a hub's request twice. leaf-pulls.test.ts covers it.
         run.outageMillis = [800, 1600, 2400, 3200, 3700];
