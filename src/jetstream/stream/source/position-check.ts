@@ -166,7 +166,7 @@ export class PositionCheck {
         `${subject} has changed; subjects that were copied continue after its sequence ${settled}`,
       );
     } else if (common === 0) {
-      log.warn(`${subject} was recreated; reading it from the beginning`);
+      log.warn(`${subject} was recreated or reset; reading it from the beginning`);
     } else {
       log.warn(`${subject} has lost its messages after sequence ${common}; resuming from there`);
     }

@@ -77,6 +77,8 @@ const linkWaitMillis = 100;
 const retryMillis = 1_000;
 const maxRetryMillis = 60_000;
 const jitterMillis = 100;
+/** A durable consumer with the default `max_ack_pending` sends no more without acknowledgements. */
+const maxUnconfirmedMessages = 1000;
 const inboxLength = 14;
 const flowControlPrefix = "$JS.FC.";
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -210,6 +212,23 @@ export class SourceReader implements Subscriber {
     const consumer = this.#consumer || consumerName;
     this.stop();
     this.#deleteConsumer(consumer);
+  }
+
+  /**
+   * Stops permanently and leaves the durable consumer to an edited source, because an interest
+   * stream would delete its messages with it. It is rewound for the history of new subjects.
+   */
+  handOver(): void {
+    const { source, consumerName } = this.#sink;
+    const { subject, body } = resetRequest(source, consumerName, source.optStartSequence || 1n);
+    this.stop();
+    if (isRequestable(source)) {
+      this.#core.accountClient.request(subject, body, maxTimeoutMillis, (reply) => {
+        if (reply !== null && parseResponse(reply.body)?.kind !== "consumer") {
+          this.#deleteConsumer(consumerName);
+        }
+      });
+    }
   }
 
   #deleteConsumer(consumer: string): void {
@@ -656,6 +675,10 @@ export class SourceReader implements Subscriber {
     if (message.hasReply) {
       if (this.#delivered === 0 && this.#asksForPacing) {
         this.#firstFlowRequest ||= message.reply;
+      }
+      const { search } = this.#check;
+      if (search !== null && this.#isDurable && this.#delivered - this.#confirmed[0] >= maxUnconfirmedMessages) {
+        this.#follow(search.idle(true));
       }
       this.#respondToFlow(message.reply, this.#contact.lastSeenAt);
       return;

@@ -119,9 +119,13 @@ export function keepsPosition({ ackPolicy }: OriginConsumer, identity: string): 
   return ackPolicy === "flow_control" && identity !== "";
 }
 
-/** Resets an existing consumer on the origin, so that it redelivers its unacknowledged messages. */
-export function resetRequest(source: StreamSourceConfig, consumer: string): OriginRequest {
-  return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body: "" };
+/**
+ * Resets an existing consumer on the origin, so that it delivers from `sequence` on, or for 0
+ * redelivers its unacknowledged messages.
+ */
+export function resetRequest(source: StreamSourceConfig, consumer: string, sequence = 0n): OriginRequest {
+  const body = sequence === 0n ? "" : JSON.stringify({ seq: exactInteger(sequence) });
+  return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body };
 }
 
 export function deleteRequest(source: StreamSourceConfig, consumer: string): OriginRequest {

@@ -117,10 +117,11 @@ export class Sources {
     const wanted = new Map(
       configs.map((config) => [sourceIndexName(config, this.#hashOf), config] as const),
     );
+    const removed: Source[] = [];
     for (const [indexName, source] of this.#sources) {
       const config = wanted.get(indexName);
       if (config === undefined || source.isRestartedBy(config)) {
-        source.reader.abandon();
+        removed.push(source);
         this.#sources.delete(indexName);
       }
     }
@@ -131,6 +132,13 @@ export class Sources {
         const source = new Source(this.#core, config, indexName, names, this.#positions);
         this.#sources.set(indexName, source);
         added.push(source);
+      }
+    }
+    for (const source of removed) {
+      if (source.record.isDurable && added.some((next) => next.canTakeOver(source))) {
+        source.reader.handOver();
+      } else {
+        source.reader.abandon();
       }
     }
     return added;
@@ -197,6 +205,16 @@ class Source implements OriginSink {
     this.#start = start;
     this.#positions.update(this.#indexName, { start });
     return false;
+  }
+
+  /** Whether this source requests the same consumer as a removed one, apart from the filters. */
+  canTakeOver(former: Source): boolean {
+    return (
+      this.source.consumer === null &&
+      this.consumerName === former.consumerName &&
+      this.#start === former.#start &&
+      nameInHeaders(this.#indexName) === nameInHeaders(former.#indexName)
+    );
   }
 
   get record(): Readonly<Position> {

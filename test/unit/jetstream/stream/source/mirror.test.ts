@@ -406,3 +406,25 @@ test("a mirror whose sequences differ from its origin's does not answer direct g
   expect(second.store.state.lastSequence).toBe(6);
   expect(rig.repliesTo("$JS.API.DIRECT.GET.O", {}, '{"seq":5}')).toEqual([]);
 });
+
+test("a follower stops answering for the origin as soon as it applies an offset", () => {
+  const rig = new MirrorRig();
+  const replies = (): readonly unknown[] => rig.repliesTo("$JS.API.DIRECT.GET.O", {}, '{"seq":1}');
+  rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
+  rig.stream.direct.serveOrigin("O");
+  expect(replies()).toHaveLength(1);
+  rig.stream.origins.applied([0, [], ["two", 1]]);
+  expect(replies()).toEqual([]);
+});
+
+test("the offset that release 1.7 stored still applies, and is reported", () => {
+  const rig = new MirrorRig();
+  rig.origin.deliver({ streamSequence: 5, consumerSequence: 1 });
+  rig.stream.stop();
+  rig.stream.origins.applied([0, [], ["two", 3]]);
+  rig.time.turn();
+  rig.stream = rig.open(rig.config());
+  rig.time.advance(200);
+  expect(rig.origin.last).toMatchObject({ identity: "two", config: { opt_start_seq: 3 } });
+  expect(rig.status?.offset).toBe(3);
+});

@@ -199,6 +199,18 @@ test("a re-created origin is also detected through an existing consumer", () => 
   expect(rig.status[0]?.error).toBeNull();
 });
 
+test("a position from a backup of release 1.7 applies to an origin that was restored too", () => {
+  const rig = new SourceRig();
+  rig.stream.stop();
+  rig.stream.origins.applied([0, [["O > >", 7, "one", 1_700_000_001_000]]]);
+  rig.origin.identity = "two";
+  rig.origin.lastSequence = 7;
+  rig.restart();
+  rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
+  rig.time.advance(200);
+  expect(rig.origin.last).toMatchObject({ identity: "two", config: { opt_start_seq: 8 } });
+});
+
 test("legacy source headers are sufficient when nothing else is stored", () => {
   const rig = new AccountRig();
   const twin = new OriginTwin(rig);
