@@ -38,7 +38,8 @@ const markedBlock =
 const examplePort = /\b[4678][24]2\d\b/g;
 
 function runProgram(program: string): string {
-  return `cat >example.ts <<'END'\n${program}END\n${Bun.$.escape(process.execPath)} example.ts\n`;
+  const runtime = Bun.$.escape(Bun.which("node") ?? process.execPath);
+  return `cat >example.mjs <<'END'\n${program}END\n${runtime} example.mjs\n`;
 }
 
 function readSteps(): readonly Step[] {
