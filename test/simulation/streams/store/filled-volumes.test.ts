@@ -11,7 +11,7 @@ import { FilledVolumes, kinds, mebibyte } from "./filled-volumes.ts";
 async function crash(world: FilledVolumes, at: number, isOccupied: boolean): Promise<void> {
   const { cluster } = world;
   const { random } = cluster.simulation;
-  const burst = world.burst(kinds, 4);
+  const burst = world.burst(kinds, 4, true);
   await cluster.pause(random.below(30));
   expect(cluster.complaintsOf(at).join("\n")).not.toContain("no space left");
   cluster[random.isOne(2) ? "kill" : "losePower"](at);

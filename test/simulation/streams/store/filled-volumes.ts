@@ -8,6 +8,7 @@ import { StreamCluster } from "../support/stream-cluster.ts";
 
 export const mebibyte: number = 2 ** 20;
 export const insufficientResources = 10023;
+const noLeader = 10008;
 const foreignFile = "/foreign";
 const rollup = "Nats-Rollup: sub\r\n";
 
@@ -90,10 +91,17 @@ export class FilledVolumes {
     return 0;
   }
 
-  /** Publishes concurrently. Returns how many messages were acknowledged. */
-  async burst(streams: readonly Kind[], count: number): Promise<number> {
+  /**
+   * Publishes concurrently. Returns how many messages were acknowledged. During a crash, an object
+   * store reports the missing leader as an error, where other streams send no response.
+   */
+  async burst(streams: readonly Kind[], count: number, isDuringCrash = false): Promise<number> {
     const { random } = this.cluster.simulation;
-    const one = () => this.publish(random.pick(streams), 1000 + random.below(200_000));
+    const one = async (): Promise<number | null> => {
+      const stream = random.pick(streams);
+      const code = await this.publish(stream, 1000 + random.below(200_000));
+      return isDuringCrash && stream === "OBJ_O" && code === noLeader ? null : code;
+    };
     const codes = await Promise.all(Array.from({ length: count }, one));
     expect(codes.filter((code) => code && code !== insufficientResources)).toEqual([]);
     return codes.filter((code) => code === 0).length;
