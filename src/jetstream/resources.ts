@@ -7,7 +7,7 @@ import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
 import { RemoteBudget, RemoteTotals } from "./remote-usage.ts";
 import type { Storage } from "./stream/config/stream-config.ts";
-import type { StorageBudget } from "./stream/stream-deps.ts";
+import type { SpaceFreeing, StorageBudget } from "./stream/stream-deps.ts";
 
 /** -1 means no limit. */
 export interface AccountUsageLimits {
@@ -29,6 +29,8 @@ export interface AccountUsageLimits {
 
 /** The minimum interval between log lines about exceeded server limits. */
 const alertEveryMillis = 10_000;
+/** While only followers are full, dead letters may grow their stream by this much. */
+const maxDeadLetterGrowthBytes = 4 * 1024 * 1024;
 
 export const noAccountLimits: AccountUsageLimits = uniformLimits(-1);
 
@@ -83,6 +85,11 @@ export class ServerResources {
     this.max = { ...max };
     this.#log = log;
     this.#clock = clock;
+  }
+
+  /** The size of the streams that are stored in files. */
+  get diskBytes(): number {
+    return this.used.file + this.used.memory - this.residentBytes;
   }
 
   alert(storage: Storage): void {
@@ -211,6 +218,8 @@ export class StreamBudget implements StorageBudget, Disposable {
   #bytes = 0;
   #reserved = 0;
   #hasTier = false;
+  /** The size at the first dead letter since the disk last had room. */
+  #bytesWhenFull: number | null = null;
 
   constructor(account: AccountResources, storage: Storage) {
     this.#account = account;
@@ -230,7 +239,7 @@ export class StreamBudget implements StorageBudget, Disposable {
     bytes: number,
     bytesInFlight: number,
     overdraftBytes = 0,
-    isRemoval = false,
+    frees: SpaceFreeing = null,
   ): ApiError | null {
     const storage = this.#storage;
     const account = this.#account;
@@ -246,7 +255,9 @@ export class StreamBudget implements StorageBudget, Disposable {
       server.alert(storage);
       return apiErrors.insufficientResources;
     }
-    if (!this.#fitsOnDisk(Math.max(bytesInFlight, 0) + bytes, isRemoval || overdraftBytes > 0)) {
+    if (
+      !this.#fitsOnDisk(Math.max(bytesInFlight, 0) + bytes, overdraftBytes > 0 ? "removal" : frees)
+    ) {
       return apiErrors.insufficientResources;
     }
     if ((growth + bytes) * this.#replicas <= account.availableBytes(storage, this.#replicas)) {
@@ -260,20 +271,22 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const { server } = this.#account;
     const ofServer = server.max[storage] - server.used[storage];
+    const ofDisk = this.space?.roomBytes ?? Number.POSITIVE_INFINITY;
+    this.#bytesWhenFull = ofDisk > 0 ? null : this.#bytesWhenFull;
     return Math.min(
       ofServer,
-      this.space?.roomBytes ?? Number.POSITIVE_INFINITY,
+      ofDisk,
       this.#account.availableBytes(storage, this.#replicas) / this.#replicas,
     );
   }
 
   /** As at `max_file_store`, the last message may cross the limit, which makes the volume full. */
-  #fitsOnDisk(bytes: number, isRemoval: boolean): boolean {
+  #fitsOnDisk(bytes: number, frees: SpaceFreeing): boolean {
     const { space } = this;
     if (space === null) {
       return true;
     }
-    if (isRemoval) {
+    if (frees === "removal") {
       return bytes <= space.availableFor("removal");
     }
     // A stream that is stopped just short of its `max_bytes` would never discard a message.
@@ -281,7 +294,17 @@ export class StreamBudget implements StorageBudget, Disposable {
     const restBytes = Math.max(this.#reserved - this.#bytes, 0);
     return (
       (space.roomBytes > 0 && bytes <= space.availableFor("lastMessage")) ||
-      (isBounded && restBytes + bytes <= space.availableFor("bounded"))
+      (isBounded && restBytes + bytes <= space.availableFor("bounded")) ||
+      (frees === "deadLetter" && this.#fitsAsDeadLetter(bytes, space))
+    );
+  }
+
+  /** A leader that has room cannot tell how much of their reserves the full followers have left. */
+  #fitsAsDeadLetter(bytes: number, space: StreamSpace): boolean {
+    this.#bytesWhenFull ??= this.#bytes;
+    const growth = this.#bytes + bytes - this.#bytesWhenFull;
+    return (
+      bytes <= space.availableFor(growth <= maxDeadLetterGrowthBytes ? "deadLetter" : "bounded")
     );
   }
 

@@ -71,8 +71,10 @@ export interface Disk {
    * another process owns it.
    */
   lock(path: string): FileLock;
-  /** Free and total bytes of the volume that contains the path. */
+  /** Measures the volume that contains the path. On a network volume, this can take seconds. */
   space(path: string): DiskSpace;
+  /** Like `space`, in the background. The result is null after a failure. */
+  measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void;
   /** Identifies the volume that contains the path, following symbolic links. */
   volumeOf(path: string): number;
   /** Allocates a buffer for `DiskFile.overwrite`. */
@@ -88,6 +90,8 @@ export interface Disk {
 export interface Preallocation {
   /** The space that the file occupies: 0 if it is missing, and less than its length if sparse. */
   allocatedBytes(path: string): number;
+  /** Like `allocatedBytes`, in the background. The result is 0 after a failure. */
+  measure(path: string, onDone: (allocatedBytes: number) => void): void;
   /** Creates or extends the file. It gets less space, or none, if the file system refuses. */
   grow(path: string, length: number): void;
   shrink(path: string, length: number): void;
@@ -102,8 +106,8 @@ export interface DiskQueue {
   /** True while changes are queued. The queue is bounded, so callers should delay further data. */
   readonly isStalled: boolean;
   readonly failure: DiskError | null;
-  /** Called when a change has found the volume full. If it returns true, the change is repeated. */
-  freeSpace?: (attempt: number) => boolean;
+  /** Called when a change lacks space or quota. If it returns true, the change is repeated. */
+  freeSpace?: (attempt: number, isQuota: boolean) => boolean;
   /** Calls back when the operating system has the changes that are queued now. */
   whenWritten(onDone: OnSynced): void;
   /**
@@ -128,6 +132,7 @@ export type FileAccess = "read" | "update" | "create";
 export type OnSynced = (failure: DiskError | null) => void;
 
 export interface DiskSpace {
+  /** The bytes that this process may use, with any blocks that are reserved for its user. */
   readonly free: number;
   readonly total: number;
 }

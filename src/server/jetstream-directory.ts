@@ -4,7 +4,6 @@
 import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
 import type { Options } from "../config/options/options.ts";
 import { natsServerStoreProblem } from "../jetstream/public/engine.ts";
-import type { DiskSpace } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
@@ -109,14 +108,10 @@ export class StoreDirectory {
    * streams is full.
    */
   isFull(): boolean {
-    return (this.space()?.free ?? 0) < minFreeBytes;
-  }
-
-  space(): DiskSpace | null {
     try {
-      return this.#host.disk.space(this.#path);
+      return this.#host.disk.space(this.#path).free < minFreeBytes;
     } catch {
-      return null;
+      return true;
     }
   }
 }

@@ -36,7 +36,7 @@ import {
 } from "../jetstream/public/on-demand.ts";
 import type { EngineSettings } from "../jetstream/public/settings.ts";
 import type { Stores } from "../jetstream/public/stores.ts";
-import type { Disk } from "../ports/disk.ts";
+import type { Disk, DiskSpace } from "../ports/disk.ts";
 import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { DiskProgress } from "../storage/file/disk-progress.ts";
@@ -151,10 +151,12 @@ export class JetStreamService implements Service {
   constructor(deps: JetStreamServiceDeps) {
     this.#deps = deps;
     this.#directory = new StoreDirectory(deps.host);
-    this.#spaceWatch = new SpaceWatch(deps.host, () => {
-      // The restart needs the reserve if a sync found the volume full, as happens on NFS and Btrfs.
-      this.#volumes?.main.release(Number.POSITIVE_INFINITY);
-      return this.#directory.space();
+    this.#spaceWatch = new SpaceWatch(deps.host, {
+      measure: (onDone) => deps.host.disk.measureSpace(this.#directory.path, onDone),
+      releaseReserve: () => {
+        const bytes = this.#volumes?.main.preallocatedBytes ?? 0;
+        return bytes > 0 && this.#volumes?.main.release(Number.POSITIVE_INFINITY) ? bytes : 0;
+      },
     });
     this.#progress = new DiskProgress(deps.host);
     this.#disk = deps.host.disk;
@@ -191,6 +193,11 @@ export class JetStreamService implements Service {
       return "resuming";
     }
     return this.#engine?.isDiskFull ? "full" : null;
+  }
+
+  /** The space of the store's volume as last measured, or null if it is not being measured. */
+  get storeSpace(): DiskSpace | null {
+    return this.#engine === null ? this.#spaceWatch.space : (this.#volumes?.main.space ?? null);
   }
 
   /** Whether JetStream is clustered. */
@@ -396,7 +403,7 @@ export class JetStreamService implements Service {
         // The probe would block on a disk that has stalled.
         this.#progress.waitMillis < maxProbeWaitMillis &&
         this.#spaceWatch.hasSpace() &&
-        hasSpaceAfter(this.#deps.host.disk, this.#directory.path, reason);
+        hasSpaceAfter(this.#deps.host.disk, this.#directory.path, reason, this.#volumes);
       // After a failure of the queue the journal cannot reopen, so no peer could copy this server's
       // replicas.
       return engine.mayRestart(hasSpace) || (hasSpace && Boolean(this.#disk.queue?.failure));
@@ -681,7 +688,7 @@ export class JetStreamService implements Service {
             progress: this.#progress,
             buffers: deps.budget,
             onFull: () => this.#engine?.adviseFullDisk(),
-            streamBytes: () => this.#engine?.resources.used.file ?? 0,
+            streamBytes: () => this.#engine?.resources.diskBytes ?? 0,
           });
       return openStores({ ...deps, directory, volumes: this.#volumes });
     });

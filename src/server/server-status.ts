@@ -7,7 +7,6 @@ import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { SchedulerStatus } from "../base/scheduler.ts";
-import { failureOf } from "../base/server-error.ts";
 import type { Broker } from "../broker/broker.ts";
 import type {
   ClosedConnectionRecord,
@@ -58,7 +57,6 @@ import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric-handles.ts";
 import { type LinkKind, linkKind } from "../wasm/fabric-links.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import { storeDirectoryOf } from "./jetstream-settings.ts";
 import type { Links } from "./link-services.ts";
 import type { MqttService } from "./mqtt-service.ts";
 import { type OpenListener, openListeners } from "./open-listeners.ts";
@@ -420,16 +418,7 @@ export class ServerStatus implements ServerView {
   }
 
   storeSpace(): DiskSpace | null {
-    const { host, options, jetStream } = this.#from;
-    let space: DiskSpace | null = null;
-    if (options.jetStream.isEnabled && !options.jetStream.isInMemory) {
-      failureOf(() => {
-        space = host.disk.space(
-          jetStream.storeDirectory || storeDirectoryOf(options.jetStream, host).path,
-        );
-      });
-    }
-    return space;
+    return this.#from.jetStream.storeSpace;
   }
 
   missedHubs(): readonly LeafnodeRemote[] {

@@ -9,7 +9,6 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  statfsSync,
   statSync,
   writeFileSync,
   writeSync,
@@ -43,6 +42,7 @@ import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
 import { preallocation } from "./preallocation.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
+import { measureSpace, spaceNow } from "./volume-space.ts";
 
 /** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
@@ -254,15 +254,11 @@ export class BunDisk implements Disk {
   }
 
   space(path: string): DiskSpace {
-    try {
-      return spaceOf(statfsSync(path));
-    } catch (cause) {
-      const failure = failureOf("statfs", path, cause);
-      if (failure.code !== "ENOSYS") {
-        throw failure;
-      }
-      return unknownSpace;
-    }
+    return spaceNow(path);
+  }
+
+  measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void {
+    measureSpace(path, onDone);
   }
 
   alignedBytes(length: number): Uint8Array {
@@ -281,25 +277,6 @@ export class BunDisk implements Disk {
   #open<T>(path: string, work: () => T): T {
     return this.#limit.within(() => attempt("open", path, work));
   }
-}
-
-/**
- * The space that is assumed for a file system that reports no size, as ramfs and many FUSE file
- * systems do.
- */
-const unknownSpace: DiskSpace = { free: 2 ** 40, total: 2 ** 40 };
-
-/** Blocks are counted in units of `frsize`. On virtiofs, `bsize` is up to 256 times as large. */
-export function spaceOf(volume: {
-  readonly bavail: number;
-  readonly blocks: number;
-  readonly bsize: number;
-  readonly frsize?: number;
-}): DiskSpace {
-  const unit = volume.frsize || volume.bsize;
-  return volume.blocks === 0
-    ? unknownSpace
-    : { free: volume.bavail * unit, total: volume.blocks * unit };
 }
 
 /**

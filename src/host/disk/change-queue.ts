@@ -55,7 +55,7 @@ export class ChangeQueue implements DiskQueue {
    * none of them is made.
    */
   failure: DiskError | null = null;
-  freeSpace: (attempt: number) => boolean = () => false;
+  freeSpace: (attempt: number, isQuota: boolean) => boolean = () => false;
   /** How often the current call has found the volume full. */
   #spaceAttempts = 0;
   readonly #runner: CallRunner;
@@ -302,10 +302,12 @@ export class ChangeQueue implements DiskQueue {
 
   /** Linux releases the descriptor even if `close` fails. */
   #mustRepeat([name]: SystemCall, result: number): boolean {
-    const { EINTR, ENOSPC } = constants.errno;
+    const { EINTR, ENOSPC, EDQUOT } = constants.errno;
+    const isQuota = result === -EDQUOT;
+    const lacksSpace = isQuota || result === -ENOSPC;
     return (
       name !== "close" &&
-      (result === -EINTR || (result === -ENOSPC && this.freeSpace(this.#spaceAttempts++)))
+      (result === -EINTR || (lacksSpace && this.freeSpace(this.#spaceAttempts++, isQuota)))
     );
   }
 

@@ -2,15 +2,16 @@
 // allocates their buffers.
 
 import { ptr } from "bun:ffi";
-import { constants, readSync, statfsSync } from "node:fs";
+import { constants, readSync, statfsSync, statSync } from "node:fs";
 import { system } from "../system/system.ts";
+import { ext4Type, volumeTraits } from "./volume-space.ts";
 
 const alignment = 4096;
 /**
  * ext4 and XFS. Other file systems copy on write, or may accept O_DIRECT and then block the thread
  * that submits a write.
  */
-const overwritingTypes: ReadonlySet<number> = new Set([0xef53, 0x5846_5342]);
+const overwritingTypes: ReadonlySet<number> = new Set([ext4Type, 0x5846_5342]);
 
 export const directFlags: number = constants.O_RDWR | constants.O_DIRECT | constants.O_DSYNC;
 
@@ -21,7 +22,7 @@ export function alignedBytes(length: number): Uint8Array {
 
 export function overwritesInPlace(path: string): boolean {
   try {
-    const { type, bsize } = statfsSync(path);
+    const { type, bsize } = volumeTraits(statSync(path).dev, () => statfsSync(path));
     return system.isLinux && overwritingTypes.has(type) && bsize <= alignment;
   } catch {
     return false;

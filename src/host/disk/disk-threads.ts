@@ -1,5 +1,6 @@
-// Makes all background calls of node:fs. They use the runtime's pool if it has threads to spare,
-// and otherwise threads that do nothing else, which cost more memory (decision 0089).
+// Makes the background calls of node:fs that read or change files. They use the runtime's pool if
+// it has threads to spare, and otherwise threads that do nothing else, which cost more memory
+// (decision 0089).
 
 import { ptr } from "bun:ffi";
 import fs from "node:fs";

@@ -2,6 +2,7 @@
 
 import { fstatSync, readFileSync, readlinkSync } from "node:fs";
 import { basename } from "node:path";
+import { deviceName } from "./volume-space.ts";
 
 const byDevice: Map<number, boolean> = new Map();
 
@@ -11,8 +12,7 @@ export function mayHaveJournal(descriptor: number): boolean {
     const { dev } = fstatSync(descriptor);
     if (!byDevice.has(dev)) {
       byDevice.set(dev, true);
-      const [major, minor] = [(dev >>> 8) & 0xfff, (dev & 0xff) | ((dev >>> 12) & 0xfff00)];
-      const name = basename(readlinkSync(`/sys/dev/block/${major}:${minor}`));
+      const name = basename(readlinkSync(`/sys/dev/block/${deviceName(dev)}`));
       byDevice.set(dev, readFileSync(`/sys/fs/ext4/${name}/journal_task`, "utf8") !== "<none>\n");
     }
     return byDevice.get(dev) !== false;

@@ -2,9 +2,10 @@
 // falls back to writing zeros.
 
 import { FFIType } from "bun:ffi";
-import { closeSync, constants, openSync, statSync, truncateSync } from "node:fs";
+import { closeSync, constants, openSync, type Stats, stat, statSync, truncateSync } from "node:fs";
 import type { Preallocation } from "../../ports/disk.ts";
 import { cFunctions } from "../c-library.ts";
+import { exitingOnError } from "../fatal-errors.ts";
 import { system } from "../system/system.ts";
 import { fileMode } from "./bun-disk-file.ts";
 import { attempt } from "./disk-failure.ts";
@@ -19,8 +20,11 @@ class LinuxPreallocation implements Preallocation {
   #allocate: Allocate | undefined;
 
   allocatedBytes(path: string): number {
-    const found = attempt("stat", path, () => statSync(path, { throwIfNoEntry: false }));
-    return found === undefined ? 0 : Math.min(found.size, found.blocks * blockBytes);
+    return allocatedIn(attempt("stat", path, () => statSync(path, { throwIfNoEntry: false })));
+  }
+
+  measure(path: string, onDone: (allocatedBytes: number) => void): void {
+    stat(path, (_, found) => exitingOnError(() => onDone(allocatedIn(found))));
   }
 
   grow(path: string, length: number): void {
@@ -38,6 +42,10 @@ class LinuxPreallocation implements Preallocation {
   shrink(path: string, length: number): void {
     attempt("truncate", path, () => truncateSync(path, length));
   }
+}
+
+function allocatedIn(found: Stats | undefined): number {
+  return found ? Math.min(found.size, found.blocks * blockBytes) : 0;
 }
 
 export const preallocation: Preallocation | null = system.isLinux ? new LinuxPreallocation() : null;

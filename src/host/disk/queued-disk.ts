@@ -366,6 +366,10 @@ export class QueuedDisk implements Disk {
     return this.#disk.space(path);
   }
 
+  measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void {
+    this.#disk.measureSpace(path, onDone);
+  }
+
   volumeOf(path: string): number {
     return this.#disk.volumeOf(path);
   }

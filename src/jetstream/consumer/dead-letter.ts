@@ -6,7 +6,7 @@ import { goTime } from "../../formats/go-time.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
 import { headerBlock, headerEntries, headerValue, withoutHeaders } from "../../protocol/headers.ts";
 import type { MessageView } from "../store/message-view.ts";
-import { natsHeaderNames } from "../stream/publish/nats-headers.ts";
+import { deadLetterIdPrefix, natsHeaderNames } from "../stream/publish/nats-headers.ts";
 
 export type DeadLetterReason = "max_deliver" | "terminated" | "expired";
 
@@ -86,7 +86,7 @@ function roundsOf(headers: Uint8Array): number {
  */
 export function letterIdPrefix(stream: string, consumer: string, createdNanos: bigint): string {
   const names = `${stream}.${consumer}`;
-  return `dead-letter.${names}.${createdNanos.toString(36)}.`;
+  return `${deadLetterIdPrefix}${names}.${createdNanos.toString(36)}.`;
 }
 
 /**

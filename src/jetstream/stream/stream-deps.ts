@@ -23,18 +23,21 @@ import type { Assignments } from "./read/read-gate.ts";
 import type { HashOf } from "./source/source-header.ts";
 import type { StreamAccess } from "./stream-access.ts";
 
+/** How a message frees space: it replaces others, or its original is removed. */
+export type SpaceFreeing = "removal" | "deadLetter" | null;
+
 /** The storage limits of the account and the server, as they apply to one stream. */
 export interface StorageBudget {
   /**
    * Checks that `bytes` fit in addition to the `bytesInFlight`, which are negative if the stream is
    * shrinking. Returns null if they do. The limits may be exceeded by `overdraftBytes`. A message
-   * that `isRemoval` may use the disk's reserve.
+   * that frees space may use the disk's reserve.
    */
   mayStore(
     bytes: number,
     bytesInFlight: number,
     overdraftBytes: number,
-    isRemoval: boolean,
+    frees: SpaceFreeing,
   ): ApiError | null;
   /** Returns the number of bytes that may be stored without calling `mayStore`. */
   room(): number;

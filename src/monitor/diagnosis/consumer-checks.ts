@@ -116,7 +116,8 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
       check: "dead_letters_waiting",
       severity: "warning",
       problem: `its dead letters cannot be stored: ${deadLetterProblem}`,
-      advice: "make sure that a stream captures the dead letter subject and has space",
+      advice:
+        "make sure that a stream captures the dead letter subject and has space; until then, the original messages stay in their stream, even if they have expired; if the disk or a storage limit is full, purge or limit the dead letters' stream, or free other space",
     };
   }
   if (consumer.keyOrder) {

@@ -151,8 +151,7 @@ export class LocalDiagnosis {
     const speed = [
       ...checkDiskSpeed({ disk: this.#fitness?.disk ?? "ok", waitMillis, syncMillis }),
     ];
-    // Measuring a volume that hangs could block the event loop.
-    const space = speed[0]?.severity === "error" ? null : this.#view.storeSpace();
+    const space = this.#view.storeSpace();
     const isStopped = jetStream === null || this.#view.spaceOutage() !== null;
     if (space === null) {
       return speed;

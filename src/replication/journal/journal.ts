@@ -619,6 +619,8 @@ export class Journal {
    * is always a truncated one.
    */
   #reserve(file: DiskFile, { generation: segment, allocatedEnd }: WalFile): void {
+    // On a file system without sparse files, the extension takes space that no budget counts.
+    this.#reserveBytes = this.#options.deps.space.isLow ? minReserveBytes : this.#reserveBytes;
     if (allocatedEnd + this.#reserveBytes / 4 <= this.#reservedIn(segment)) {
       return;
     }

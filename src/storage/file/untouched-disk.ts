@@ -108,6 +108,10 @@ export class UntouchedDisk implements Disk {
     return this.#disk.space(path);
   }
 
+  measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void {
+    this.#disk.measureSpace(path, onDone);
+  }
+
   alignedBytes(length: number): Uint8Array {
     return new Uint8Array(length);
   }

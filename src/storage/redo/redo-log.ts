@@ -227,16 +227,13 @@ export class RedoLog implements Redo {
   }
 
   #create(): void {
-    const { disk, space, redoFileBytes } = this.#deps;
+    const { space, redoFileBytes } = this.#deps;
     const path = this.#paths().find((free) => this.#files.every((used) => used.path !== free));
     if (path === undefined || this.#pause.isRunning || this.#isClosed) {
       return;
     }
     const failure = failureOf(() => {
-      if (
-        Math.min(disk.space(this.#directory).free, space.roomBytes) <
-        minFreeFiles * redoFileBytes
-      ) {
+      if (space.roomBytes < minFreeFiles * redoFileBytes) {
         this.#pauseAfterError();
       } else {
         this.#beginFile(path);

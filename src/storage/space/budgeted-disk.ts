@@ -1,6 +1,6 @@
 // Wraps a store's disk so that its writes count towards the disk budget. A change that finds the
-// volume full gets space from the reserve and is repeated. A failed sync is never repeated, because
-// the kernel may have dropped its data.
+// volume or its quota full gets space from the reserve and is repeated. A failed sync is never
+// repeated, because the kernel may have dropped its data.
 
 import { lengthOfAll } from "../../base/lists.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -129,6 +129,10 @@ export class BudgetedDisk implements Disk {
     return this.#disk.space(path);
   }
 
+  measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void {
+    this.#disk.measureSpace(path, onDone);
+  }
+
   volumeOf(path: string): number {
     return this.#disk.volumeOf(path);
   }
@@ -225,7 +229,8 @@ function withReserve<T>(budget: DiskBudget, change: () => T): T {
 }
 
 function releaseOrThrow(budget: DiskBudget, failure: unknown, attempt: number): void {
-  if (!(failure instanceof DiskError && failure.code === "ENOSPC" && budget.release(attempt))) {
+  const code = failure instanceof DiskError ? failure.code : "";
+  if (!((code === "ENOSPC" || code === "EDQUOT") && budget.release(attempt, code === "ENOSPC"))) {
     throw failure;
   }
 }

@@ -1,10 +1,11 @@
 // Tracks the free space of one volume, and divides it into the room for new data and a reserve for
-// the work that frees space (decision 0103). Between two measurements it subtracts the bytes that
-// were written, so a publish reads no clock and makes no system call.
+// the work that frees space (decision 0103). Measurements run in the background. Between two of
+// them it subtracts the bytes that were written, so a publish reads no clock and makes no system
+// call.
 
 import type { DiskSpace } from "../../ports/disk.ts";
-import { ReserveFile } from "./reserve-file.ts";
-import { preallocatedBytesOf, reserveBytesOf } from "./reserve-size.ts";
+import { ReserveFile, unitBytes } from "./reserve-file.ts";
+import { preallocatedBytesOf, reachableReserveBytes, reserveBytesOf } from "./reserve-size.ts";
 
 /** The share of the reserve that each kind of write must leave. Any other write may use it all. */
 const keptShares = {
@@ -12,6 +13,8 @@ const keptShares = {
   lastMessage: 0.75,
   /** The rest of a stream that stops growing at its `max_bytes`. */
   bounded: 0.5625,
+  /** A dead letter, without which its original cannot be removed. */
+  deadLetter: 0.5625,
   /** A message that removes others, such as the marker of a deleted key. */
   removal: 0.5,
   /** A snapshot for a replica that the quorum needs. */
@@ -36,14 +39,18 @@ const unallocatedShare = 1 / 4;
 const suddenUnallocatedShare = 1 / 16;
 /** The reserve file grows by at most this much in a turn, because tmpfs clears its pages. */
 const maxGrowthBytes = 16 * 1024 * 1024;
+/** After a quota or the file system has refused space, the file does not grow for this long. */
+const growthPauseRounds = 30;
+/** An unchanged store with `idleRoomBytes` of room is measured once in this many rounds. */
+const idleRounds = 10;
+const idleRoomBytes = 1024 * 1024 * 1024;
 const minSegmentBytes = 1024 * 1024;
 
 export interface DiskBudgetDeps {
   readonly reserve: ReserveFile;
-  /** Returns null if the volume cannot be measured, which imposes no limit. */
-  readonly space: () => DiskSpace | null;
-  /** True while a call to the file system could block the event loop. */
-  readonly isStalled: () => boolean;
+  /** Calls back with null if the volume cannot be measured, which imposes no limit. */
+  readonly measure: (onDone: (space: DiskSpace | null) => void) => void;
+  readonly onMeasured: () => void;
   readonly streamBytes: () => number;
   /** Accepted messages that are still in write buffers. */
   readonly buffers: { readonly writeBufferBytes: number };
@@ -51,8 +58,8 @@ export interface DiskBudgetDeps {
 
 const unmeasured: DiskBudgetDeps = {
   reserve: new ReserveFile(null, ""),
-  space: () => null,
-  isStalled: () => false,
+  measure: () => undefined,
+  onMeasured: () => undefined,
   streamBytes: () => 0,
   buffers: { writeBufferBytes: 0 },
 };
@@ -69,17 +76,28 @@ export class DiskBudget {
   /** The size of the files that the running compactions write. */
   compactionBytes = 0;
   readonly #deps: DiskBudgetDeps;
+  #totalBytes: number | null = null;
+  #streamBytes = 0;
   #reserveBytes = 0;
   /** The free space at the last measurement, with the reserve file. */
   #measuredBytes = Number.POSITIVE_INFINITY;
   #writtenBytes = 0;
   #measureAfterBytes = Number.POSITIVE_INFINITY;
   #isFull = false;
+  #isMeasuring = false;
+  #unchangedRounds = 0;
+  #roundsUntilGrowth = 0;
 
-  /** Without `deps`, space is unlimited. */
-  constructor(deps: DiskBudgetDeps = unmeasured) {
+  /** Without `space`, there is no limit until the first measurement. */
+  constructor(deps: DiskBudgetDeps = unmeasured, space: DiskSpace | null = null) {
     this.#deps = deps;
-    this.measure();
+    this.#take(space);
+  }
+
+  /** The volume's space as last measured. */
+  get space(): DiskSpace | null {
+    const free = Math.max(this.#measuredBytes - this.preallocatedBytes, 0);
+    return this.#totalBytes === null ? null : { free, total: this.#totalBytes };
   }
 
   get reserveBytes(): number {
@@ -120,6 +138,10 @@ export class DiskBudget {
     return this.#freeBytes - this.#reserveBytes * keptShares[use];
   }
 
+  get #fullReserveBytes(): number {
+    return reserveBytesOf(this.#totalBytes ?? 0, this.#streamBytes);
+  }
+
   get #freeBytes(): number {
     const pendingBytes = this.entryBytes + this.#deps.buffers.writeBufferBytes;
     return this.#measuredBytes - this.#writtenBytes - pendingBytes;
@@ -127,20 +149,64 @@ export class DiskBudget {
 
   wrote(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#writtenBytes >= this.#measureAfterBytes && !this.#deps.isStalled()) {
+    // The reserve file follows a growing store at once, and not only in the next round.
+    const hasGrown = this.#deps.streamBytes() > this.#streamBytes * (1 + measureShare);
+    if (hasGrown || this.#writtenBytes >= this.#measureAfterBytes) {
+      this.#review();
       this.measure();
     }
   }
 
+  /** Is called once in each round of maintenance. */
+  tick(): void {
+    const isIdle =
+      this.#writtenBytes === 0 &&
+      this.#streamBytes === this.#deps.streamBytes() &&
+      this.roomBytes >= idleRoomBytes;
+    this.#unchangedRounds = isIdle ? this.#unchangedRounds + 1 : 0;
+    this.#roundsUntilGrowth = Math.max(this.#roundsUntilGrowth - 1, 0);
+    if (this.#unchangedRounds < idleRounds || this.#unchangedRounds % idleRounds === 0) {
+      this.measure();
+    }
+  }
+
+  /** Starts a measurement, unless one is running. Writes that overlap it are still subtracted. */
   measure(): void {
-    const { reserve, space, streamBytes } = this.#deps;
-    const found = space();
-    reserve.measure();
-    this.#reserveBytes = found === null ? 0 : reserveBytesOf(found.total, streamBytes());
-    this.#measuredBytes = (found?.free ?? Number.POSITIVE_INFINITY) + reserve.bytes;
-    this.#writtenBytes = 0;
+    const { reserve, measure, onMeasured } = this.#deps;
+    if (this.#isMeasuring) {
+      return;
+    }
+    this.#isMeasuring = true;
+    reserve.measure(() => {
+      const [resizes, writtenBytes] = [reserve.resizes, this.#writtenBytes];
+      measure((space) => {
+        this.#isMeasuring = false;
+        if (resizes === reserve.resizes) {
+          this.#writtenBytes -= writtenBytes;
+          this.#take(space);
+          onMeasured();
+        } else {
+          this.measure();
+        }
+      });
+    });
+  }
+
+  #take(space: DiskSpace | null): void {
+    this.#totalBytes = space?.total ?? null;
+    this.#measuredBytes = (space?.free ?? Number.POSITIVE_INFINITY) + this.preallocatedBytes;
+    this.#review();
+  }
+
+  #review(): void {
+    this.#streamBytes = this.#deps.streamBytes();
+    this.#reserveBytes = Math.min(
+      this.#fullReserveBytes,
+      reachableReserveBytes(Math.max(this.#freeBytes, 0), this.#streamBytes),
+    );
     const roomBytes = this.#freeBytes - this.#reserveBytes;
-    this.#measureAfterBytes = Math.max(roomBytes * measureShare, minMeasureBytes);
+    this.#measureAfterBytes =
+      this.#writtenBytes + Math.max(roomBytes * measureShare, minMeasureBytes);
     const isFull = roomBytes <= (this.#isFull ? this.#reserveBytes * resumeShare : 0);
     if (isFull !== this.#isFull) {
       this.#isFull = isFull;
@@ -148,27 +214,47 @@ export class DiskBudget {
     }
   }
 
-  /** Called when a write has found the volume full. Returns whether it should be repeated. */
-  release(attempt: number): boolean {
+  /**
+   * Called when a write lacks space. Returns whether it should be repeated. `isVolumeFull` is false
+   * if the cause may be a quota or another volume.
+   */
+  release(attempt: number, isVolumeFull = false): boolean {
+    const { bytes } = this.#deps.reserve;
     const isReleased = this.#deps.reserve.release(attempt);
+    if (!isVolumeFull) {
+      this.#roundsUntilGrowth = growthPauseRounds;
+    } else if (isReleased) {
+      // Publishes must not use up the reserve while the measurement runs.
+      [this.#measuredBytes, this.#writtenBytes] = [bytes, 0];
+      this.#review();
+    }
     this.measure();
     return isReleased;
   }
 
   /** Moves the reserve file a step towards its proper size. Returns whether it has changed. */
   adjustReserve(): boolean {
-    const { reserve, streamBytes } = this.#deps;
-    const wanted = preallocatedBytesOf(this.#reserveBytes, this.#measuredBytes, streamBytes());
+    const { reserve } = this.#deps;
+    const wanted = preallocatedBytesOf(
+      this.#fullReserveBytes,
+      this.#measuredBytes,
+      this.#streamBytes,
+    );
     const margin = this.#reserveBytes * unallocatedShare;
-    const free = this.#measuredBytes - reserve.bytes;
+    const free = this.#measuredBytes - this.#writtenBytes - reserve.bytes;
     if (free < margin) {
       const kept = wanted - (this.#isFull ? this.#reserveBytes * suddenUnallocatedShare : margin);
-      return reserve.bytes > kept && reserve.resize(kept);
+      return reserve.bytes > Math.max(kept, 0) && reserve.resize(kept);
     }
     if (reserve.bytes > 2 * wanted) {
       return reserve.resize(wanted);
     }
     const growth = Math.min(wanted - reserve.bytes, free - margin);
-    return growth > wanted / 32 && reserve.resize(reserve.bytes + Math.min(growth, maxGrowthBytes));
+    if (growth < Math.max(wanted / 32, unitBytes) || this.#roundsUntilGrowth > 0) {
+      return false;
+    }
+    const hasGrown = reserve.resize(reserve.bytes + Math.min(growth, maxGrowthBytes));
+    this.#roundsUntilGrowth = hasGrown ? 0 : growthPauseRounds;
+    return hasGrown;
   }
 }

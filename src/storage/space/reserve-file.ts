@@ -5,21 +5,36 @@ import { failureOf } from "../../base/server-error.ts";
 import type { Preallocation } from "../../ports/disk.ts";
 
 /** The file's length is a multiple of this, and so of any block size. */
-const unitBytes = 64 * 1024;
+export const unitBytes = 64 * 1024;
 
 export class ReserveFile {
   /** The allocated space, as of the last call. */
   bytes = 0;
+  /** Counts the changes of size. A measurement that overlaps one is invalid. */
+  resizes = 0;
   readonly #preallocation: Preallocation | null;
   readonly #path: string;
 
   constructor(preallocation: Preallocation | null, directory: string) {
     this.#preallocation = preallocation;
     this.#path = `${directory}/.reserve`;
+    this.#measureNow();
   }
 
   /** An operator may delete the file at any time. */
-  measure(): void {
+  measure(onDone: () => void): void {
+    const { resizes } = this;
+    if (this.#preallocation === null || this.bytes === 0) {
+      onDone();
+      return;
+    }
+    this.#preallocation.measure(this.#path, (bytes) => {
+      this.bytes = resizes === this.resizes ? bytes : this.bytes;
+      onDone();
+    });
+  }
+
+  #measureNow(): void {
     this.bytes = 0;
     failureOf(() => {
       this.bytes = this.#preallocation?.allocatedBytes(this.#path) ?? 0;
@@ -37,7 +52,8 @@ export class ReserveFile {
         this.#preallocation?.shrink(this.#path, length);
       }
     });
-    this.measure();
+    this.#measureNow();
+    this.resizes += Number(this.bytes !== before);
     return this.bytes !== before;
   }
 

@@ -11,7 +11,10 @@ const shareOfStreams = 1 / 32;
 /** With this much free space, a small store preallocates only a part of its reserve. */
 const ampleBytes = 16 * 1024 * mebibyte;
 const ampleShareOfStreams = 1 / 8;
-const minPreallocatedBytes = 4 * 1024 * 1024;
+/** A store needs no larger reserve than its streams' size plus this. */
+const minReserveBytes = 4 * 1024 * 1024;
+/** A store without messages writes only configurations, consumer state and the meta group's log. */
+const emptyStoreBytes = mebibyte;
 
 /** 16 MiB of a volume of 64 MiB, 32 MiB of 256 MiB, and at least 64 MiB of 1 GiB or more. */
 export function reserveBytesOf(volumeBytes: number, streamBytes: number): number {
@@ -22,17 +25,28 @@ export function reserveBytesOf(volumeBytes: number, streamBytes: number): number
   );
 }
 
-/** The many small stores of tests and embedded servers must not fill a large volume. */
+/**
+ * Lowers the reserve of a small store on a volume that other programs have almost filled. Each new
+ * byte takes one from the free space and adds one to what the store needs, so the two meet halfway.
+ */
+export function reachableReserveBytes(freeBytes: number, streamBytes: number): number {
+  return Math.floor((freeBytes + minReserveBytes + streamBytes) / 2);
+}
+
+/** The file grows with the streams, so that many small stores do not fill a volume. */
 export function preallocatedBytesOf(
   reserveBytes: number,
   freeBytes: number,
   streamBytes: number,
 ): number {
-  if (freeBytes < ampleBytes) {
-    return reserveBytes;
+  const isAmple = freeBytes >= ampleBytes;
+  if (streamBytes === 0) {
+    return isAmple ? 0 : Math.min(reserveBytes, emptyStoreBytes);
   }
-  const wanted = Math.max(streamBytes * ampleShareOfStreams, minPreallocatedBytes);
-  return streamBytes === 0 ? 0 : Math.min(reserveBytes, wanted);
+  const wanted = isAmple
+    ? Math.max(streamBytes * ampleShareOfStreams, minReserveBytes)
+    : streamBytes + minReserveBytes;
+  return Math.min(reserveBytes, wanted);
 }
 
 /** Describes a copy that does not fit, for logs, errors and diagnostics. */

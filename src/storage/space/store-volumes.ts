@@ -17,8 +17,6 @@ const growthMillis = 20;
 const stalledMillis = 100;
 /** A volume counts as full in the log until it has had room for this many seconds. */
 const recoveredRounds = 10;
-/** A stopping server releases the reserve file of a volume that has this much room. */
-const spareRoomBytes = 1024 * 1024 * 1024;
 
 export interface StoreVolumesDeps extends Pick<DiskBudgetDeps, "streamBytes" | "buffers"> {
   readonly host: Pick<Host, "disk" | "timers"> & { readonly log: Log };
@@ -46,6 +44,7 @@ export class StoreVolumes implements Disposable {
   /** The directories that are on another volume than their parents, each with a final slash. */
   readonly #mounts: Map<string, DiskBudget> = new Map();
   readonly #growth = new Timer();
+  #isRunning = false;
   readonly #timers: DisposableStack = new DisposableStack();
 
   constructor(deps: StoreVolumesDeps) {
@@ -53,8 +52,10 @@ export class StoreVolumes implements Disposable {
     this.main = this.#add(this.#volumeOf(deps.directory) ?? -1, deps.directory);
     this.disk = new BudgetedDisk(deps.disk, (path) => this.#budgetOf(path));
     if (deps.disk.queue !== undefined) {
-      deps.disk.queue.freeSpace = (attempt): boolean =>
-        this.#budgets.filter((budget) => budget.release(attempt)).length > 0;
+      deps.disk.queue.freeSpace = (attempt, isQuota): boolean => {
+        const isVolumeFull = !isQuota && this.#volumes.size === 1;
+        return this.#budgets.filter((budget) => budget.release(attempt, isVolumeFull)).length > 0;
+      };
     }
   }
 
@@ -71,13 +72,14 @@ export class StoreVolumes implements Disposable {
     const { timers } = this.#deps.host;
     this.#timers.use(timers.every(maintenanceMillis, () => this.#maintain(), "shared"));
     this.#timers.defer(() => this.#releaseSpareReserves());
-    this.#growth.start(timers, growthMillis, () => this.#adjust());
+    this.#isRunning = true;
+    this.#measureSoon();
   }
 
   /** The stores that tests and development leave behind must not each keep a reserve. */
   #releaseSpareReserves(): void {
     for (const budget of this.#isStalled ? [] : this.#budgets) {
-      if (budget.roomBytes >= spareRoomBytes) {
+      if (budget.roomBytes >= 2 * budget.reserveBytes) {
         budget.release(Number.POSITIVE_INFINITY);
       }
     }
@@ -85,6 +87,7 @@ export class StoreVolumes implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timers.dispose();
+    this.#isRunning = false;
     this.#growth.close();
   }
 
@@ -129,13 +132,22 @@ export class StoreVolumes implements Disposable {
 
   #add(volume: number, directory: string): DiskBudget {
     const { host, streamBytes, buffers } = this.#deps;
-    const budget = new DiskBudget({
+    const deps: DiskBudgetDeps = {
       reserve: new ReserveFile(host.disk.preallocation ?? null, directory),
-      space: () => spaceAt(host.disk, directory),
-      isStalled: () => this.#isStalled,
+      measure: (onDone) =>
+        host.disk.measureSpace(directory, (space) => {
+          if (!this.#timers.disposed) {
+            onDone(space);
+          }
+        }),
+      onMeasured: () => this.#adjust(budget),
       streamBytes,
       buffers,
-    });
+    };
+    const budget = new DiskBudget(deps, this.#isRunning ? null : spaceAt(host.disk, directory));
+    if (this.#isRunning) {
+      budget.measure();
+    }
     this.#volumes.set(volume, { budget, directory, roundsUntilRecovered: 0 });
     return budget;
   }
@@ -145,20 +157,23 @@ export class StoreVolumes implements Disposable {
     return disk.queue?.isStalled === true || progress.waitMillis >= stalledMillis;
   }
 
-  #adjust(): void {
-    let isDue = this.#isStalled;
-    for (const { budget } of isDue ? [] : this.#volumes.values()) {
-      budget.measure();
-      isDue = budget.adjustReserve() || isDue;
-    }
-    if (isDue) {
-      this.#growth.start(this.#deps.host.timers, growthMillis, () => this.#adjust());
+  #adjust(budget: DiskBudget): void {
+    if (this.#isRunning && !this.#isStalled && budget.adjustReserve()) {
+      this.#measureSoon();
     }
   }
 
+  #measureSoon(): void {
+    this.#growth.start(this.#deps.host.timers, growthMillis, () => {
+      for (const budget of this.#budgets) {
+        budget.measure();
+      }
+    });
+  }
+
   #maintain(): void {
-    this.#adjust();
     for (const volume of this.#volumes.values()) {
+      volume.budget.tick();
       this.#logChange(volume);
       for (const reclaimer of volume.budget.isLow ? volume.budget.reclaimers : []) {
         reclaimer.reclaim();

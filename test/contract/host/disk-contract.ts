@@ -233,6 +233,11 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(free).toBeGreaterThan(0);
       expect(total).toBeGreaterThanOrEqual(free);
     });
+
+    test("a measurement in the background finds the same volume", async () => {
+      const space = await new Promise((resolve) => disk.measureSpace(directory(), resolve));
+      expect(space).toMatchObject({ total: disk.space(directory()).total });
+    });
   });
 }
 

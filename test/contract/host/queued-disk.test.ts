@@ -37,12 +37,13 @@ class StalledCalls implements CallRunner {
   isEarly = (): boolean => false;
   readonly mayHaveJournal = (): boolean => true;
   failing: SystemCall[0] | null = null;
+  code: "ENOSPC" | "EDQUOT" = "ENOSPC";
   #result = (): number => 0;
   #tick = 0;
 
   runHere(call: SystemCall): number {
     return call[0] === this.failing
-      ? -constants.errno.ENOSPC
+      ? -constants.errno[this.code]
       : required(thread, "no thread").runHere(call);
   }
 
@@ -173,7 +174,9 @@ describe.skipIf(thread === null)("during a stall", () => {
     calls.isStalled = (): boolean => true;
     file.writeAll([Buffer.from("new")], 0);
     calls.failing = "pwrite64";
-    disk.queue.freeSpace = (attempt): boolean => {
+    disk.queue.freeSpace = (attempt, isQuota): boolean => {
+      expect(isQuota).toBe(attempt > 0);
+      calls.code = "EDQUOT";
       calls.failing = attempt < 2 ? "pwrite64" : null;
       return true;
     };

@@ -153,6 +153,7 @@ export class SimulatedDisk implements Disk {
 
   readonly preallocation: Preallocation = {
     allocatedBytes: (path) => this.#preallocated.get(path) ?? 0,
+    measure: (path, onDone) => this.#soon(() => onDone(this.preallocation.allocatedBytes(path))),
     grow: (path, length) => {
       if (this.canPreallocate) {
         this.append(path);
@@ -319,6 +320,10 @@ export class SimulatedDisk implements Disk {
   }
 
   prefetch(_path: string, _position: number, _length: number, onDone: () => void): void {
+    this.#soon(onDone);
+  }
+
+  #soon(onDone: () => void): void {
     this.#timers.after(0, () => {
       if (!this.#isDead) {
         onDone();
@@ -344,6 +349,11 @@ export class SimulatedDisk implements Disk {
         this.#locks.delete(path);
       },
     };
+  }
+
+  measureSpace(_path: string, onDone: (space: DiskSpace | null) => void): void {
+    const space = this.space();
+    this.#soon(() => onDone(space));
   }
 
   space(): DiskSpace {

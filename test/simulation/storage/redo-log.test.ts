@@ -2,6 +2,7 @@
 // and disk errors.
 
 import { describe, expect, test } from "bun:test";
+import { DiskBudget } from "../../../src/storage/space/disk-budget.ts";
 import { seeds } from "../../support/seeds.ts";
 import { RedoStage, type StagedStream } from "./redo-stage.ts";
 import { storeDirectory } from "./store-stage.ts";
@@ -142,8 +143,9 @@ describe("disk errors", () => {
   );
 
   test("a nearly full disk gets no redo log", async () => {
-    const stage = new RedoStage(1, 6);
-    stage.disk.capacity = 1 << 20;
+    const stage = new RedoStage(1, 6, {
+      space: new DiskBudget(undefined, { free: 1 << 20, total: 1 << 20 }),
+    });
     await stage.round("first");
     await stage.round("second");
     expect(stage.redoFiles).toEqual([]);

@@ -22,6 +22,7 @@ import type { TieredStorage } from "../../../src/jetstream/tier/tiered-storage.t
 import type { Log } from "../../../src/ports/log.ts";
 import type { SealerSource } from "../../../src/storage/crypto/sealing.ts";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";
+import type { DiskBudget } from "../../../src/storage/space/disk-budget.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
@@ -38,6 +39,7 @@ export const messagesDirectory: string = `${storeDirectory}/A/streams/S/messages
 
 /** Settings that differ from those of a real server. */
 export interface StoreVariety {
+  readonly space?: DiskBudget;
   readonly syncIntervalMillis?: number;
   readonly segmentLimits?: SegmentLimits;
   readonly blockCacheBytes?: number;

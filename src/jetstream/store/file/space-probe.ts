@@ -3,6 +3,7 @@
 
 import { failureOf } from "../../../base/server-error.ts";
 import type { Disk } from "../../../ports/disk.ts";
+import type { StoreVolumes } from "../../../storage/space/store-volumes.ts";
 
 /** A restart creates several files. */
 const probeFiles = 16;
@@ -10,15 +11,17 @@ const maxProbeBytes = 4 * 1024 * 1024;
 const maxVolumeShare = 1 / 20;
 
 /** `reason` is the text of the failure, which names its file. */
-export function hasSpaceAfter(disk: Disk, storeDirectory: string, reason: string): boolean {
+export function hasSpaceAfter(
+  disk: Disk,
+  storeDirectory: string,
+  reason: string,
+  volumes: StoreVolumes | undefined,
+): boolean {
   const at = reason.indexOf(`${storeDirectory}/`);
   const failed = at < 0 ? storeDirectory : reason.slice(at, reason.lastIndexOf("/"));
-  let isFull = false;
-  let bytes = maxProbeBytes;
-  failureOf(() => {
-    bytes = Math.min(bytes, disk.space(storeDirectory).total * maxVolumeShare);
-    isFull = disk.space(failed).free < bytes;
-  });
+  const bytes = Math.min(maxProbeBytes, (volumes?.main.space?.total ?? Infinity) * maxVolumeShare);
+  const budget = volumes?.locate(failed);
+  const isFull = budget !== volumes?.main && (budget?.space?.free ?? Infinity) < bytes;
   return !isFull && canWrite(disk, `${storeDirectory}/space-probe`, bytes);
 }
 

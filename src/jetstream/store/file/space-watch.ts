@@ -18,22 +18,38 @@ const checkMillis = 1000;
 const maxResumeDelayMillis = 30_000;
 const stableMillis = 60_000;
 
+export interface WatchedVolume {
+  measure(onDone: (space: DiskSpace | null) => void): void;
+  /** Empties the reserve file, and returns its former size. */
+  releaseReserve(): number;
+}
+
 export class SpaceWatch {
+  /** The last measurement since the wait began. */
+  space: DiskSpace | null = null;
   readonly #host: Pick<Host, "clock" | "timers">;
-  readonly #space: () => DiskSpace | null;
+  readonly #volume: WatchedVolume;
   readonly #timer = new Timer();
+  /** Identifies the current wait, because a measurement cannot be cancelled. */
+  #waits = 0;
   #relapses = 0;
   #resumedMillis = Number.NEGATIVE_INFINITY;
 
-  constructor(host: Pick<Host, "clock" | "timers">, space: () => DiskSpace | null) {
+  constructor(host: Pick<Host, "clock" | "timers">, volume: WatchedVolume) {
     this.#host = host;
-    this.#space = space;
+    this.#volume = volume;
   }
 
   /** Calls `resume` once, when there is space and `isReady` returns true. */
   wait(isReady: () => boolean, resume: () => void): void {
     const { clock, timers } = this.#host;
-    const check = (): void => {
+    const wait = ++this.#waits;
+    const check = (): void => this.#volume.measure(onMeasured);
+    const onMeasured = (space: DiskSpace | null): void => {
+      if (wait !== this.#waits) {
+        return;
+      }
+      this.space = space;
       if (isReady() && this.hasSpace()) {
         this.#resumedMillis = clock.monotonicMillis();
         resume();
@@ -49,10 +65,16 @@ export class SpaceWatch {
 
   cancel(): void {
     this.#timer.stop();
+    this.#waits++;
+    this.space = null;
   }
 
   hasSpace(): boolean {
-    const space = this.#space();
-    return space !== null && space.free >= Math.min(minResumeBytes, space.total * minFreeShare);
+    if (this.space === null) {
+      return false;
+    }
+    // The restart needs the reserve if a sync found the volume full, as happens on NFS and Btrfs.
+    this.space = { ...this.space, free: this.space.free + this.#volume.releaseReserve() };
+    return this.space.free >= Math.min(minResumeBytes, this.space.total * minFreeShare);
   }
 }

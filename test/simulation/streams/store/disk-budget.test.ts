@@ -1,6 +1,6 @@
 // Tests what the disk budget allows on a full volume, and that copies ask it before they begin.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { ip } from "../../cluster/configured-servers.ts";
 import { DiagnosedCluster, memberConfig } from "../support/diagnosed-cluster.ts";
 import { untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -36,14 +36,14 @@ test("a full server is healthy, serves memory streams, and resumes when a foreig
     world.vacate(0);
     await world.untilAccepted(["LOG"]);
     expect(cluster.machine(0).disk.preallocation.allocatedBytes("/data/jetstream/.reserve")).toBe(
-      16 * mebibyte,
+      4 * mebibyte,
     );
   }));
 
 test("without preallocation, publishes still leave the reserve", () =>
   onVolumes([64], async (world) => {
     const { disk } = world.cluster.machine(0);
-    world.occupy(0, 4 * mebibyte);
+    world.occupy(0, 28 * mebibyte);
     disk.canPreallocate = false;
     disk.remove("/data/jetstream/.reserve");
     await world.create(["LOG"]);
@@ -129,7 +129,7 @@ test("a new replica that does not fit waits, and leaves the room to other stream
     for (let count = 0; count < 8; count++) {
       await world.publish("LOG", 1_000_000);
     }
-    world.occupy(2, 5 * mebibyte);
+    world.occupy(2, 13 * mebibyte);
     await cluster.pause(1100);
     const { config } = await world.api("STREAM.INFO.LOG");
     await world.api("STREAM.UPDATE.LOG", { ...config, num_replicas: 3, placement: undefined });
@@ -216,3 +216,76 @@ test("deleting every fifth key of a full bucket restores publishing", () =>
     world.stored = kept;
     await world.untilAccepted(["KV_K"]);
   }));
+
+/** Fills the volumes through LOG, and lets its messages expire into the stream DEAD. */
+async function expireIntoDeadLetters(world: FilledVolumes, full: number[], limits: object) {
+  const { cluster } = world;
+  const replicas = cluster.alive.length;
+  await world.create(["LOG"]);
+  await createStream(cluster, "DEAD", { ...limits, num_replicas: replicas });
+  if (replicas > 1) {
+    await lead(cluster, 0, "DEAD");
+  }
+  const consumer = { durable_name: "W", ack_policy: "explicit", dead_letter_subject: "dead" };
+  await world.api("CONSUMER.CREATE.LOG.W", { stream_name: "LOG", config: consumer });
+  for (let count = 0; count < 30; count++) {
+    await world.publish("LOG", 200_000);
+  }
+  await cluster.pause(2000);
+  for (const at of full) {
+    world.occupy(at);
+  }
+  await world.fill(["LOG"]);
+  const { config, state } = await world.api("STREAM.INFO.LOG");
+  await world.api("STREAM.UPDATE.LOG", { ...config, max_age: 1e9, duplicate_window: 0 });
+  world.stored = [];
+  return state.messages;
+}
+
+test.each([
+  [[64], [0]],
+  [
+    [64, 64, 64],
+    [0, 1, 2],
+  ],
+  [
+    [64, 64, 64],
+    [1, 2],
+  ],
+])("messages expire into dead letters on %p MiB while %p are full", (sizes, full) =>
+  onVolumes(sizes, async (world) => {
+    const count = await expireIntoDeadLetters(world, full, { max_msgs: 2 });
+    await world.soon("expiry", async () => (await world.api("STREAM.INFO.LOG")).state.bytes === 0);
+    expect((await world.api("STREAM.INFO.DEAD")).state.last_seq).toBe(count);
+  }),
+);
+
+test.each([
+  [[64], [0]],
+  [
+    [64, 64, 64],
+    [1, 2],
+  ],
+])("dead letters leave space for a purge on %p MiB while %p stay full", (sizes, full) =>
+  onVolumes(sizes, async (world) => {
+    const count = await expireIntoDeadLetters(world, full, {});
+    const { time } = world.cluster.simulation;
+    using _logger = time.every(50, () => full.map((at) => world.occupy(at)));
+    await world.cluster.pause(5000);
+    const left = (await world.api("STREAM.INFO.LOG")).state.messages;
+    expect(left).toBeWithin(1, count);
+    expect((await world.api("STREAM.INFO.DEAD")).state.messages).toBe(count - left);
+    await world.empty("LOG", "purge");
+  }),
+);
+
+test("a running server measures its volume only in the background, one call at a time", async () => {
+  const world = await DiagnosedCluster.formed();
+  const { disk } = world.simulation.machine(ip(0));
+  const blocking = spyOn(disk, "space");
+  const hanging = spyOn(disk, "measureSpace").mockImplementation(() => undefined);
+  await world.run(12_000);
+  await world.get(0, "/metrics");
+  await world.expectHealthy();
+  expect([blocking.mock.calls.length, hanging.mock.calls.length]).toEqual([0, 1]);
+});

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
 import { DiskError } from "../../../../src/base/server-error.ts";
-import { BunDisk, SharedSyncs, spaceOf } from "../../../../src/host/disk/bun-disk.ts";
+import { BunDisk, SharedSyncs } from "../../../../src/host/disk/bun-disk.ts";
 import { BunFileLock } from "../../../../src/host/disk/file-lock.ts";
 import { system } from "../../../../src/host/system/system.ts";
 import type { OnSynced } from "../../../../src/ports/disk.ts";
@@ -135,12 +135,6 @@ test.skipIf(lacks("/proc"))(
     expect(await promise).toBeNull();
   },
 );
-
-test("free space is counted in fragments, and a file system that reports no size is not full", () => {
-  const virtiofs = { bavail: 10, blocks: 20, bsize: 2 ** 20, frsize: 4096 };
-  expect(spaceOf(virtiofs)).toEqual({ free: 40_960, total: 81_920 });
-  expect(spaceOf({ bavail: 0, blocks: 0, bsize: 4096 }).free).toBe(2 ** 40);
-});
 
 test("the disk can preallocate the reserve on Linux, and nowhere else", () => {
   expect(Boolean(new BunDisk().preallocation)).toBe(system.isLinux);

@@ -10,7 +10,11 @@ import { KeptLog } from "../../broker/broker-rig.ts";
 
 const [mib, gib, tib] = [2 ** 20, 2 ** 30, 2 ** 40];
 
-function open(): { disk: SimulatedDisk; volumes: StoreVolumes } {
+function open(streamBytes = 20 * mib): {
+  timers: SimulatedTime;
+  disk: SimulatedDisk;
+  volumes: StoreVolumes;
+} {
   const timers = new SimulatedTime();
   const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers, capacity: 64 * mib });
   disk.canPreallocate = true;
@@ -21,10 +25,10 @@ function open(): { disk: SimulatedDisk; volumes: StoreVolumes } {
     directory: "/store",
     progress: { waitMillis: 0 },
     buffers: { writeBufferBytes: 0 },
-    streamBytes: () => 0,
+    streamBytes: () => streamBytes,
     onFull: () => undefined,
   });
-  return { disk, volumes };
+  return { timers, disk, volumes };
 }
 
 test.each([
@@ -66,4 +70,46 @@ test("a directory on another volume has its own budget", () => {
   expect(volumes.main.roomBytes - other.roomBytes).toBe(100);
   other.adjustReserve();
   expect(disk.exists("/store/B/.reserve")).toBe(true);
+});
+
+test.each([
+  [0, mib],
+  [1, 4 * mib],
+  [6 * mib, 10 * mib],
+  [40 * mib, 16 * mib],
+])("%d bytes in streams preallocate %d, until the server stops", async (streams, bytes) => {
+  const { timers, disk, volumes } = open(streams);
+  volumes.start();
+  await timers.run(100);
+  expect(64 * mib - disk.space().free).toBe(bytes);
+  volumes[Symbol.dispose]();
+  expect(disk.space().free).toBe(64 * mib);
+});
+
+test("a write that exceeds a quota gets space from the reserve, which does not take it back", async () => {
+  const { timers, disk, volumes } = open();
+  volumes.start();
+  await timers.run(100);
+  using file = volumes.disk.openFile("/store/file", "create");
+  disk.fault = () => (volumes.main.preallocatedBytes > 12 * mib ? "EDQUOT" : null);
+  file.writeAll([Uint8Array.of(7)], 0);
+  await timers.run(5000);
+  expect(disk.readBytes(file.path)).toEqual(Uint8Array.of(7));
+});
+
+test("writes and releases during a slow measurement are not counted as free space", async () => {
+  const { timers, disk, volumes } = open();
+  volumes.main.adjustReserve();
+  disk.measureSpace = (_, onDone): void => void timers.after(3000, onDone.bind(null, disk.space()));
+  using file = volumes.disk.openFile("/store/file", "create");
+  for (const change of [
+    () => file.writeAll([new Uint8Array(mib)], 0),
+    () => volumes.main.release(4),
+  ]) {
+    volumes.main.measure();
+    await timers.run(1000);
+    change();
+    await timers.run(2500);
+    expect(volumes.main.roomBytes).toBe(47 * mib);
+  }
 });

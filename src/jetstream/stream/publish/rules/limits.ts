@@ -5,13 +5,13 @@ import { utf8Text } from "../../../../base/bytes.ts";
 import type { RejectionCause } from "../../../../base/recent-rejections.ts";
 import { Fields, parseJsonObject } from "../../../../formats/json-fields.ts";
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
-import { mqttLogStream } from "../../../../subjects/reserved.ts";
+import { mqttLogStream, mqttRetainedStream } from "../../../../subjects/reserved.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
-import type { StorageBudget } from "../../stream-deps.ts";
+import type { SpaceFreeing, StorageBudget } from "../../stream-deps.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
-import { natsHeader } from "../nats-headers.ts";
+import { deadLetterIdPrefix, natsHeader } from "../nats-headers.ts";
 import { maxHeaderBytes } from "./headers.ts";
 
 /**
@@ -107,7 +107,7 @@ export function budgetRule(
       draft.firstCost(storage),
       bytesInFlight,
       overdraftOf(draft, config),
-      isRemoval(draft),
+      spaceFreeingOf(draft, config),
     ) ?? draft.countWithin(storage, room - bytesInFlight)
   );
 }
@@ -158,14 +158,26 @@ function countBelowLimits(draft: MessageDraft, config: StreamConfig, view: Strea
 /** The largest marker of a deleted key or object that a full disk accepts. */
 const maxMarkerBytes = 8 * 1024;
 
-/** Clients delete a key or an object by publishing a marker, and so does the expiry of a key. */
-function isRemoval(draft: MessageDraft): boolean {
+function spaceFreeingOf(draft: MessageDraft, config: StreamConfig): SpaceFreeing {
+  if (isRemoval(draft, config)) {
+    return "removal";
+  }
+  const id = draft.isFromOrigin ? "" : draft.headers.text(natsHeader.messageId);
+  return id.startsWith(deadLetterIdPrefix) ? "deadLetter" : null;
+}
+
+/**
+ * Clients delete a key, an object or a retained MQTT message by publishing a marker, and so does
+ * the expiry of a key.
+ */
+function isRemoval(draft: MessageDraft, config: StreamConfig): boolean {
   const { headers } = draft;
   return (
     headers.count > 0 &&
     draft.sizeOf(0) <= maxMarkerBytes &&
     (headers.has(natsHeader.keyValueOperation) ||
       headers.has(natsHeader.markerReason) ||
+      (config.name === mqttRetainedStream && draft.body.length === 0) ||
       (headers.has(natsHeader.rollup) && isDeletedObject(draft)))
   );
 }
