@@ -1,5 +1,8 @@
 // Defines the interface for reading wall-clock time and monotonic time.
 
+/** Whether a majority agrees on the time. It is "pending" for a few seconds after a start. */
+export type ClockAgreement = "majority" | "pending" | "none";
+
 export interface Clock {
   /** Wall time in milliseconds since 1970. */
   wallMillis(): number;
@@ -12,4 +15,8 @@ export interface Clock {
    * infinite before the clocks are compared, and 0 or absent for a clock that is trusted.
    */
   readonly maxAheadMillis?: number;
+  /** How far the host's clock is ahead of this one, if a majority of the cluster corrects it. */
+  readonly offsetMillis?: number;
+  /** Absent on a host's clock. */
+  readonly agreement?: ClockAgreement;
 }

@@ -20,7 +20,9 @@ export class ClockFitness {
   /** Since when each wrong clock has been wrong. */
   readonly #wrongSince: Map<PeerId, number> = new Map();
   #reviewMillis = 0;
-  #loggedMillis = 0;
+  #logged: "agrees" | "differs" | "unconfirmed" = "agrees";
+  /** When a majority was last found or still expected. */
+  #agreedMillis: number | null = null;
 
   /** If `clock` is a ClusterClock, the comparisons correct it. Any other clock is only rated. */
   constructor(self: PeerId, clock: Clock, log: Log) {
@@ -38,7 +40,7 @@ export class ClockFitness {
   receive(peer: PeerId, wallMillis: number, isRecent: boolean): void {
     this.clock.receive(peer, wallMillis, isRecent);
     // Streams start right after the first heartbeats, and should not wait for a tick.
-    if (this.clock.maxAheadMillis > 0) {
+    if (this.clock.maxAheadMillis > 0 || this.clock.agreement === "pending") {
       this.review();
     }
     this.#rate(peer);
@@ -48,15 +50,34 @@ export class ClockFitness {
     this.#reviewMillis = this.clock.monotonicMillis();
     this.clock.review(this.#self, this.voters());
     this.#rate(this.#self);
-    const offset = this.offsetOf(this.#self);
-    if (offset !== 0 && this.#loggedMillis === 0) {
-      this.#log.warn(
-        `JetStream cluster: the clock is ${describeClockOffset(offset)} a majority of the servers; this server uses their time, and transfers its leaderships where possible`,
-      );
-    } else if (offset === 0 && this.#loggedMillis !== 0) {
-      this.#log.notice("JetStream cluster: the clock agrees with a majority of the servers again");
+    if (this.clock.agreement === "none") {
+      this.#logDisagreement();
+      return;
     }
-    this.#loggedMillis = offset;
+    this.#agreedMillis = this.#reviewMillis;
+    const offset = this.offsetOf(this.#self);
+    if (offset !== 0 && this.#logged !== "differs") {
+      this.#log.warn(
+        `JetStream cluster: the clock is ${describeClockOffset(offset)} a majority of the servers; this server uses their time for schedules and pauses, and transfers its leaderships where possible`,
+      );
+      this.#logged = "differs";
+    } else if (this.clock.offsetMillis === 0 && this.#logged !== "agrees") {
+      this.#log.notice("JetStream cluster: the clock agrees with a majority of the servers again");
+      this.#logged = "agrees";
+    }
+  }
+
+  #logDisagreement(): void {
+    this.#agreedMillis ??= this.#reviewMillis;
+    if (
+      this.#logged !== "unconfirmed" &&
+      this.#reviewMillis - this.#agreedMillis >= confirmMillis
+    ) {
+      this.#logged = "unconfirmed";
+      this.#log.warn(
+        "JetStream cluster: no majority of the servers confirms the clock, because they are down or their clocks differ; schedules and pauses follow this server's own clock, and expiry may be late",
+      );
+    }
   }
 
   #measure(peer: PeerId): number {

@@ -2,15 +2,17 @@
 // with a majority of the meta group. Then it shows the majority's time (decision 0104).
 
 import { bigNanosPerMilli } from "../base/time-units.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Clock, ClockAgreement } from "../ports/clock.ts";
 import type { PeerId } from "./replica-id.ts";
 
 /** Two clocks agree if they differ by no more than this. */
 const maxClockOffsetMillis = 10_000;
 /** A wrong clock must come this close to be used again, so that its state does not alternate. */
 const recoveredOffsetMillis = 5000;
-/** A server that reaches no majority after its start trusts its own clock after this long. */
+/** A server that reaches no majority after its start deletes by its own clock after this long. */
 const maxComparisonWaitMillis = 300_000;
+/** After a start, schedules and pauses wait this long for the clocks of the other servers. */
+const maxPendingMillis = 10_000;
 /** The majority's time is not adjusted for smaller changes, which network delays cause too. */
 const minAdjustmentMillis = 500;
 
@@ -21,6 +23,7 @@ const minAdjustmentMillis = 500;
 export class ClusterClock implements Clock {
   readonly host: Clock;
   maxAheadMillis = 0;
+  agreement: ClockAgreement = "majority";
   /** Has the running peers. The origin is null if the peer's release does not send its time. */
   readonly #origins: Map<PeerId, number | null> = new Map();
   /** The last origin that a majority agreed on. It stays valid while there is no majority. */
@@ -84,6 +87,7 @@ export class ClusterClock implements Clock {
   #trustHost(): void {
     this.#agreed = null;
     this.#firstReviewMillis = null;
+    this.agreement = "majority";
     this.maxAheadMillis = 0;
   }
 
@@ -100,8 +104,16 @@ export class ClusterClock implements Clock {
     const origins = running.flatMap((peer) =>
       peer === self ? own : (this.#origins.get(peer) ?? []),
     );
-    this.#follow(own, origins, quorum);
+    const hasMajority = this.#follow(own, origins, quorum);
     this.#firstReviewMillis ??= now;
+    const isComplete = running.length === voters.length;
+    // A server that is down still counts towards the majority that it was part of.
+    if (hasMajority || (this.#agreed !== null && !isComplete)) {
+      this.agreement = "majority";
+    } else {
+      const isEarly = now - this.#firstReviewMillis < maxPendingMillis;
+      this.agreement = isEarly && !isComplete ? "pending" : "none";
+    }
     if (this.#agreed !== null) {
       this.maxAheadMillis = 0;
     } else if (running.length < quorum && now - this.#firstReviewMillis < maxComparisonWaitMillis) {
@@ -112,14 +124,15 @@ export class ClusterClock implements Clock {
     }
   }
 
-  #follow(own: number, origins: readonly number[], quorum: number): void {
+  /** Returns whether a majority agrees now. */
+  #follow(own: number, origins: readonly number[], quorum: number): boolean {
     const hasQuorum = (origin: number, toleranceMillis: number): boolean =>
       origins.filter((other) => Math.abs(other - origin) <= toleranceMillis).length >= quorum;
     this.#readMillis = Number.NaN;
     if (hasQuorum(own, this.#toleranceMillis)) {
       this.#agreed = own;
       this.#toleranceMillis = maxClockOffsetMillis;
-      return;
+      return true;
     }
     const candidates = origins.filter((one) => one !== own && hasQuorum(one, maxClockOffsetMillis));
     const median = candidates.sort((one, other) => one - other)[candidates.length >> 1];
@@ -131,6 +144,7 @@ export class ClusterClock implements Clock {
       }
       this.#toleranceMillis = recoveredOffsetMillis;
     }
+    return median !== undefined;
   }
 
   #correctionAt(hostMillis: number): number {

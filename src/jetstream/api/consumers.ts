@@ -18,6 +18,7 @@ import {
 import { apiErrors } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
 import { groupName } from "../consumer/config/consumer-config-check.ts";
+import { deadlineNowNanos } from "../deadline-time.ts";
 import { identityHeader, readerHeader } from "../stream/source/source-header.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
@@ -149,7 +150,7 @@ export function pauseConsumer(call: ApiCall): void {
       call.refuse(failure);
       return;
     }
-    const remaining = (until ?? 0n) - call.context.clock.wallNanos();
+    const remaining = (until ?? 0n) - deadlineNowNanos(call.context.clock);
     call.answer({
       paused: remaining > 0n,
       pause_until: until === null ? zeroTime : goTime(until),

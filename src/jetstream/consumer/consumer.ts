@@ -9,6 +9,7 @@ import type { Subscriber } from "../../broker/subscriber.ts";
 import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
+import { deadlineNowNanos } from "../deadline-time.ts";
 import { failoverActiveMillis } from "../failover/timing.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -417,7 +418,7 @@ export class Consumer implements StreamListener, CoreOwner {
 
   status(): ConsumerStatus {
     const { config, ledger, cursor, now } = this.#core;
-    const wallNanos = this.#deps.clock.wallNanos();
+    const wallNanos = deadlineNowNanos(this.#deps.clock);
     const pin = this.#pull?.pin;
     this.#pull?.dropDead(now);
     const stored = storedStatus(config, ledger, cursor.pending, wallNanos, this.#core);
@@ -700,12 +701,13 @@ export class Consumer implements StreamListener, CoreOwner {
     // Checked again when the timer fires, because long timers are capped and the wall clock may
     // have been adjusted.
     const millisLeft = (): number => {
-      const left = until === null || until <= 0n ? null : until - clock.wallNanos();
+      const left = until === null || until <= 0n ? null : until - deadlineNowNanos(clock);
       const millis = left === null ? Number.NEGATIVE_INFINITY : Number(left) / nanosPerMilli;
-      const { maxAheadMillis = 0 } = clock;
       wasAhead ||= millis > 0;
-      if (maxAheadMillis > 0) {
-        return -millis < maxAheadMillis ? unconfirmedPauseMillis : 0;
+      if (
+        clock.agreement === "pending" ? left !== null : clock.agreement === "none" && millis > 0
+      ) {
+        return unconfirmedPauseMillis;
       }
       return millis > 0 ? Math.min(Math.floor(millis) + 1, maxPauseSleepMillis) : 0;
     };

@@ -2,7 +2,9 @@
 // because that clock has stepped since or another server's clock wrote them. Ages are computed from
 // the corrected times; the stored timestamps never change.
 
-/** Above this number, the two neighbouring periods that ended closest together are merged. */
+/**
+ * Above this number, the two neighbouring periods that together last the shortest time are merged.
+ */
 export const maxClockPeriods = 64;
 
 /** Consecutive messages that were stamped by one clock, without a step. */
@@ -145,10 +147,10 @@ export class ClockShifts {
     if (periods.length <= maxClockPeriods) {
       return;
     }
-    const distances = periods
-      .slice(1, -1)
+    const durations = periods
+      .slice(2, -1)
       .map(({ endMicros }, before) => Math.abs(endMicros - (periods[before]?.endMicros ?? 0)));
-    const at = distances.indexOf(distances.reduce((min, other) => Math.min(min, other)));
+    const at = 1 + durations.indexOf(durations.reduce((min, other) => Math.min(min, other)));
     const [one, two] = periods.slice(at, at + 2) as [ClockPeriod, ClockPeriod];
     periods.splice(at, 2, {
       below: two.below,

@@ -42,6 +42,8 @@ const maxExtraRemovals = 8192;
 const maxUncheckedRemovals = 5000;
 /** The interval at which consumers that protect expired messages are checked again. */
 const recheckMicros = 1_000_000;
+/** A message whose timestamp is in the future begins to age within this time. */
+const futureReviewMicros = 500_000;
 
 export interface ExpiryDeps {
   readonly store: MessageStore;
@@ -172,9 +174,10 @@ export class Expiry {
    */
   stored({ timeMicros, expiresMicros, hasId, isFromOrigin }: MessageDraft): void {
     const mayExpire = this.#maxAgeMicros > 0 || hasId || expiresMicros > 0;
-    if (isFromOrigin && mayExpire && timeMicros > this.#now() + maxSkewMicros) {
-      // A mirror keeps the timestamps of its origin, whose clock is ahead.
-      this.#arm(this.#now() + maxSkewMicros);
+    // A mirror keeps the timestamps of its origin, whose clock may be ahead too.
+    const mayBeAhead = isFromOrigin || this.#deps.ages.clock.stampsAhead;
+    if (mayBeAhead && mayExpire && timeMicros > this.#now() + maxSkewMicros) {
+      this.#arm(this.#now() + futureReviewMicros);
     }
     if (this.#maxAgeMicros > 0) {
       this.#arm(timeMicros + this.#maxAgeMicros);

@@ -253,6 +253,8 @@ export class MessageAges {
   review(): boolean {
     const { store, clock } = this.#deps;
     const millis = clock.monotonicMillis();
+    // No further review may be due before the timestamps are reached.
+    this.#boundedMillis = Number.NEGATIVE_INFINITY;
     this.boundFuture(store.index.times.newestFrom(this.#shifts.openFrom));
     const { maxAheadMillis = 0 } = clock;
     if (maxAheadMillis > 0) {

@@ -22,7 +22,7 @@ export function unconfirmedClock(server: string, aheadMillis: number): Finding {
     subject: `server '${server}'`,
     problem: `its clock is ${describeClockOffset(aheadMillis)} another server's, and no majority agrees on the time`,
     advice:
-      "synchronize the clocks of all servers, for example with NTP; until then, expiry and schedules follow the clock that is furthest behind",
+      "synchronize the clocks of all servers, for example with NTP; until then, expiry follows the clock that is furthest behind, and schedules and pauses follow each server's own",
   };
 }
 

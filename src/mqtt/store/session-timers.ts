@@ -7,7 +7,7 @@ import type { Host } from "../../ports/host.ts";
 import type { LogReader } from "./log-reader.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { maxEntryOperations } from "./session-state.ts";
-import { dueAtMillis, type StoredSession } from "./stored-session.ts";
+import { dueAtMillis, expiresAtMillis, type StoredSession } from "./stored-session.ts";
 
 /**
  * The interval of `tick`, and of the heartbeats of a server that has sessions attached or wills
@@ -51,13 +51,28 @@ export class SessionTimers implements Disposable {
 
   /** Makes sure that there is a scan at the deadline of a detached session. */
   expect(session: StoredSession): void {
-    this.#scanAt(dueAtMillis(session, this.#defaultSeconds));
+    this.#scanAt(this.#dueAt(session));
   }
 
   /** The time that has certainly been reached. */
   get #nowMillis(): number {
     const { clock } = this.#deps;
     return Math.max(0, clock.wallMillis() - (clock.maxAheadMillis ?? 0));
+  }
+
+  /**
+   * The deadline in terms of `#nowMillis`. A will follows this server's own clock, unless its entry
+   * would also end the session.
+   */
+  #dueAt(session: StoredSession): number {
+    const { clock } = this.#deps;
+    const { maxAheadMillis = 0 } = clock;
+    const due = dueAtMillis(session, this.#defaultSeconds);
+    if (maxAheadMillis === 0 || !Number.isFinite(maxAheadMillis)) {
+      return due;
+    }
+    const end = expiresAtMillis(session, this.#defaultSeconds);
+    return end > Math.max(due, clock.wallMillis()) ? due - maxAheadMillis : due;
   }
 
   #scanAt(atMillis: number): void {
@@ -77,7 +92,7 @@ export class SessionTimers implements Disposable {
     let earliest = Number.POSITIVE_INFINITY;
     for (const sessions of this.#withDeadlines()) {
       for (const session of sessions) {
-        earliest = Math.min(earliest, dueAtMillis(session, this.#defaultSeconds));
+        earliest = Math.min(earliest, this.#dueAt(session));
       }
     }
     this.#scanAt(earliest);
@@ -93,8 +108,7 @@ export class SessionTimers implements Disposable {
     const now = this.#nowMillis;
     this.#armedForMillis = Number.POSITIVE_INFINITY;
     this.#isScanning = true;
-    const isDue = (session: StoredSession): boolean =>
-      dueAtMillis(session, this.#defaultSeconds) <= now;
+    const isDue = (session: StoredSession): boolean => this.#dueAt(session) <= now;
     const due = this.#withDeadlines()
       .values()
       .flatMap((sessions) => sessions.values().filter(isDue));

@@ -1,5 +1,7 @@
 // Provides message timestamps in microseconds, cheaply enough to call for each message. It reads
-// the wall clock every few milliseconds and interpolates with the monotonic clock in between.
+// the wall clock every few milliseconds and interpolates with the monotonic clock in between. If
+// the host's clock and the majority's differ, either may be wrong, so messages are stamped by the
+// later one and expire by the earlier one.
 
 import { bigNanosPerMicro, microsPerMilli } from "../../../base/time-units.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -29,6 +31,8 @@ export class MessageClock {
   #calibratedMillis = Number.NEGATIVE_INFINITY;
   /** The wall time in microseconds at which the monotonic clock was zero. */
   #originMicros = 0;
+  /** How far timestamps are ahead of `nowMicros`. */
+  #aheadMicros = 0;
   #lastMicros = 0;
   #round = 0;
 
@@ -47,7 +51,12 @@ export class MessageClock {
     this.#round = round;
     this.#lastMicros = first + count - 1;
     this.lastStampMicros = this.#lastMicros;
-    return first;
+    return first + this.#aheadMicros;
+  }
+
+  /** Whether the timestamps are in the future of `nowMicros`. */
+  get stampsAhead(): boolean {
+    return this.#aheadMicros > 0;
   }
 
   nowMicros(): number {
@@ -70,7 +79,12 @@ export class MessageClock {
 
   #calibrate(monotonic: number): void {
     const isFirst = this.#calibratedMillis === Number.NEGATIVE_INFINITY;
-    const wall = Number(this.#clock.wallNanos() / bigNanosPerMicro);
+    const offset = (this.#clock.offsetMillis ?? 0) * microsPerMilli;
+    const wall = Number(this.#clock.wallNanos() / bigNanosPerMicro) + Math.min(offset, 0);
+    // The offset varies slightly between readings, and timestamps must keep ascending.
+    if (Math.abs(Math.abs(offset) - this.#aheadMicros) >= slewMicros) {
+      this.#aheadMicros = Math.abs(offset);
+    }
     const origin = wall - monotonic * microsPerMilli;
     const step = Math.round(origin - this.#originMicros);
     this.#calibratedMillis = monotonic;

@@ -3,10 +3,11 @@
 // of schedules; this table indexes them by time.
 
 import { TextBytes } from "../../../base/text-bytes.ts";
-import { bigNanosPerMicro, bigNanosPerMilli } from "../../../base/time-units.ts";
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { Timer } from "../../../base/timer.ts";
 import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
+import { deadlineNowNanos } from "../../deadline-time.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
@@ -238,7 +239,8 @@ export class ScheduleTable {
     }
     const wait = Math.ceil((micros - microsFrom(this.#now())) / 1000);
     this.#wakesAtMicros = micros;
-    const maxMillis = this.#core.clock.maxAheadMillis ? unconfirmedSleepMillis : maxSleepMillis;
+    const { agreement = "majority" } = this.#core.clock;
+    const maxMillis = agreement === "majority" ? maxSleepMillis : unconfirmedSleepMillis;
     const sleepMillis = this.#awaitsClock ? maxMillis : Math.min(Math.max(wait, 1), maxMillis);
     this.#timer.start(this.#core.timers, sleepMillis, () => this.#wake());
   }
@@ -370,14 +372,11 @@ export class ScheduleTable {
 
   /** No schedule fires before the clock has been compared with those of the other servers. */
   get #awaitsClock(): boolean {
-    return this.#core.clock.maxAheadMillis === Number.POSITIVE_INFINITY;
+    return this.#core.clock.agreement === "pending";
   }
 
-  /** If the servers disagree and have no majority, this is the earliest of their times. */
   #now(): bigint {
-    const { clock } = this.#core;
-    const aheadMillis = this.#awaitsClock ? 0 : (clock.maxAheadMillis ?? 0);
-    return clock.wallNanos() - BigInt(aheadMillis) * bigNanosPerMilli;
+    return deadlineNowNanos(this.#core.clock);
   }
 }
 

@@ -38,9 +38,9 @@ const onsets: Record<string, (cluster: StreamCluster, at: number) => Promise<voi
       cluster.kill(one);
     }
     cluster.start(at);
-    await cluster.pause(12_000);
+    await cluster.pause(4000);
     cluster.start((at + 1) % 3);
-    await cluster.pause(8000);
+    await cluster.pause(3000);
     cluster.start((at + 2) % 3);
   },
 };
@@ -80,7 +80,7 @@ test.each(
       expect(await put(cluster, "s.aged", "Nats-Msg-Id: a")).toContain("duplicate");
       expect((await leader()) === at).toBe(replicas === 1);
       // Downtime is not counted in full if the first servers to return disagree on the time.
-      const lateMillis = offset < 0 && name.includes("before") ? 24_000 : 4000;
+      const lateMillis = offset < 0 && name.includes("before") ? 11_000 : 4000;
       expect(await stateAt(lateMillis)).toEqual(["aged", "fired"]);
       expect(deliveries).toBeGreaterThan(0);
       cluster.machine(at).wallOffsetMillis = 0;
@@ -89,6 +89,97 @@ test.each(
     });
   },
 );
+
+/** Kills all servers, and starts those that have an offset for their clock. */
+async function restartWith(cluster: StreamCluster, offsets: readonly number[]): Promise<void> {
+  for (const at of cluster.alive) {
+    cluster.kill(at);
+  }
+  for (const [at, offset] of offsets.entries()) {
+    cluster.machine(at).wallOffsetMillis = offset;
+    cluster.start(at, { serverTags: [`t${at}`] });
+  }
+  await cluster.pause(5000);
+}
+
+const onFirst = { ...features, subjects: ["s.*"], num_replicas: 1, placement: { tags: ["t0"] } };
+const right = [0, 0, 0];
+
+test.each([
+  [[0, -day, -day], right],
+  [[0, day, day], right],
+  [[-day, 0, 0], right],
+  [right, [0, day, day]],
+  [
+    [0, -day, -day],
+    [0, day, day],
+  ],
+])("messages stored with the offsets %j outlive a restart with %j", (before, after) => {
+  const cluster = new StreamCluster(1);
+  return cluster.play(async () => {
+    await restartWith(cluster, before);
+    await createStream(cluster, "S", { ...onFirst, max_age: 30e9 });
+    await put(cluster, "s.aged");
+    await put(cluster, "s.lease", "Nats-TTL: 20s");
+    await restartWith(cluster, after);
+    const left = () => ["aged", "lease"].filter((key) => has(cluster, 0, "S", `s.${key}`));
+    await cluster.pause(13_000);
+    expect(left()).toEqual(["aged", "lease"]);
+    await cluster.pause(19_000);
+    expect(left()).toEqual([]);
+  });
+});
+
+test.each([day, -day])(
+  "a server whose clock is off by %i ms expires new messages on time",
+  (offset) => {
+    const cluster = new StreamCluster(1);
+    return cluster.play(async () => {
+      await restartWith(cluster, [offset, 0, 0]);
+      await createStream(cluster, "S", { ...onFirst, max_age: 50e9 });
+      await put(cluster, "s.lease", "Nats-TTL: 2s", "Nats-Msg-Id: 149");
+      for (const isKept of [true, false]) {
+        await cluster.pause(1500);
+        expect(has(cluster, 0, "S", "s.lease")).toBe(isKept);
+      }
+      for (let count = 0; count < 150; count++) {
+        expect(await put(cluster, "s.aged", `Nats-Msg-Id: ${count}`)).not.toContain("duplicate");
+        await cluster.pause(600);
+        expect((await api(cluster, "STREAM.INFO.S")).state.messages).toBeWithin(
+          Math.min(count, 80),
+          88,
+        );
+      }
+    });
+  },
+);
+
+test.each([
+  ["another is behind", [0, -day]],
+  ["it is alone", [0]],
+  ["it is the first to be corrected", [-day, -day, day]],
+])("without a majority, a server keeps deadlines by its own clock if %s", (_, offsets) => {
+  const cluster = new StreamCluster(1);
+  return cluster.play(async () => {
+    await restartWith(cluster, right);
+    await createStream(cluster, "S", onFirst);
+    const due = new Date(cluster.simulation.time.wallMillis() + 40_000).toISOString();
+    await put(cluster, "s.timer", `Nats-Schedule: @at ${due}`, "Nats-Schedule-Target: s.fired");
+    const paused = { durable_name: "c", deliver_subject: "out", pause_until: due };
+    await api(cluster, "CONSUMER.CREATE.S.c", { stream_name: "S", config: paused });
+    await restartWith(cluster, offsets);
+    cluster.machine(0).wallOffsetMillis = 0;
+    let deliveries = 0;
+    using _out = cluster.client(0).subscribe("out", () => deliveries++);
+    await cluster.pause(33_000);
+    expect([has(cluster, 0, "S", "s.fired"), deliveries > 0]).toEqual([false, false]);
+    await cluster.pause(3000);
+    expect([has(cluster, 0, "S", "s.fired"), deliveries > 0]).toEqual([true, true]);
+    expect(cluster.complaintsOf(0).join()).toContain(
+      "no majority of the servers confirms the clock",
+    );
+  });
+});
 
 test("without a majority, a leader that is ahead never expires messages by its clock", async () => {
   const cluster = new StreamCluster(1);
