@@ -44,6 +44,8 @@ const growthPauseRounds = 30;
 /** An unchanged store with `idleRoomBytes` of room is measured once in this many rounds. */
 const idleRounds = 10;
 const idleRoomBytes = 1024 * 1024 * 1024;
+/** Replicas open after the start, so the file of the last run keeps its size for this long. */
+const startRounds = 30;
 const minSegmentBytes = 1024 * 1024;
 
 export interface DiskBudgetDeps {
@@ -87,10 +89,13 @@ export class DiskBudget {
   #isMeasuring = false;
   #unchangedRounds = 0;
   #roundsUntilGrowth = 0;
+  #rounds = 0;
+  #inheritedBytes: number;
 
   /** Without `space`, there is no limit until the first measurement. */
   constructor(deps: DiskBudgetDeps = unmeasured, space: DiskSpace | null = null) {
     this.#deps = deps;
+    this.#inheritedBytes = deps.reserve.bytes;
     this.#take(space);
   }
 
@@ -163,6 +168,7 @@ export class DiskBudget {
       this.#writtenBytes === 0 &&
       this.#streamBytes === this.#deps.streamBytes() &&
       this.roomBytes >= idleRoomBytes;
+    this.#inheritedBytes = ++this.#rounds < startRounds ? this.#inheritedBytes : 0;
     this.#unchangedRounds = isIdle ? this.#unchangedRounds + 1 : 0;
     this.#roundsUntilGrowth = Math.max(this.#roundsUntilGrowth - 1, 0);
     if (this.#unchangedRounds < idleRounds || this.#unchangedRounds % idleRounds === 0) {
@@ -235,10 +241,9 @@ export class DiskBudget {
   /** Moves the reserve file a step towards its proper size. Returns whether it has changed. */
   adjustReserve(): boolean {
     const { reserve } = this.#deps;
-    const wanted = preallocatedBytesOf(
-      this.#fullReserveBytes,
-      this.#measuredBytes,
-      this.#streamBytes,
+    const wanted = Math.max(
+      preallocatedBytesOf(this.#fullReserveBytes, this.#measuredBytes, this.#streamBytes),
+      this.#inheritedBytes,
     );
     const margin = this.#reserveBytes * unallocatedShare;
     const free = this.#measuredBytes - this.#writtenBytes - reserve.bytes;

@@ -10,7 +10,10 @@ import { KeptLog } from "../../broker/broker-rig.ts";
 
 const [mib, gib, tib] = [2 ** 20, 2 ** 30, 2 ** 40];
 
-function open(streamBytes = 20 * mib): {
+function open(
+  streamBytes = 20 * mib,
+  inheritedBytes = 0,
+): {
   timers: SimulatedTime;
   disk: SimulatedDisk;
   volumes: StoreVolumes;
@@ -19,6 +22,7 @@ function open(streamBytes = 20 * mib): {
   const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers, capacity: 64 * mib });
   disk.canPreallocate = true;
   disk.makeDirectory("/store");
+  disk.preallocation.grow("/store/.reserve", inheritedBytes);
   const volumes = new StoreVolumes({
     host: { disk, timers, log: new KeptLog() },
     disk,
@@ -111,5 +115,14 @@ test("writes and releases during a slow measurement are not counted as free spac
     change();
     await timers.run(2500);
     expect(volumes.main.roomBytes).toBe(47 * mib);
+  }
+});
+
+test("the file of the last run shrinks only after the streams have had time to open", async () => {
+  const { timers, volumes } = open(0, 16 * mib);
+  volumes.start();
+  for (const bytes of [16 * mib, mib]) {
+    await timers.run(20_000);
+    expect(volumes.main.preallocatedBytes).toBe(bytes);
   }
 });
