@@ -12,6 +12,7 @@ test("a volume that is almost full, and then full", async () => {
   const { disk } = world.simulation.machine(ip(0));
   const { free, total } = disk.space();
   disk.space = () => ({ free: total * 0.02, total });
+  await world.run(1000);
   expect(await world.adviceFor(1, /^disk_space disk on s0: .* 98% full/)).toContain(
     "free some space",
   );
