@@ -5,7 +5,7 @@ import { failureOf } from "../../base/server-error.ts";
 import type { Preallocation } from "../../ports/disk.ts";
 
 /** The file's length is a multiple of this, and so of any block size. */
-export const unitBytes = 64 * 1024;
+export const unitBytes: number = 64 * 1024;
 
 export class ReserveFile {
   /** The allocated space, as of the last call. */
