@@ -6,7 +6,7 @@ import { Kvm } from "@nats-io/kv";
 import { connect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
 import { createServer } from "../../src/index.ts";
-import { freePort } from "../support/mqtt-server.ts";
+import { freePort } from "../support/held-ports.ts";
 import { TestIssuer } from "../support/oidc-issuer.ts";
 
 const rules = `{ match: { sub: admin } }, {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
 import { createServer } from "../../src/index.ts";
-import { freePort } from "../support/mqtt-server.ts";
+import { freePort } from "../support/held-ports.ts";
 import { TestIssuer } from "../support/oidc-issuer.ts";
 import { RawClient } from "../support/raw-client.ts";
 import { waitUntil } from "../support/wait-until.ts";

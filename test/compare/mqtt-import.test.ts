@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePort } from "../support/mqtt-server.ts";
+import { freePort } from "../support/held-ports.ts";
 import { Deployment } from "../support/nats-stores/deployment.ts";
 import {
   connectPacket,

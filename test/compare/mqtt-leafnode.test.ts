@@ -2,7 +2,8 @@
 // sessions of both.
 
 import { expect, test } from "bun:test";
-import { freePort, startMqttServer } from "../support/mqtt-server.ts";
+import { freePort } from "../support/held-ports.ts";
+import { startMqttServer } from "../support/mqtt-server.ts";
 import { publishPacket, RawMqtt, subscribePacket } from "../support/raw-mqtt.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";

@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { freePort } from "../support/held-ports.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
@@ -66,7 +67,7 @@ async function load(server: ServerProcess): Promise<Load> {
 }
 
 test("killed and restarted under load, three times", async () => {
-  let server = await ServerProcess.start();
+  let server = await ServerProcess.start({ port: freePort() });
   const running = await load(server);
   try {
     for (let round = 0; round < 3; round += 1) {
@@ -100,7 +101,7 @@ test("killed and restarted under load, three times", async () => {
 }, 40_000);
 
 test("a clean shutdown sends no error that would stop clients from reconnecting", async () => {
-  const server = await ServerProcess.start();
+  const server = await ServerProcess.start({ port: freePort() });
   const connection = await client(server);
   const { port } = server;
   server.signal("SIGTERM");

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { recordOverhead } from "../../src/storage/log/record.ts";
 import { Dice } from "../fuzz/delivery-dice.ts";
+import { freePort } from "../support/held-ports.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import {
@@ -83,7 +84,7 @@ class KillRun {
   #server: ServerProcess | null = null;
   /** The files in which the last kill may have interrupted a write. */
   #cutFiles: ReadonlySet<string> = new Set();
-  #port = -1;
+  readonly #port = freePort();
   #kills = 0;
   #killsWhileStarting = 0;
   #cleanEnds = 0;
@@ -149,7 +150,6 @@ class KillRun {
       limitMillis: startMillis,
     });
     this.#slowestStart = Math.max(this.#slowestStart, Math.round(performance.now() - before));
-    this.#port = this.#server.port;
     return this.#server;
   }
 

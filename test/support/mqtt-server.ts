@@ -1,16 +1,11 @@
 // Starts a server process with JetStream and an MQTT listener on a free port.
 
-import { HeldPorts } from "./held-ports.ts";
+import { freePort } from "./held-ports.ts";
 import { ServerProcess, serverCommand } from "./server-process.ts";
 
 export interface MqttServer extends AsyncDisposable {
   readonly process: ServerProcess;
   readonly port: number;
-}
-
-export function freePort(): number {
-  using held = new HeldPorts();
-  return held.take();
 }
 
 export async function startMqttServer(

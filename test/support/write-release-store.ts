@@ -13,8 +13,7 @@ import { join, relative } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
-import { HeldPorts } from "./held-ports.ts";
-import { freePort } from "./mqtt-server.ts";
+import { freePort, HeldPorts } from "./held-ports.ts";
 import {
   byteText,
   field,
