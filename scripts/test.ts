@@ -1,16 +1,20 @@
-// Runs one tier of the tests: bun scripts/test.ts fast|full|rest [arguments of bun test]. If the
+// Runs one tier of the tests: bun scripts/test.ts TIER [arguments of bun test]. If the
 // arguments select tests by path or by name, it runs those tests instead, in one process and with
 // all of their seeds.
 
-import { writeFileSync } from "node:fs";
-import { availableParallelism } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { fastScale, filesOfTier, isTier, usesRealProcesses } from "../test/support/tiers.ts";
+import {
+  fastScale,
+  filesOfTier,
+  isTier,
+  tiers,
+  usesRealProcesses,
+  workerCount,
+} from "../test/support/tiers.ts";
 import { debugModulesDirectory } from "./modules.ts";
 
 const root: string = resolve(import.meta.dir, "..");
-/** Each worker needs up to about a gigabyte of memory. */
-const maxWorkers = 4;
 
 const bunTest: readonly string[] = [process.execPath, "test", "--timeout=180000"];
 const env: Record<string, string | undefined> = {
@@ -19,18 +23,28 @@ const env: Record<string, string | undefined> = {
 };
 
 /**
- * Returns the options that run the files in several workers. The files are not isolated, because
- * each would then load and JIT-compile the server again. The tests of the fabric start first: they
- * cause many garbage collections, which are three times cheaper while a worker's heap is small.
+ * Returns the command that runs the files in several workers, and records their times in
+ * build/timings. The files are not isolated, because each would then load and JIT-compile the
+ * server again. The tests of the fabric start first: they cause many garbage collections, which are
+ * three times cheaper while a worker's heap is small.
  */
-function inParallel(paths: readonly string[]): readonly string[] {
+function inParallel(name: string, paths: readonly string[], flags: readonly string[]): string[] {
   const isEarly = (path: string): boolean =>
     /^test\/(?:contract\/fabric\/|fuzz\/delivery)/.test(path);
   const files = Object.fromEntries(paths.map((path) => [path, isEarly(path) ? 2 : 1]));
-  const order = join(root, "build", "test-order.json");
-  writeFileSync(order, JSON.stringify({ version: 1, files }));
-  const workers = Math.min(availableParallelism(), maxWorkers);
-  return [`--parallel=${workers}`, "--no-isolate", `--timings=${order}`];
+  const directory = join(root, "build", "timings");
+  const timings = join(directory, `${name}.json`);
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(timings, JSON.stringify({ version: 1, files }));
+  return [
+    ...bunTest,
+    `--parallel=${workerCount}`,
+    "--no-isolate",
+    `--timings=${timings}`,
+    "--update-timings",
+    ...flags,
+    ...paths.map((path) => `./${path}`),
+  ];
 }
 
 /** Copies whole lines, so that the output of two commands is never mixed within a line. */
@@ -67,7 +81,7 @@ async function runAll(commands: readonly string[][]): Promise<boolean> {
 
 function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
   if (!isTier(tier)) {
-    throw new Error(`the tier must be fast, full or rest, but it is "${tier}"`);
+    throw new Error(`the tier must be one of ${tiers.join(", ")}, but it is "${tier}"`);
   }
   if (flags.some((flag) => /^(?:[^-]|-t|--test-name-pattern)/.test(flag))) {
     return [[...bunTest, ...flags]];
@@ -75,21 +89,19 @@ function commandsFor([tier = "", ...flags]: readonly string[]): string[][] {
   // Otherwise every worker would compile the debug builds.
   debugModulesDirectory();
   const files = filesOfTier(tier);
-  const argumentsFor = (paths: readonly string[]): string[] => [
-    ...flags,
-    ...paths.map((path) => `./${path}`),
-  ];
   if (tier === "fast") {
     env["MIDGE_SCALE"] ??= String(fastScale);
-    return [[...bunTest, ...inParallel(files), ...argumentsFor(files)]];
   }
-  // Tests of real processes restart servers on fixed ports and wait in real time, so they run one
-  // at a time. The other tests use the remaining CPU time, at a lower priority.
+  if (tier !== "full") {
+    return [inParallel(tier, files, flags)];
+  }
+  // Real servers wait in real time and need much more CPU from source, so their tests run one at a
+  // time. The other tests use the remaining CPU time, at a lower priority.
   const nice = Bun.which("nice") === null ? [] : ["nice", "-n", "5"];
   const others = files.filter((path) => !usesRealProcesses(path));
   return [
-    [...bunTest, ...argumentsFor(files.filter(usesRealProcesses))],
-    [...nice, ...bunTest, ...inParallel(others), ...argumentsFor(others)],
+    [...bunTest, ...flags, ...files.filter(usesRealProcesses).map((path) => `./${path}`)],
+    [...nice, ...inParallel(tier, others, flags)],
   ];
 }
 

@@ -3,21 +3,33 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { filesOfTier, sampleFiles, slowFiles } from "../support/tiers.ts";
+import { filesOfTier, isSeeded, jitFiles, sampleFiles, slowFiles } from "../support/tiers.ts";
 import { filesBelow, root } from "./source-files.ts";
 
 const full: readonly string[] = filesOfTier("full");
 const fast: readonly string[] = filesOfTier("fast");
 
 test("the lists of the tiers name only files that exist", () => {
-  expect([...slowFiles, ...sampleFiles].filter((path) => !full.includes(path))).toEqual([]);
+  expect(
+    [...slowFiles, ...sampleFiles, ...jitFiles].filter((path) => !full.includes(path)),
+  ).toEqual([]);
 });
 
-test("the fast tier and the rest add up to the full tier, and only scaled files run in both", () => {
-  const rest = filesOfTier("rest");
+test("every simulation that draws random numbers is explored", () => {
+  expect(isSeeded("test/simulation/mqtt/users.test.ts")).toBe(true);
+  expect(isSeeded("test/simulation/storage/compaction.test.ts")).toBe(true);
+  expect(isSeeded("test/architecture/layers.test.ts")).toBe(false);
+});
+
+test("the tiers of CI add up to the full tier, and overlap only with the fast tier", () => {
+  const script = readFileSync(join(root, ".ci", "run"), "utf8");
+  const parts = ["processes", "compiled", "rest"] as const;
+  expect(parts.filter((tier) => !script.includes(`scripts/test.ts ${tier}`))).toEqual([]);
+  const rest = parts.flatMap(filesOfTier);
   expect([...new Set([...fast, ...rest])].sort()).toEqual([...full]);
+  expect(new Set(rest).size).toBe(rest.length);
   expect(rest).toContain("test/simulation/raft/raft-runs.test.ts");
-  // This file takes its seeds through the contract that it imports.
+  expect(rest).toContain("test/fuzz/parser.test.ts");
   expect(rest).toContain("test/contract/message-store/memory-store.test.ts");
   expect(rest).not.toContain("test/architecture/layers.test.ts");
 });

@@ -1,51 +1,40 @@
-// Runs the delivery and parser fuzzers for a given time: bun test/fuzz/long.ts --minutes 10 [--seed
-// 1]. Prints each round's seed. At the first difference, it prints the shrunk sequence and exits
-// with 1.
+// Runs the delivery and parser fuzzers with one seed after another, on each build of the fabric. It
+// takes the options of `bun run test:explore`: bun test/fuzz/long.ts --minutes 10 [--seed 1]
 
 import {
   plainImplementation,
   wasmImplementationsFound,
 } from "../contract/fabric/fabric-implementations.ts";
+import { explore } from "../explore/explore.ts";
+import type { Kind } from "../explore/kind.ts";
 import { compareMany, type MakePair } from "./delivery-compare.ts";
 import { deliverySequence } from "./delivery-step.ts";
 import { parserSequence } from "./parser-step.ts";
 
-function argument(name: string, otherwise: number): number {
-  const place = process.argv.indexOf(`--${name}`);
-  return place < 0 ? otherwise : Number(process.argv[place + 1]);
-}
+const sequencesPerSeed = 3000;
 
-const end: number = performance.now() + argument("minutes", 10) * 60_000;
-const firstSeed: number = argument("seed", Date.now() % 1_000_000);
-const imports = { forwarder: deliverySequence, parser: parserSequence } as const;
-
-/** Runs one seed on one implementation. Returns false if it differs from the twin. */
-function round(implementation: (typeof wasmImplementationsFound)[number], seed: number): boolean {
-  const makePair: MakePair = () => ({
-    plain: plainImplementation.create(seed),
-    other: implementation.create(seed),
-  });
-  for (const [name, makeSequence] of Object.entries(imports)) {
-    const isEnough = (sequences: number): boolean => sequences >= 3_000 || performance.now() > end;
-    const report = compareMany({ makePair, makeSequence, seed, isEnough });
-    const amount = `${report.sequences} sequences (${report.cutShort} cut short), ${report.bytesTaken} bytes`;
-    process.stdout.write(`${implementation.name} ${name} seed ${seed}: ${amount}\n`);
-    if (report.failure !== null) {
-      process.stdout.write(`${report.failure}\n`);
-      return false;
-    }
+function compareBuilds(makeSequence: typeof deliverySequence, seed: number): void {
+  if (wasmImplementationsFound.length === 0) {
+    throw new Error("there is no built WASM fabric to compare");
   }
-  return true;
-}
-
-if (wasmImplementationsFound.length === 0) {
-  process.stdout.write("there is no built WASM fabric to compare\n");
-  process.exit(1);
-}
-for (let seed = firstSeed; performance.now() < end; seed += 1) {
   for (const implementation of wasmImplementationsFound) {
-    if (!round(implementation, seed)) {
-      process.exit(1);
+    const makePair: MakePair = () => ({
+      plain: plainImplementation.create(seed),
+      other: implementation.create(seed),
+    });
+    const isEnough = (sequences: number): boolean => sequences >= sequencesPerSeed;
+    const { failure } = compareMany({ makePair, makeSequence, seed, isEnough });
+    if (failure !== null) {
+      throw new Error(`${implementation.name}: ${failure}`);
     }
   }
+}
+
+export const fabricFuzzers: readonly Kind[] = [
+  { name: "delivery", share: 6, run: (seed) => compareBuilds(deliverySequence, seed) },
+  { name: "parser", share: 3, run: (seed) => compareBuilds(parserSequence, seed) },
+];
+
+if (import.meta.main) {
+  await explore(fabricFuzzers);
 }

@@ -2,21 +2,9 @@
 // and MIDGE_SCALE multiplies it. MIDGE_SEED repeats a single seed, and MIDGE_FIRST_SEED starts from
 // another seed than the usual one.
 
-function setting(name: string): number | null {
-  const text = process.env[name] ?? "";
-  if (text === "") {
-    return null;
-  }
-  const value = Number(text);
-  if (!Number.isFinite(value) || value < 0) {
-    throw new Error(`${name} must be a number that is not negative, but it is "${text}"`);
-  }
-  return value;
-}
+import { firstSeed, onlySeed, scale } from "./seed-settings.ts";
 
-const scale: number = setting("MIDGE_SCALE") ?? 1;
-const onlySeed: number | null = setting("MIDGE_SEED");
-const chosenSeed: number | null = onlySeed ?? setting("MIDGE_FIRST_SEED");
+const chosenSeed: number | null = onlySeed ?? firstSeed;
 
 function consecutive(first: number, length: number): number[] {
   return Array.from({ length }, (_, at) => first + at);
@@ -41,7 +29,7 @@ export function seeds(count: number, first = 1): number[] {
 }
 
 /**
- * Like `seeds`, but not reduced in the fast tier. Use it if the test asserts that its seeds reached
+ * Like `seeds`, but never reduced. Use it if the test asserts that its seeds reached
  * some case.
  */
 export function allSeeds(count: number): number[] {
@@ -49,10 +37,10 @@ export function allSeeds(count: number): number[] {
 }
 
 /**
- * Like `seeds`, for a list that was picked by hand. A longer run continues after the last seed of
- * the list.
+ * Like `allSeeds`, for a list that was picked by hand. A longer run continues after the last seed
+ * of the list.
  */
 export function pickedSeeds(picked: readonly number[]): number[] {
   const all = seeds(picked.length, (picked.at(-1) ?? 0) + 1 - picked.length);
-  return chosenSeed === null ? all.map((seed, at) => picked[at] ?? seed) : all;
+  return chosenSeed === null ? [...picked, ...all.slice(picked.length)] : all;
 }

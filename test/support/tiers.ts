@@ -3,13 +3,18 @@
 // as slow.
 
 import { readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join, posix, resolve } from "node:path";
 
-/** "rest" is what the full tier adds to the fast tier. */
-export type Tier = "fast" | "full" | "rest";
+/** CI runs the fast tier, and then the last three, which divide the remaining work. */
+export const tiers = ["fast", "full", "processes", "compiled", "rest"] as const;
+export type Tier = (typeof tiers)[number];
 
 /** The share of the seeds and rounds that the fast tier runs. */
 export const fastScale = 0.05;
+
+/** Each worker needs up to about a gigabyte of memory. */
+export const workerCount: number = Math.min(availableParallelism(), 4);
 
 /** Files that need more than about two seconds of CPU in the fast tier. */
 export const slowFiles: readonly string[] = [
@@ -24,6 +29,7 @@ export const slowFiles: readonly string[] = [
   "test/contract/fabric/scale.test.ts",
   "test/contract/message-store/memory-store.test.ts",
   "test/contract/message-store/tiered-store.test.ts",
+  "test/explore/explore.test.ts",
   "test/fuzz/delivery.test.ts",
   "test/fuzz/nats-store.test.ts",
   "test/fuzz/readers.test.ts",
@@ -89,16 +95,29 @@ export const sampleFiles: readonly string[] = [
   "test/simulation/topology/topology-runs.test.ts",
 ];
 
+/** Simulations that measure the JIT compiler's code, so that CI must not compile them. */
+export const jitFiles: readonly string[] = ["test/simulation/streams/costs/publish-path.test.ts"];
+
 const root: string = resolve(import.meta.dir, "..", "..");
-const seedsPath = "test/support/seeds.ts";
 const transpiler = new Bun.Transpiler({ loader: "ts" });
 
 export function isTier(name: string): name is Tier {
-  return name === "fast" || name === "full" || name === "rest";
+  return tiers.some((tier) => tier === name);
 }
 
 export function usesRealProcesses(path: string): boolean {
   return /^test\/(?:acceptance|compare|examples|faults|manual)\//.test(path);
+}
+
+/** CI compiles these tests ahead of time, together with the code that they test. */
+function isCompiled(path: string): boolean {
+  return (
+    (/^test\/(?:simulation|unit\/(?:storage|raft|subjects|jetstream\/(?:store|stream|replica)))\//.test(
+      path,
+    ) ||
+      /^test\/contract\/message-store\/(?:file|memory)-store/.test(path)) &&
+    !jitFiles.includes(path)
+  );
 }
 
 function isFast(path: string): boolean {
@@ -119,18 +138,28 @@ function importsOf(path: string): readonly string[] {
   );
 }
 
-/**
- * Whether the file imports seeds.ts, directly or through other test code, so that the fast tier
- * runs only a part of it.
- */
-function isScaled(path: string): boolean {
+/** Returns the test code that a file imports, directly or through other test code. */
+function dependenciesOf(path: string): ReadonlySet<string> {
   const reached = new Set([path]);
   for (const file of reached) {
     for (const imported of importsOf(file)) {
       reached.add(imported);
     }
   }
-  return reached.has(seedsPath);
+  return reached;
+}
+
+/** Whether the fast tier runs only a part of the file's seeds and rounds. */
+function isScaled(path: string): boolean {
+  return dependenciesOf(path).has("test/support/seeds.ts");
+}
+
+/** Whether MIDGE_FIRST_SEED varies the file. Property tests get their seed from a preload. */
+export function isSeeded(path: string): boolean {
+  return (
+    dependenciesOf(path).has("test/support/seed-settings.ts") ||
+    readFileSync(join(root, path), "utf8").includes('from "fast-check"')
+  );
 }
 
 /** Returns paths relative to the repository's root. */
@@ -138,8 +167,13 @@ export function filesOfTier(tier: Tier): readonly string[] {
   const all = [...new Bun.Glob("test/**/*.test.ts").scanSync(root)]
     .map((path) => path.replaceAll("\\", "/"))
     .sort();
-  if (tier === "full") {
-    return all;
-  }
-  return all.filter(tier === "fast" ? isFast : (path) => !isFast(path) || isScaled(path));
+  const filters: Record<Tier, (path: string) => boolean> = {
+    fast: isFast,
+    full: () => true,
+    processes: usesRealProcesses,
+    compiled: isCompiled,
+    rest: (path) =>
+      !usesRealProcesses(path) && !isCompiled(path) && (!isFast(path) || isScaled(path)),
+  };
+  return all.filter(filters[tier]);
 }

@@ -56,6 +56,10 @@ export const readers: readonly Reader[] = [
   { name: "websocket", paths: ["src/websocket/"], workload: websocketWorkload },
 ];
 
+export function repeatCommand(name: string, seed: number): string {
+  return `MIDGE_SEED=${seed} bun run test test/fuzz/readers.test.ts -t ${name}`;
+}
+
 /** Returns how many inputs were damaged. Throws what it finds, with the way to repeat the run. */
 export async function fuzz({ name, paths, workload }: Reader, seed: number): Promise<number> {
   using world = new World(seed, paths);
@@ -64,7 +68,7 @@ export async function fuzz({ name, paths, workload }: Reader, seed: number): Pro
     await world.check();
     return world.mutator.count;
   } catch (cause) {
-    const repeat = `MIDGE_SEED=${seed} bun run test test/fuzz/readers.test.ts -t ${name}`;
+    const repeat = repeatCommand(name, seed);
     throw new Error(`${repeat}\nlatest damaged input: ${world.mutator.latest}`, { cause });
   }
 }

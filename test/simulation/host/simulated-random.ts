@@ -1,12 +1,14 @@
 // Generates random numbers from a seed. The same seed always produces the same sequence.
+// MIDGE_FIRST_SEED shifts the seeds that are constants in tests, so it varies every simulation.
 
 import type { Random } from "../../../src/ports/random.ts";
+import { shiftedSeed } from "../../support/seed-settings.ts";
 
 export class SimulatedRandom implements Random {
   #state: number;
 
   constructor(seed: number) {
-    this.#state = (Math.imul(seed, 2_654_435_761) ^ 0x9e37_79b9) >>> 0;
+    this.#state = (Math.imul(shiftedSeed(seed), 2_654_435_761) ^ 0x9e37_79b9) >>> 0;
     // Discard the first values, which are similar for adjacent seeds.
     for (let turn = 0; turn < 4; turn++) {
       this.#next();
@@ -23,7 +25,8 @@ export class SimulatedRandom implements Random {
 
   /** Returns an independent generator. Drawing from it does not affect this one. */
   fork(): SimulatedRandom {
-    return new SimulatedRandom(this.#next());
+    // Only the low 32 bits of a seed count. The higher bit prevents a shift.
+    return new SimulatedRandom(this.#next() + 2 ** 32);
   }
 
   /** Returns true with a probability of 1 in `inCases`. */
