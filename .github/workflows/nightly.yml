@@ -1,4 +1,5 @@
-# Runs the simulations and fuzzers for much longer than CI does, and with other seeds each night.
+# Runs what CI has no time for: new seeds, all fixed seeds, the servers from source, the rollbacks
+# and the browser tests.
 name: Nightly
 
 on:
@@ -16,16 +17,17 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - name: simulations
-            command: test/simulation/long.ts --minutes 120 --seed "$SEED"
-          - name: fabric fuzzers
-            command: test/fuzz/long.ts --minutes 60 --seed "$SEED"
-          - name: input fuzzers
-            command: test/fuzz/readers/long.ts --minutes 60 --seed "$SEED"
-          - name: full suite with more seeds, in random order
-            command: run test:full --randomize --seed="$SEED"
+          - name: new seeds
+            command: bun run test:explore --minutes 240
+          - name: full tier in random order
+            command: bun run test:full --randomize
+          - name: rollbacks
+            command: MIDGE_ROLL_BACK=1 bun run test test/faults/rolling-upgrade.test.ts
+          # Without a browser, the tests would be skipped. The runner's image has this one.
+          - name: browser
+            command: google-chrome --version && CHROMIUM=google-chrome bun run test:browser
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
         with:
@@ -36,12 +38,6 @@ jobs:
         with:
           node-version: 20
       - name: Run
-        env:
-          MIDGE_SCALE: 3
         run: |
-          SEED=$((GITHUB_RUN_NUMBER * 100000))
-          export MIDGE_FIRST_SEED="$SEED"
-          echo "MIDGE_SCALE=$MIDGE_SCALE MIDGE_FIRST_SEED=$SEED"
-          bun="bun@$(jq -r .dependencies.bun package.json)"
-          npx -y "$bun" run setup
-          npx -y "$bun" ${{ matrix.command }}
+          bun() { npx -y "bun@$(jq -r .dependencies.bun package.json)" "$@"; }
+          ${{ matrix.command }}
