@@ -5,7 +5,7 @@
 /**
  * JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0.
  */
-export const protocolLevel = 13;
+export const protocolLevel = 14;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -57,6 +57,8 @@ export const featureLevels = {
   migratedState: 12,
   /** Responds to a request for the infos of several streams. */
   listBatches: 13,
+  /** Applies meta entries of kind `dissolved`. */
+  dissolution: 14,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;
@@ -101,6 +103,8 @@ export const linkFields = {
   replicas: ["midge_replicas", false],
   peer: ["midge_peer", ""],
   group: ["midge_group", ""],
+  emptyGroup: ["midge_group_empty", false],
+  dissolved: ["midge_dissolved", []],
   refused: ["midge_refused", false],
   holds: ["midge_holds", false],
   responses: ["midge_responses", null],

@@ -53,6 +53,7 @@ const table = {
   notEmptyRequest: "400 10038 expected an empty request payload",
   notEnabledForAccount: "503 10039 JetStream not enabled for account",
   clusterPeerNotMember: "400 10040 peer not a member",
+  raftGeneral: "500 10041 {err}",
   sequenceNotFound: "400 10043 sequence {seq} not found",
   clusterServerNotMember: "400 10044 server is not a member of the cluster",
   sourceConsumerSetupFailed: "500 10045 {err}",

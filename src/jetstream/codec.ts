@@ -111,6 +111,14 @@ export function appendedList<T>(item: Codec<T>): Codec<readonly T[]> {
   return { write, read: (reader) => (reader.isAtEnd ? [] : read(reader)) };
 }
 
+/** A last field that may be absent. Without it, the bytes are those of earlier releases. */
+export function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
+  return {
+    write: (writer, value) => value !== undefined && codec.write(writer, value),
+    read: (reader) => (reader.isAtEnd ? undefined : codec.read(reader)),
+  };
+}
+
 export function nullable<T>(codec: Codec<T>): Codec<T | null> {
   return {
     write: (writer, value) => {

@@ -53,7 +53,10 @@ import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
 import { LinkListener } from "./link-listener.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 
-/** The interval for checking whether JetStream has been without a hub for too long. */
+/**
+ * The interval for checking whether JetStream has been without a hub for too long, or is separate
+ * from it.
+ */
 const hubCheckMillis = 500;
 
 /** The state of JetStream on this server, as far as it concerns leaf node links. */
@@ -62,6 +65,9 @@ export interface LeafnodeJetStream {
   readonly isClustered: () => boolean;
   /** The identity of this server's meta group, or "" if it has none. */
   readonly metaGroup: () => string;
+  readonly dissolvedGroups: () => readonly string[];
+  /** Called repeatedly while a hub that this server should extend has another meta group. */
+  readonly onRivalHub: (hub: LinkInfo) => void;
   /** Whether this server and a peer may share a domain although only one of them runs JetStream. */
   readonly maybeShared: () => boolean;
   readonly relayedRequests: readonly string[];
@@ -157,13 +163,18 @@ export class LeafnodeService {
     return this.#server.jetStream.metaGroup();
   }
 
-  #extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension {
+  #extensionOf(
+    remote: LeafnodeRemote,
+    hub: LinkInfo | null,
+    isBarred: boolean,
+    group: string,
+  ): Extension {
     const { options, accounts, jetStream } = this.#server;
     const ofSystem = systemRemotes(options(), accounts);
     const own = {
       mayExtend: jetStream.isClustered() && ofSystem.length > 0,
       domain: options().jetStream.domain ?? "",
-      group: this.#group,
+      group,
     };
     return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
   }
@@ -190,8 +201,9 @@ export class LeafnodeService {
     }
   }
 
-  #reportLostHubs(): void {
+  #checkHubs(): void {
     for (const hub of this.#hubs.values()) {
+      hub.reportRival();
       if (hub.isMissedByStreams) {
         const { jetStream, accounts } = this.#server;
         jetStream.onHubLost(hub.remote.account ?? accounts.global.name);
@@ -266,7 +278,7 @@ export class LeafnodeService {
       this.#dial(remote);
     }
     if (listen !== null || remotes.length > 0) {
-      this.#ticker.repeat(timers, hubCheckMillis, () => this.#reportLostHubs());
+      this.#ticker.repeat(timers, hubCheckMillis, () => this.#checkHubs());
     }
   }
 
@@ -377,7 +389,9 @@ export class LeafnodeService {
         ),
       byWebsocket: this.#server.overWebsocket,
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
-      extensionOf: (of, advertised, isBarred) => this.#extensionOf(of, advertised, isBarred),
+      extensionOf: (...link) => this.#extensionOf(...link),
+      metaGroup: () => this.#group,
+      onRivalHub: (info) => this.#server.jetStream.onRivalHub(info),
       accountNamed: (name) => this.#accountNamed(name),
       hasJetStream: (account) =>
         this.#server.accounts.isSystem(account)
@@ -435,7 +449,11 @@ export class LeafnodeService {
       maxPayload: options().maxPayload,
       jetstream: jetStream.isEnabled(),
       ...(jetStream.isClustered() && allowsExtension(options())
-        ? { hasReplicas: true, streamGroup: this.#group }
+        ? {
+            hasReplicas: true,
+            streamGroup: this.#group,
+            dissolvedGroups: jetStream.dissolvedGroups(),
+          }
         : {}),
       domain: options().jetStream.domain ?? "",
       cluster: clusterName.text,

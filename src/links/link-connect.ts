@@ -29,7 +29,10 @@ export interface LinkConnect
   /** The dialling side is the hub. */
   readonly isHub: boolean;
   readonly jetstream: boolean;
-  /** Midge only: the hub's meta group that the leaf node extends, or "". */
+  /**
+   * Midge only: the meta group of a leaf node that would extend its hub, or "". It does if that is
+   * the hub's.
+   */
   readonly streamGroup: string;
   /**
    * Midge only: the leaf node asks its hub to hold messages, and understands the frames of held

@@ -1,13 +1,16 @@
 // Keeps two running servers from using one JetStream peer ID, as they would if one was started on a
 // copy of the other's store. The server that is connected keeps the ID while it answers. A renamed
-// or moved server has no such rival, and is admitted (decision 0084).
+// or moved server has no such rival, and is admitted (decision 0084). It also lists the servers of
+// other meta groups.
 
 import type { Broker } from "../broker/broker.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import type { Clock } from "../ports/clock.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import type { LinkInfo } from "../protocol/server-info.ts";
+import { LeafnodeSession } from "./leafnode/leafnode-session.ts";
 import { MeshSession } from "./mesh-session.ts";
+import { areRivalGroups } from "./store-conflict.ts";
 
 /**
  * If a copy and its original start together, the server with the registered name gets this long to
@@ -25,7 +28,12 @@ const conflictPrefix = "Duplicate JetStream peer ID: ";
 /** What this server's meta group knows about peer IDs. */
 export interface PeerRegistry {
   /** `group` is "" until the meta group has other members. */
-  readonly identity: { readonly peer: string; readonly group: string };
+  readonly identity: {
+    readonly peer: string;
+    readonly group: string;
+    readonly dissolvedGroups: readonly string[];
+  };
+  meetRival(rival: LinkInfo): void;
   /** Whether this server has caught up with a meta leader, and has one now. */
   readonly isJoined: boolean;
   registeredName(peer: string): string | undefined;
@@ -82,6 +90,8 @@ export class PeerIdentities {
   #withdrawn: PeerRegistry | null = null;
   /** By server ID. */
   readonly #claims: Map<string, Claim> = new Map();
+  /** When each cluster of another meta group last had a gateway rejected. */
+  readonly #rivalClusters: Map<string, number> = new Map();
 
   constructor(deps: PeerIdentitiesDeps) {
     this.#deps = deps;
@@ -97,11 +107,40 @@ export class PeerIdentities {
 
   /** The names of the linked servers whose stores belong to another meta group. */
   get foreignServers(): readonly string[] {
-    const own = this.#deps.registry()?.identity.group ?? "";
+    const { group = "", dissolvedGroups = [] } = this.#deps.registry()?.identity ?? {};
+    // A link keeps the INFO with which it began.
     const foreign = this.#links.filter(
-      ({ info }) => own !== "" && ![own, ""].includes(info.streamGroup),
+      ({ info }) =>
+        areRivalGroups(group, info.streamGroup) && !dissolvedGroups.includes(info.streamGroup),
     );
     return [...new Set(foreign.map(({ remoteName }) => remoteName))].sort();
+  }
+
+  /**
+   * The clusters that are configured to share this server's JetStream through a gateway or a leaf
+   * node link, but have another meta group.
+   */
+  get rivalClusters(): readonly string[] {
+    const now = this.#deps.clock.monotonicMillis();
+    const linked = new Set(this.#links.map(({ info }) => info.gateway));
+    const ofGateways = [...this.#rivalClusters].flatMap(([name, lastMillis]) =>
+      now - lastMillis < forgetMillis && !linked.has(name) ? [name] : [],
+    );
+    const ofLeafnodes = [...this.#deps.broker.connections.links].flatMap(({ session }) =>
+      session instanceof LeafnodeSession && session.hasRivalGroup
+        ? [session.remoteCluster || session.remoteName]
+        : [],
+    );
+    return [...new Set([...ofGateways, ...ofLeafnodes])].sort();
+  }
+
+  /** A gateway is rejected, because the other server belongs to another meta group. */
+  meetRivalGateway(info: LinkInfo): void {
+    if (this.#rivalClusters.size >= maxClaims) {
+      this.#rivalClusters.clear();
+    }
+    this.#rivalClusters.set(info.gateway, this.#deps.clock.monotonicMillis());
+    this.#deps.registry()?.meetRival(info);
   }
 
   /**

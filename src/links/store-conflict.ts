@@ -17,15 +17,23 @@ export function bothStore(other: string): string {
   return `${both}: disable JetStream on one of them, or connect them as leaf node and hub`;
 }
 
+/** Whether each server has a meta group, and the groups differ. */
+export function areRivalGroups(one: string, other: string): boolean {
+  return one !== "" && other !== "" && one !== other;
+}
+
 /** Returns the reason why a gateway to the other server is not possible, or null. */
 export function gatewayStoreConflict(other: LinkInfo, own: LinkInfo): string | null {
   if (haveOwnStores(other, own)) {
     return bothStore(other.serverName);
   }
   const groups = [own.streamGroup, other.streamGroup];
-  if (groups.includes("") || groups[0] === groups[1]) {
+  if (!areRivalGroups(own.streamGroup, other.streamGroup)) {
     return null;
   }
+  if (own.isGroupEmpty || other.isGroupEmpty) {
+    return `This server and ${goQuote(other.serverName)} belong to different meta groups (${groups.join(", ")}); the gateway connects when the group without streams has dissolved`;
+  }
   const two = `The streams of this server and those of ${goQuote(other.serverName)} belong to different clusters (${groups.join(", ")}), which are never merged`;
-  return `${two}: empty the store directories of one cluster, or connect the clusters as leaf node and hub`;
+  return `${two}: back up and delete the streams of one cluster, or connect the clusters as leaf node and hub`;
 }

@@ -200,7 +200,7 @@ export interface ServerView extends SystemView {
   unresolvedRoutes(): readonly string[];
   peerIdentities(): Pick<
     PeerIdentities,
-    "duplicates" | "foreignServers" | "obstacle" | "withdrawal"
+    "duplicates" | "foreignServers" | "rivalClusters" | "obstacle" | "withdrawal"
   >;
   /**
    * The volume of the store, even if JetStream has stopped. Null without a store, or if it cannot

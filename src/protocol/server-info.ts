@@ -57,6 +57,10 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
    */
   readonly peer: string;
   readonly streamGroup: string;
+  /** Midge only: that meta group has no streams. */
+  readonly isGroupEmpty: boolean;
+  /** Midge only: the meta groups that this server knows to be dissolved. */
+  readonly dissolvedGroups: readonly string[];
   /**
    * Midge only: the server has stopped its JetStream, because another server runs with the same
    * peer ID.
@@ -118,7 +122,14 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
 /** The fields of INFO that describe JetStream on the sending server. */
 export type JetStreamInfo = Pick<
   LinkInfo,
-  "jetstream" | "hasReplicas" | "peer" | "streamGroup" | "isRefusedCopy" | "holdsMessages"
+  | "jetstream"
+  | "hasReplicas"
+  | "peer"
+  | "streamGroup"
+  | "isGroupEmpty"
+  | "dissolvedGroups"
+  | "isRefusedCopy"
+  | "holdsMessages"
 >;
 
 const table: WireTable<ServerInfo & LinkInfo> = {
@@ -140,6 +151,8 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   hasReplicas: linkFields.replicas,
   peer: linkFields.peer,
   streamGroup: linkFields.group,
+  isGroupEmpty: linkFields.emptyGroup,
+  dissolvedGroups: linkFields.dissolved,
   isRefusedCopy: linkFields.refused,
   holdsMessages: linkFields.holds,
   ip: ["ip", ""],

@@ -147,6 +147,8 @@ function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
       isEnabled: () => jetStream.engine !== null,
       isClustered: () => jetStream.hasReplicas,
       metaGroup: () => jetStream.engine?.cluster?.identity.presentGroup ?? "",
+      dissolvedGroups: () => jetStream.engine?.cluster?.identity.dissolvedGroups ?? [],
+      onRivalHub: (hub) => jetStream.engine?.cluster?.meetRival(hub),
       maybeShared: () => maybeShared(deps.options),
       relayedRequests,
       onHubLost: (account) => jetStream.engine?.unlinked(account),

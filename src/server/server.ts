@@ -208,12 +208,14 @@ export class Server implements RunningState {
   /** What this server advertises about JetStream to other servers. */
   jetStreamInfo(): JetStreamInfo {
     const { engine, hasReplicas } = this.jetStream;
-    const { peer, group } = engine?.cluster?.identity ?? { peer: "", group: "" };
+    const identity = engine?.cluster?.identity;
     return {
       jetstream: engine !== null,
       hasReplicas,
-      peer,
-      streamGroup: group,
+      peer: identity?.peer ?? "",
+      streamGroup: identity?.group ?? "",
+      isGroupEmpty: identity?.isGroupEmpty === true,
+      dissolvedGroups: identity?.dissolvedGroups ?? [],
       isRefusedCopy: engine === null && (this.#links?.identities.withdrawal ?? null) !== null,
       holdsMessages: this.accounts.system !== null,
     };

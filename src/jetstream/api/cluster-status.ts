@@ -5,6 +5,7 @@ import type { PeerFeature } from "../../formats/peer-features.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { AsideSize } from "../meta-group/aside-usage.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
+import type { RivalGroup } from "../meta-group/dissolution.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
@@ -18,6 +19,9 @@ export interface ClusterIdentity {
   readonly group: string;
   /** The meta group's name, even if this server would abandon it. */
   readonly presentGroup: string;
+  /** The meta group has no streams, as far as this server knows. */
+  readonly isGroupEmpty: boolean;
+  readonly dissolvedGroups: readonly string[];
 }
 
 /** A server in the meta group's state. */
@@ -66,6 +70,8 @@ export interface LostQuorum {
 
 export interface ClusterStatus {
   readonly identity: ClusterIdentity;
+  /** Reports that a gateway or a hub belongs to another meta group. */
+  meetRival(rival: RivalGroup): void;
   /** Whether this server is the meta leader. */
   readonly isLeading: boolean;
   /** Whether this server has caught up with a meta leader, and has one now. */

@@ -8,6 +8,7 @@ import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-i
 import type { ClusterAdmin, NamedServer, Rebalancing, StreamMove } from "../api/cluster-admin.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MetaServer } from "../meta-group/meta-entry.ts";
+import { hasVote } from "../meta-group/meta-members.ts";
 import { hasTag } from "../meta-group/placement.ts";
 import type { RescuedQuorum } from "../meta-group/rescue.ts";
 import type { Placement, StreamConfig } from "../stream/config/stream-config.ts";
@@ -64,13 +65,24 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   /** Called when the meta state has changed, or this server has lost the meta leadership. */
   changed(): void {
     this.#ticks = 0;
-    const { state, isLeading } = this.#deps.meta;
+    this.#confirmRemovals();
+  }
+
+  /** An operator may stop the server right after the reply, so that waits until it has no vote. */
+  #confirmRemovals(): void {
+    const { state, group, isLeading } = this.#deps.meta;
     const isKnown = ({ peer }: Removal): boolean =>
       state?.leaving.has(peer) === true || state?.servers.has(peer) === false;
-    const done = this.#removals.filter((removal) => !isLeading || isKnown(removal));
-    this.#removals = this.#removals.filter((removal) => !done.includes(removal));
-    for (const removal of done) {
-      removal.onDone(isKnown(removal) ? null : apiErrors.clusterNotAvail);
+    const isDone = (removal: Removal): boolean =>
+      isKnown(removal) &&
+      group !== null &&
+      (this.#isDown(removal.peer) || !hasVote(group, removal.peer));
+    const ended = this.#removals.filter(
+      (removal) => !isLeading || isDone(removal) || this.#removalRefusal(removal.peer) !== null,
+    );
+    this.#removals = this.#removals.filter((removal) => !ended.includes(removal));
+    for (const removal of ended) {
+      removal.onDone(isDone(removal) ? null : apiErrors.clusterNotAvail);
     }
   }
 
@@ -223,15 +235,43 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const peers = this.#members(server);
     const peer = peers.at(-1);
     const { meta } = this.#deps;
+    const refusal = peer === undefined ? null : this.#removalRefusal(peer);
     if (this.#removals.length > 0) {
       onDone(apiErrors.clusterServerMemberChangeInflight);
     } else if (peer === undefined) {
       onDone(apiErrors.clusterServerNotMember);
+    } else if (refusal !== null) {
+      onDone(refusal);
     } else if (peers.every((one) => meta.propose({ kind: "serverLeaving", peer: one }))) {
       this.#removals.push({ peer, onDone });
     } else {
       onDone(apiErrors.clusterNotAvail);
     }
+  }
+
+  /** Returns an error if the meta group would have no quorum without this running server. */
+  #removalRefusal(peer: PeerId): ApiError | null {
+    const { group, state } = this.#deps.meta;
+    if (group === null || state === null || this.#isDown(peer) || !hasVote(group, peer)) {
+      return null;
+    }
+    const staying = group.members.voters
+      .map(peerOf)
+      .filter((one) => one !== peer && !state.leaving.has(one) && !state.left.has(one));
+    if (staying.length === 0) {
+      return apiErrors.raftGeneral("raft: cannot remove the last peer");
+    }
+    const running = staying.filter((one) => !this.#isDown(one));
+    return running.length * 2 > staying.length
+      ? null
+      : apiErrors.raftGeneral(
+          "the remaining servers would have no quorum: restart or remove the offline servers first",
+        );
+  }
+
+  #isDown(peer: PeerId): boolean {
+    const { replicator } = this.#deps;
+    return peer !== replicator.peer && replicator.silenceOf(peer).isSilent;
   }
 
   evacuateServer(server: NamedServer): ApiError | null {
@@ -264,20 +304,16 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   #tick(): void {
-    const { meta, replicator } = this.#deps;
-    const { state, group, isLeading } = meta;
+    const { state, group, isLeading } = this.#deps.meta;
     const isIdle = this.#ticks % idleTicks !== 0 && state?.leaving.size === 0;
     this.#ticks++;
     if (!isLeading || state === null || group === null || isIdle) {
       return;
     }
     this.#evacuate((peer) => state.leaving.has(peer) || !state.servers.has(peer));
+    this.#confirmRemovals();
     for (const peer of state.leaving) {
-      if (peer === replicator.peer) {
-        group.transferLeadership();
-      } else {
-        this.#completeRemoval(peer);
-      }
+      this.#completeRemoval(group, peer);
     }
     if (this.#deps.delaysRequests?.() !== true) {
       this.#restoreMissingReplicas();
@@ -285,16 +321,18 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   /**
-   * A running server is removed once it hosts no replica. A server that is down is removed at once,
-   * as nothing can be copied from it.
+   * A running server is removed once it has no replica and no vote. A server that is down is
+   * removed at once, as nothing can be copied from it.
    */
-  #completeRemoval(peer: PeerId): void {
-    const { meta, replicator, streams } = this.#deps;
+  #completeRemoval(group: ReplicaGroup, peer: PeerId): void {
+    const { meta, streams } = this.#deps;
     const isThere = (replica: ReplicaId): boolean => peerOf(replica) === peer;
-    const isNeeded = [...streams().values()].some(({ placed }) =>
-      [...placed.replicas, ...placed.leaving].some(isThere),
-    );
-    const { isSilent } = replicator.silenceOf(peer);
+    const isNeeded =
+      hasVote(group, peer) ||
+      [...streams().values()].some(({ placed }) =>
+        [...placed.replicas, ...placed.leaving].some(isThere),
+      );
+    const isSilent = this.#isDown(peer);
     if (isSilent || !isNeeded) {
       meta.propose({ kind: "serverLeft", peer });
     }

@@ -26,6 +26,7 @@ import type {
 import type { AsideSize } from "../meta-group/aside-usage.ts";
 import { accessMismatch, bucketAccessOf } from "../meta-group/bucket-access.ts";
 import { metaProblem, type UnreadyStream, unreadyStreams } from "../meta-group/cluster-health.ts";
+import type { RivalGroup } from "../meta-group/dissolution.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import { isExcluded } from "../meta-group/placement.ts";
@@ -49,7 +50,17 @@ export class ClusterView implements ClusterStatus {
 
   get identity(): ClusterIdentity {
     const { meta, replicator } = this.#deps;
-    return { peer: replicator.peer, group: meta.lastingGroup, presentGroup: meta.presentGroup };
+    return {
+      peer: replicator.peer,
+      group: meta.lastingGroup,
+      presentGroup: meta.presentGroup,
+      isGroupEmpty: meta.state?.isEmpty === true,
+      dissolvedGroups: meta.dissolution.groups,
+    };
+  }
+
+  meetRival(rival: RivalGroup): void {
+    this.#deps.meta.dissolution.meet(rival);
   }
 
   get isLeading(): boolean {

@@ -12,6 +12,13 @@ import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
  */
 const promiseTimeoutTicks = 20;
 const askTicks = 5;
+/**
+ * After a dissolution, the servers have this many ticks to reach the other group before they may
+ * bootstrap one of their own again.
+ */
+const rejoinTicks = 50;
+/** A server remembers this many dissolved meta groups. */
+export const maxDissolvedGroups = 16;
 
 export interface Bootstrap {
   /** The name of the proposed group. */
@@ -34,6 +41,8 @@ export interface SavedBootstrap {
   readonly begun: FoundGroup | null;
   /** Groups that this server will never start. */
   readonly voided: readonly string[];
+  /** The voided groups that this server has left because they were dissolved. */
+  readonly dissolved?: readonly string[] | undefined;
 }
 
 export const notBootstrapped: SavedBootstrap = {
@@ -67,9 +76,9 @@ export type BootstrapAction =
   /** The other servers already have a group, which this server should join. */
   | { readonly kind: "join"; readonly group: string }
   /** The group was voided, so this server's replica of it should be removed. */
-  | { readonly kind: "abandon"; readonly group: FoundGroup }
+  | { readonly kind: "abandon" }
   /**
-   * Two established groups exist. They are never merged, so an operator has to resolve the
+   * Two established groups exist. Unless one of them has no streams, an operator has to resolve the
    * conflict.
    */
   | { readonly kind: "conflict"; readonly groups: readonly string[] };
@@ -100,6 +109,8 @@ export class MetaBootstrap {
   #voids: Set<PeerId> = new Set();
   #ticks = 0;
   #quietTicks = 0;
+  /** This server takes no part in a new group before this tick. */
+  #freeTick = 0;
 
   constructor(deps: BootstrapDeps) {
     this.#deps = deps;
@@ -117,9 +128,26 @@ export class MetaBootstrap {
    * even if this server voided the group, unless it is the only member.
    */
   settled(group: string, hasOthers: boolean): void {
-    if (this.group === "" && (hasOthers || !this.#saved.voided.includes(group))) {
+    const isOver = (hasOthers ? this.dissolved : this.#saved.voided).includes(group);
+    if (this.group === "" && !isOver) {
       this.#save({ group, promised: null });
     }
+  }
+
+  get dissolved(): readonly string[] {
+    return this.#saved.dissolved ?? [];
+  }
+
+  /** Leaves a dissolved group permanently. The server then looks for a group as a new one does. */
+  leaveDissolved(group: string): void {
+    this.#announced = new Map();
+    this.#freeTick = this.#ticks + rejoinTicks;
+    this.#save({
+      ...notBootstrapped,
+      voided: [...this.#saved.voided, group],
+      dissolved: [...this.dissolved, group].slice(-maxDissolvedGroups),
+    });
+    this.#actions.push({ kind: "abandon" });
   }
 
   /** `others` lists all other known servers, and is null while any of them is unreachable. */
@@ -227,7 +255,11 @@ export class MetaBootstrap {
       this.#actions.push({ kind: "conflict", groups: [...firm] });
     } else if (group !== undefined) {
       this.#actions.push({ kind: "join", group });
-    } else if (announced.every((one) => one?.isFree) && others.every((peer) => this.#self < peer)) {
+    } else if (
+      this.#isFree &&
+      announced.every((one) => one?.isFree) &&
+      others.every((peer) => this.#self < peer)
+    ) {
       this.#propose([this.#self, ...others]);
     }
   }
@@ -351,7 +383,7 @@ export class MetaBootstrap {
     const voided = [...this.#saved.voided.filter((one) => one !== id), id];
     this.#save({ promised: null, begun: null, voided });
     if (begun !== null) {
-      this.#actions.push({ kind: "abandon", group: begun });
+      this.#actions.push({ kind: "abandon" });
     }
   }
 
@@ -359,7 +391,7 @@ export class MetaBootstrap {
 
   get #isFree(): boolean {
     const { group, promised, begun } = this.#saved;
-    return group === "" && promised === null && begun === null;
+    return group === "" && promised === null && begun === null && this.#ticks >= this.#freeTick;
   }
 
   #save(change: Partial<SavedBootstrap>): void {

@@ -42,7 +42,8 @@ export function metaProblem(deps: ClusterHealthDeps): string | null {
   if (!meta.isCurrent || !group.hasCaughtUp || state?.servers.has(replicator.peer) !== true) {
     return "JetStream is not current with the meta leader";
   }
-  if (!meta.isObserver && !isSettledVoter(group, ownPeers(deps))) {
+  const needsVote = !meta.isObserver && !state.leaving.has(replicator.peer);
+  if (needsVote && !isSettledVoter(group, ownPeers(deps))) {
     return "JetStream is not current with the meta leader: this server is still becoming a voter of the meta group";
   }
   return null;

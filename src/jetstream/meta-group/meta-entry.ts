@@ -16,6 +16,7 @@ import {
   number,
   record,
   text,
+  trailing,
   variants,
 } from "../codec.ts";
 
@@ -57,6 +58,8 @@ export type MetaEntry =
   | { readonly kind: "serverLeaving"; readonly peer: PeerId }
   /** The server has been removed. It returns only if it asks to join again. */
   | { readonly kind: "serverLeft"; readonly peer: PeerId }
+  /** The group has no streams and ends, so that its servers can join another. */
+  | { readonly kind: "dissolved" }
   /** A stream was created, or its configuration was updated. */
   | { readonly kind: "stream"; readonly stream: MetaStream }
   | { readonly kind: "streamGone"; readonly group: string }
@@ -129,12 +132,6 @@ export const streamCodec: Codec<MetaStream> = record<MetaStream>({
   description: bytes,
 });
 
-/** A last field that may be absent. */
-const trailingNumber: Codec<number | undefined> = {
-  write: (writer, value) => value !== undefined && writer.number(value),
-  read: (reader) => (reader.isAtEnd ? undefined : reader.number()),
-};
-
 const entryCodec = variants<MetaEntry>({
   server: [0, { server: serverCodec }],
   serverGone: [1, { peer: text() }],
@@ -142,7 +139,7 @@ const entryCodec = variants<MetaEntry>({
   streamGone: [3, { group: text() }],
   replicas: [
     4,
-    { group: text(), replicas: list(text()), avoided: list(text()), atMillis: trailingNumber },
+    { group: text(), replicas: list(text()), avoided: list(text()), atMillis: trailing(number) },
   ],
   release: [5, { group: text(), replica: text(), placement: number }],
   erased: [6, { replica: text() }],
@@ -152,6 +149,7 @@ const entryCodec = variants<MetaEntry>({
   serverLeft: [10, { peer: text() }],
   settled: [11, { group: text(), placement: number }],
   reclaimed: [12, { group: text(), replica: text(), by: text() }],
+  dissolved: [13, {}],
 });
 
 export function encodeMetaEntry(entry: MetaEntry): Uint8Array {

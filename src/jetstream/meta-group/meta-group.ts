@@ -17,6 +17,7 @@ import {
   notBootstrapped,
   type SavedBootstrap,
 } from "./bootstrap.ts";
+import { Dissolution } from "./dissolution.ts";
 import { DivergedData } from "./diverged-data.ts";
 import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaGroupDeps } from "./meta-group-deps.ts";
@@ -78,6 +79,7 @@ export class MetaGroup {
   /** Every peer that has connected since this server started. */
   readonly #peers: Set<PeerId> = new Set();
   readonly currency: StateCurrency;
+  readonly dissolution: Dissolution;
   readonly divergedData: DivergedData;
   /**
    * This process has set aside a meta state, whose replicas may have messages that the present ones
@@ -113,6 +115,11 @@ export class MetaGroup {
       replica: replicator.newReplica(),
       newId: () => `${groupMark}${newToken(storage.random, groupNameLength)}`,
       isAlone: () => this.#isAlone,
+    });
+    this.dissolution = new Dissolution(this, {
+      replicator,
+      send: (to, message) => this.#send(to, message),
+      dissolved: this.#bootstrap.dissolved,
     });
     this.#resumeSaved(this.#saved);
     if (this.#saved.group !== "" && this.#file.read() === null) {
@@ -244,7 +251,10 @@ export class MetaGroup {
     const atMillis = this.#deps.storage.clock.wallMillis();
     const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
     return (
-      this.isLeading && this.#group !== null && this.#pendingChanges.propose(this.#group, dated)
+      this.isLeading &&
+      this.#group !== null &&
+      this.dissolution.admits(this.#group, entry) &&
+      this.#pendingChanges.propose(this.#group, dated)
     );
   }
 
@@ -435,6 +445,7 @@ export class MetaGroup {
 
   /** Carries out the bootstrap actions in order. Actions after a save wait until it is durable. */
   #work(): void {
+    this.#leaveIfDissolved();
     if (this.presentGroup !== this.#reportedGroup) {
       this.#reportedGroup = this.presentGroup;
       this.#deps.onGroupChanged();
@@ -447,6 +458,21 @@ export class MetaGroup {
       }
       this.#do(action);
     }
+  }
+
+  #leaveIfDissolved(): void {
+    const group = this.#group?.name ?? "";
+    if (!this.dissolution.isDue || this.#bootstrap.dissolved.includes(group)) {
+      return;
+    }
+    this.#deps.storage.log.notice(
+      `JetStream cluster: meta group ${group} has no streams and is dissolved; this server joins the cluster that it is connected to`,
+    );
+    this.dissolution.remember(group);
+    for (const peer of this.#peers) {
+      this.#send(peer, { kind: "dissolved", group });
+    }
+    this.#bootstrap.leaveDissolved(group);
   }
 
   #do(action: BootstrapAction): void {
@@ -470,6 +496,7 @@ export class MetaGroup {
         break;
       case "abandon":
         this.#leave();
+        this.#deps.listener.changed();
         break;
       case "conflict":
         this.#reportConflict(action.groups);
@@ -508,6 +535,7 @@ export class MetaGroup {
       this.#deps.replicator.remove(this.#group.name, () => undefined);
       this.#group = null;
       this.#replica = null;
+      this.#leaderTicks = 0;
       this.currency.restart();
     }
   }
@@ -517,7 +545,7 @@ export class MetaGroup {
     if (text !== this.#conflict) {
       this.#conflict = text;
       this.#deps.storage.log.error(
-        `JetStream cluster: servers from two different clusters are connected; clusters are never merged (${text}); if servers started without their volumes, restart them with their volumes`,
+        `JetStream cluster: servers from two different clusters are connected; clusters that both have streams are never merged (${text}); if servers started without their volumes, restart them with their volumes`,
       );
     }
   }
@@ -542,12 +570,18 @@ export class MetaGroup {
       if (this.#group?.name === message.group) {
         this.#membership.receive(this.#group, from, message);
       }
+    } else if (message?.kind === "rival" || message?.kind === "dissolved") {
+      this.dissolution.receive(message);
+      this.#work();
     } else if (message !== null) {
       this.#onBootstrapMessage(from, message);
     }
   }
 
   #onBootstrapMessage(from: PeerId, message: BootstrapMessage): void {
+    if (message.kind === "tell" && !this.dissolution.noteGroupOf(from, message.group)) {
+      return;
+    }
     if (message.kind === "tell" && message.group !== "") {
       this.#onGroupDiscovered(message.group, message.isAlone);
     }
@@ -615,6 +649,7 @@ export class MetaGroup {
   #maintainMembership(): void {
     const group = this.#group;
     this.#membership.forgetJoining();
+    this.dissolution.announce();
     if (this.#isAlone) {
       this.#ask(this.#peers);
     }

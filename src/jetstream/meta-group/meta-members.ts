@@ -29,12 +29,12 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
  */
 export function promote(
   group: ReplicaGroup,
-  { servers }: MetaState,
+  { servers, leaving }: MetaState,
   isVotingCluster: (cluster: string) => boolean,
   isSilent: (peer: PeerId) => boolean,
 ): void {
   const { voters, learners } = group.members;
-  for (const id of learners) {
+  for (const id of learners.filter((one) => !leaving.has(peerOf(one)))) {
     const server = servers.get(peerOf(id));
     const hasCaughtUp =
       group.matchOf(id) > 0 && group.matchOf(id) + maxLagEntries > group.log.lastIndex;
@@ -51,6 +51,28 @@ export function promote(
       return;
     }
   }
+}
+
+/**
+ * Makes learners of the servers that are being removed. The change may need their votes, so they
+ * keep running until it is committed.
+ */
+export function demoteLeaving(group: ReplicaGroup, { leaving }: MetaState): void {
+  const { voters, learners } = group.members;
+  const demoted = voters.filter((id) => leaving.has(peerOf(id)));
+  if (demoted.length > 0) {
+    group.changeMembers(
+      voters.filter((id) => !demoted.includes(id)),
+      [...learners, ...demoted],
+    );
+  }
+}
+
+/** Whether the server votes in the committed membership or in the latest one. */
+export function hasVote({ log, committed }: ReplicaGroup, peer: PeerId): boolean {
+  return [log.membersAt(committed), log.members].some(({ voters, leaving }) =>
+    [...voters, ...leaving].some((id) => peerOf(id) === peer),
+  );
 }
 
 export function isMember({ members }: ReplicaGroup, id: ReplicaId): boolean {
@@ -71,6 +93,7 @@ export function mayReport(from: PeerId, entry: MetaEntry): boolean {
     case "reclaimed":
     case "replaced":
       return peerOf(entry.replica) === from;
+    case "dissolved":
     case "release":
     case "settled":
       return true;

@@ -10,6 +10,7 @@ import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
 import type { MetaGroupDeps } from "./meta-group-deps.ts";
 import {
   admit,
+  demoteLeaving,
   dropLeft,
   isDismissal,
   isMember,
@@ -133,12 +134,13 @@ export class MetaMembership {
         this.#joining.delete(peer);
       }
     }
-    this.#promote(group);
+    this.#updateVotes(group);
   }
 
-  #promote(group: ReplicaGroup): void {
+  #updateVotes(group: ReplicaGroup): void {
     const { replicator, isVotingCluster } = this.#deps;
     if (this.#meta.state !== null) {
+      demoteLeaving(group, this.#meta.state);
       promote(
         group,
         this.#meta.state,
@@ -169,7 +171,12 @@ export class MetaMembership {
     }
     for (const peer of state.servers.keys()) {
       const isRunning = this.#deps.replicator.isActive(peer);
-      if (!isRunning || !this.#voting.peers.has(peer) || state.left.has(peer)) {
+      if (
+        !isRunning ||
+        !this.#voting.peers.has(peer) ||
+        state.left.has(peer) ||
+        state.leaving.has(peer)
+      ) {
         return false;
       }
     }
@@ -209,7 +216,7 @@ export class MetaMembership {
     if (state === null) {
       return;
     }
-    this.#promote(group);
+    this.#updateVotes(group);
     for (const server of renamedServers(state.servers.values(), this.#names())) {
       this.#meta.propose({ kind: "server", server });
     }

@@ -12,6 +12,7 @@ import {
   nullable,
   record,
   text,
+  trailing,
   variants,
 } from "../codec.ts";
 import type { Bootstrap, BootstrapMessage, FoundGroup, SavedBootstrap } from "./bootstrap.ts";
@@ -24,7 +25,14 @@ export type MemberMessage =
   | { readonly kind: "voter"; readonly group: string }
   | { readonly kind: "report"; readonly group: string; readonly entry: MetaEntry };
 
-export type MetaMessage = BootstrapMessage | MemberMessage;
+/** Earlier releases ignore these. */
+export type DissolutionMessage =
+  /** The sender belongs to another group than the receiver, and that group has a leader. */
+  | { readonly kind: "rival"; readonly group: string; readonly isEmpty: boolean }
+  /** The group has committed its dissolution. */
+  | { readonly kind: "dissolved"; readonly group: string };
+
+export type MetaMessage = BootstrapMessage | MemberMessage | DissolutionMessage;
 
 /** Names are restricted because they become parts of subjects and file paths. */
 function name<T extends string>(): Codec<T> {
@@ -55,6 +63,8 @@ const messageCodec = variants<MetaMessage>({
   join: [100, { group: name(), replica: name() }],
   report: [101, { group: name(), entry: nestedEntry }],
   voter: [102, { group: name() }],
+  rival: [103, { group: name(), isEmpty: flag }],
+  dissolved: [104, { group: name() }],
 });
 
 export function encodeMetaMessage(message: MetaMessage): Uint8Array {
@@ -79,6 +89,7 @@ const savedCodec = record<OwnedBootstrap>({
     voided: list(name()),
     promised: nullable(bootstrap),
     begun: nullable(foundGroup),
+    dissolved: trailing(list(name())),
   }),
 });
 

@@ -4,7 +4,18 @@
 import { unreachable } from "../../base/assert.ts";
 import type { IntegerSource } from "../../base/ids.ts";
 import { newReplicaId, type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import { bytes, type Codec, decode, encode, list, number, record, text } from "../codec.ts";
+import {
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  flag,
+  list,
+  number,
+  record,
+  text,
+  trailing,
+} from "../codec.ts";
 import {
   type MetaEntry,
   type MetaServer,
@@ -66,6 +77,14 @@ export class MetaState {
   /** Group names, keyed by account and stream name. */
   readonly #named: Map<string, string> = new Map();
 
+  /** The group has ended. See dissolution.ts. */
+  isDissolved = false;
+
+  /** Whether there is no stream, and no data of a deleted one is left to erase. */
+  get isEmpty(): boolean {
+    return this.streams.size === 0 && this.erasing.size === 0;
+  }
+
   #put(group: string, placed: PlacedStream): void {
     this.loads.replace(this.streams.get(group), placed);
     this.streams.set(group, placed);
@@ -88,6 +107,9 @@ export class MetaState {
         break;
       case "serverLeft":
         this.#serverLeft(entry.peer);
+        break;
+      case "dissolved":
+        this.isDissolved ||= this.isEmpty;
         break;
       case "stream":
         this.#stream(entry.stream);
@@ -150,6 +172,7 @@ export class MetaState {
       erasing: [...this.erasing].map(([replica, group]) => ({ replica, group })),
       leaving: [...this.leaving],
       left: [...this.left],
+      isDissolved: this.isDissolved || undefined,
     });
   }
 
@@ -162,6 +185,7 @@ export class MetaState {
       return null;
     }
     const state = new MetaState();
+    state.isDissolved = snapshot.isDissolved === true;
     for (const server of snapshot.servers) {
       state.servers.set(server.peer, server);
     }
@@ -349,6 +373,7 @@ const snapshotCodec = record({
   erasing: list(record({ replica: text<ReplicaId>(), group: text() })),
   leaving: list(text<PeerId>()),
   left: list(text<PeerId>()),
+  isDissolved: trailing(flag),
 });
 
 /**

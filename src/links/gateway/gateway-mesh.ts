@@ -20,7 +20,7 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
 import type { PeerIdentities } from "../peer-identities.ts";
-import { gatewayStoreConflict } from "../store-conflict.ts";
+import { areRivalGroups, gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
@@ -195,8 +195,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       gateway.log("error", `Remote server has a duplicate name: ${goQuote(info.serverName)}`);
       gateway.connection.closeFor(closedReason.duplicateServerName);
     } else if (conflict !== null) {
-      gateway.isIncompatible = true;
-      gateway.reject(conflict);
+      this.#rejectStore(gateway, info, conflict);
     } else if (dialTarget === null) {
       this.#receive(gateway, info);
     } else if (gateway.isSystemGateway) {
@@ -212,6 +211,20 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       gateway.connection.closeFor(closedReason.wrongGateway);
     }
     this.#missingLog.update();
+  }
+
+  #rejectStore(gateway: GatewaySession, info: LinkInfo, conflict: string): void {
+    const own = this.#deps.ownInfo();
+    const isRival = areRivalGroups(own.streamGroup, info.streamGroup);
+    if (isRival) {
+      this.#deps.identities.meetRivalGateway(info);
+      if (gateway.dialTarget !== null) {
+        // The other cluster must learn of the conflict too, even if it does not dial this one.
+        gateway.introduce(this.#connectTo(gateway.dialTarget));
+      }
+    }
+    gateway.isIncompatible = !(isRival && (own.isGroupEmpty || info.isGroupEmpty));
+    gateway.reject(conflict);
   }
 
   /**

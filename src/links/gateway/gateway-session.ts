@@ -169,14 +169,19 @@ export class GatewaySession extends MeshSession {
   /** Registers an outbound connection after the peer's INFO. Messages may be sent from now on. */
   enter(info: LinkInfo, connect: LinkConnect): void {
     this.isMovable = info.movesLinks && !this.isSystemGateway;
-    this.connection.write(linkConnectLine({ ...connect, movesLinks: this.isMovable }, false));
-    this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
-    this.sendGreeting();
+    this.introduce(connect);
     this.#admit(info);
     this.log(
       "notice",
       `Outbound gateway connection to ${goQuote(this.cluster)} (${info.serverId}) registered`,
     );
+  }
+
+  /** Sends the CONNECT and INFO of an outbound connection. */
+  introduce(connect: LinkConnect): void {
+    this.connection.write(linkConnectLine({ ...connect, movesLinks: this.isMovable }, false));
+    this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
+    this.sendGreeting();
   }
 
   /** Registers an inbound connection and starts advertising this server's interest on it. */

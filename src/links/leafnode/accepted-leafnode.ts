@@ -18,6 +18,7 @@ import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
+import { areRivalGroups } from "../store-conflict.ts";
 import { denying, permissionsOfUser, subjectListsForInfo } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
@@ -36,6 +37,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   /** The permissions that the leaf node was sent. */
   #advertised: PermissionOptions | null = null;
   #hasSentInfo = false;
+  /** The meta group in the CONNECT of a system account's link. */
+  #leafGroup = "";
 
   constructor(deps: AcceptedDeps, connection: Connection, timing: LinkTiming) {
     super(deps, connection, false, timing);
@@ -164,6 +167,10 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return !sameValue(this.#advertised, this.admission.identity?.permissions);
   }
 
+  get hasRivalGroup(): boolean {
+    return this.#leafGroup !== "" && areRivalGroups(this.#leafGroup, this.#deps.info().streamGroup);
+  }
+
   #extensionBy(connect: LinkConnect): Extension {
     const { hasReplicas, streamGroup, domain } = this.#deps.info();
     if (!hasReplicas || domain !== connect.domain) {
@@ -183,6 +190,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     // never sets it for the system account.
     this.hasRemoteStreams = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
     this.extension = this.#extensionBy(connect);
+    this.#leafGroup = this.#deps.isSystemAccount(account) ? connect.streamGroup : "";
     this.remoteAccount = connect.remoteAccount;
     this.isSpoke = connect.isHub;
     this.isMovable = connect.movesLinks;

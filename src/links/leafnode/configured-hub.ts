@@ -62,7 +62,15 @@ export interface HubDeps extends DiallerDeps, CredentialDeps {
   /** Null if the account is not loaded. The call may trigger loading it. */
   accountNamed(name: string | null): Account | null;
   hasJetStream(account: Account): boolean;
-  extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension;
+  extensionOf(
+    remote: LeafnodeRemote,
+    hub: LinkInfo | null,
+    isBarred: boolean,
+    group: string,
+  ): Extension;
+  /** This server's meta group, or "" if it has none. */
+  metaGroup(): string;
+  onRivalHub(hub: LinkInfo): void;
 }
 
 interface CredentialDeps {
@@ -164,7 +172,18 @@ export class ConfiguredHub implements Disposable {
 
   /** Based on the hub's latest INFO, even while the link is down. */
   get extension(): Extension {
-    return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred);
+    return this.#extensionWith(this.#deps.metaGroup());
+  }
+
+  #extensionWith(group: string): Extension {
+    return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred, group);
+  }
+
+  /** Reports a hub that this server would extend if it had no meta group of its own. */
+  reportRival(): void {
+    if (this.#lastInfo !== null && this.isJoined && this.#session?.hasRivalGroup) {
+      this.#deps.onRivalHub(this.#lastInfo);
+    }
   }
 
   /** Call this when the local JetStream meta group may have become known. */
@@ -249,9 +268,14 @@ export class ConfiguredHub implements Disposable {
       onHubInfo: (hub) => {
         this.#lastInfo = hub;
         this.#learn(hub);
+        this.reportRival();
       },
       extension: () => this.extension,
-      joined: (link) => this.#move.onJoined(link),
+      ownGroup: () => (this.#extensionWith("") === "apart" ? "" : this.#deps.metaGroup()),
+      joined: (link) => {
+        this.#move.onJoined(link);
+        this.reportRival();
+      },
       barred: () => {
         this.#isBarred = true;
       },

@@ -12,6 +12,7 @@ import { calloutSubjects } from "../../subjects/reserved.ts";
 import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
+import { areRivalGroups } from "../store-conflict.ts";
 import {
   allowsIncoming,
   allowsOutgoing,
@@ -52,6 +53,8 @@ export interface DialledContext {
   joined(link: DialledLeafnode): void;
   /** The extension state as of the latest INFO. */
   extension(): Extension;
+  /** This server's meta group if the configuration of both ends calls for an extension, or "". */
+  ownGroup(): string;
   /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
   barred(): void;
   /** Called before the link is closed because the hub's INFO has not arrived in time. */
@@ -88,6 +91,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
   #isOutdated = false;
+  /** Both ends have bound the link to their system account. */
+  #linksSystemAccounts = false;
 
   constructor(
     deps: LeafnodeDeps,
@@ -150,6 +155,10 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #onInfo(info: LinkInfo): void {
     this.#hubGroup = info.streamGroup;
     this.#context.onHubInfo(info);
+  }
+
+  get hasRivalGroup(): boolean {
+    return this.#linksSystemAccounts && areRivalGroups(this.#context.ownGroup(), this.#hubGroup);
   }
 
   get #wantedGroup(): string {
@@ -235,8 +244,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     }
     const compression = this.compression?.agreed ?? "off";
     this.extension = this.#context.extension();
-    const streamGroup = this.#wantedGroup;
-    this.#extendedGroup = streamGroup;
+    this.#extendedGroup = this.#wantedGroup;
+    const streamGroup = this.#extendedGroup || this.#context.ownGroup();
     const takesHolds =
       info.holdsMessages && this.isSpoke && (this.own.isClustered || info.movesLinks);
     this.takesHolds = takesHolds;
@@ -287,6 +296,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
+    this.#linksSystemAccounts = info.isSystemAccount && this.own.isSystemAccount(account);
     this.#context.joined(this);
   }
 

@@ -185,6 +185,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return account !== null && this.own.isSystemAccount(account) && this.extension !== "apart";
   }
 
+  /** Whether only their different meta groups keep the two ends from sharing a JetStream. */
+  abstract get hasRivalGroup(): boolean;
+
   get takesMoves(): boolean {
     return this.takesHolds && this.extension === "extended";
   }

@@ -16,7 +16,7 @@ export interface OwnStreams {
 }
 
 /**
- * Two meta groups are never merged, so a server that already has one extends only that group.
+ * A server that already has a meta group extends only that group, until it is dissolved.
  * `leadsToSystem` is true for the system account's link and for other links to the same hub.
  */
 export function extensionOf(

@@ -11,7 +11,7 @@ export const copiedStoreAdvice =
   "nothing was deleted; if the refused server has the newer data, stop the other one and restart the refused one; otherwise stop the refused server, or restart it with an empty store_dir and a name of its own; to form a new cluster from an image of a member, empty store_dir on every server";
 
 export const foreignStoreAdvice =
-  "nothing was deleted, and clusters are never merged: if servers started without their volumes, restart all of them with their volumes, without waiting for /healthz in between; otherwise correct the routes, or empty the store_dir of the unwanted cluster's servers; do not run rescue";
+  "nothing was deleted, and clusters that both have streams are never merged: if servers started without their volumes, restart all of them with their volumes, without waiting for /healthz in between; otherwise correct the routes, or empty the store_dir of the unwanted cluster's servers; do not run rescue";
 
 export function serverDown({ name, lastSeenMillis, isMember }: RosterEntry): Finding {
   const seconds = Math.floor(lastSeenMillis / millisPerSecond);
@@ -91,6 +91,18 @@ export function foreignStores(own: string, others: readonly string[]): Finding {
     subject: `server '${own}'`,
     problem: `its store and those of ${others.join(", ")} belong to different clusters`,
     advice: foreignStoreAdvice,
+  };
+}
+
+export function separateMetaGroup(cluster: string): Finding {
+  return {
+    check: "wrong_store",
+    severity: "error",
+    subject: `cluster '${cluster}'`,
+    problem:
+      "it is configured to share this cluster's JetStream, but has a separate meta group, so each side has its own streams and buckets",
+    advice:
+      "nothing was deleted; to join them, back up and delete the streams of the leaf cluster, or of either side of a gateway, and restore them when it has joined, which needs a quorum and Midge 1.8 on all its servers; to keep them separate, link them as leaf node and hub with different JetStream domains",
   };
 }
 

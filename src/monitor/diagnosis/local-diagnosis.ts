@@ -26,6 +26,7 @@ import {
   jetStreamStopped,
   metaQuorumLost,
   replicaDiverged,
+  separateMetaGroup,
   serverDown,
   unresolvedRoute,
 } from "./cluster-checks.ts";
@@ -207,8 +208,9 @@ export class LocalDiagnosis {
 
   *#storeFindings(): Findings {
     const { name } = this.#view.identity();
-    const { duplicates, foreignServers } = this.#view.peerIdentities();
+    const { duplicates, foreignServers, rivalClusters } = this.#view.peerIdentities();
     yield* duplicates.map(duplicatePeer);
+    yield* rivalClusters.map(separateMetaGroup);
     if (foreignServers.length > 0) {
       yield foreignStores(name, foreignServers);
     }

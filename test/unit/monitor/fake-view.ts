@@ -143,7 +143,13 @@ export class FakeView implements ServerView {
   }
 
   peerIdentities(): ReturnType<ServerView["peerIdentities"]> {
-    return { duplicates: [], foreignServers: [], obstacle: null, withdrawal: null };
+    return {
+      duplicates: [],
+      foreignServers: [],
+      rivalClusters: [],
+      obstacle: null,
+      withdrawal: null,
+    };
   }
 
   spaceOutage(): null {

@@ -1,0 +1,165 @@
+// Ends a meta group without streams when it meets another group, so that its servers can join that
+// one. The end is a committed entry, and therefore cannot race with the creation of a stream.
+// Members that have missed the entry learn of it from those that have left.
+
+import { hasFeature } from "../../formats/peer-features.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import { maxDissolvedGroups } from "./bootstrap.ts";
+import type { MetaEntry } from "./meta-entry.ts";
+import type { DissolutionMessage } from "./meta-message.ts";
+import type { MetaState } from "./meta-state.ts";
+
+/** What a server of another meta group has advertised. */
+export interface RivalGroup {
+  readonly streamGroup: string;
+  /** A hub never claims this, because only its leaf nodes can give way. */
+  readonly isGroupEmpty: boolean;
+  readonly dissolvedGroups: readonly string[];
+}
+
+interface LocalMeta {
+  readonly group: ReplicaGroup | null;
+  readonly state: MetaState | null;
+  readonly isCurrent: boolean;
+  readonly isObserver: boolean;
+  report(entry: MetaEntry): void;
+}
+
+export interface DissolutionDeps {
+  readonly replicator: Replicator;
+  readonly send: (to: PeerId, message: DissolutionMessage) => void;
+  /** The groups that this server left in earlier runs. */
+  readonly dissolved: readonly string[];
+}
+
+export class Dissolution {
+  readonly #meta: LocalMeta;
+  readonly #deps: DissolutionDeps;
+  #groups: readonly string[];
+  /** The linked servers that last announced another group. */
+  readonly #rivals: Set<PeerId> = new Set();
+  /** The leadership in which this server proposed the dissolution. */
+  #proposal: { readonly group: ReplicaGroup; readonly term: number } | null = null;
+
+  constructor(meta: LocalMeta, deps: DissolutionDeps) {
+    this.#meta = meta;
+    this.#deps = deps;
+    this.#groups = deps.dissolved;
+  }
+
+  /** The groups that are known to be dissolved. */
+  get groups(): readonly string[] {
+    return this.#groups;
+  }
+
+  /**
+   * Whether this server must leave its group. One that has streams stays, because the others may
+   * have been restored from copies that predate them.
+   */
+  get isDue(): boolean {
+    const { group, state } = this.#meta;
+    if (group === null || state === null) {
+      return false;
+    }
+    return (
+      state.isDissolved ||
+      (this.#groups.includes(group.name) &&
+        state.streams.size === 0 &&
+        this.#deps.replicator.names.every((name) => name === group.name))
+    );
+  }
+
+  remember(group: string): void {
+    if (!this.#groups.includes(group)) {
+      this.#groups = [...this.#groups, group].slice(-maxDissolvedGroups);
+    }
+  }
+
+  /**
+   * Asks the leader for the dissolution if this group should give way. Of two empty groups, the one
+   * with the lower name stays. The request may be lost, so callers repeat it.
+   */
+  meet({ streamGroup: other, isGroupEmpty, dissolvedGroups }: RivalGroup): void {
+    const { group, state, isObserver } = this.#meta;
+    if (group === null || other === group.name || this.#groups.includes(other)) {
+      return;
+    }
+    if (dissolvedGroups.includes(group.name)) {
+      this.remember(group.name);
+    } else if (state?.isEmpty && !isObserver && (!isGroupEmpty || other < group.name)) {
+      this.#meta.report({ kind: "dissolved" });
+    }
+  }
+
+  receive(message: DissolutionMessage): void {
+    if (message.kind === "dissolved") {
+      this.remember(message.group);
+    } else {
+      this.meet({ streamGroup: message.group, isGroupEmpty: message.isEmpty, dissolvedGroups: [] });
+    }
+  }
+
+  /**
+   * Records a linked server's group. Returns false, and notifies that server, if it is dissolved.
+   */
+  noteGroupOf(peer: PeerId, group: string): boolean {
+    const isDissolved = this.#groups.includes(group);
+    this.#rivals.delete(peer);
+    if (isDissolved) {
+      this.#deps.send(peer, { kind: "dissolved", group });
+    } else if (group !== "" && group !== (this.#meta.group?.name ?? group)) {
+      this.#rivals.add(peer);
+    }
+    return !isDissolved;
+  }
+
+  /**
+   * Called periodically. Only a group with a leader announces itself, so that one misplaced volume
+   * cannot dissolve a new cluster.
+   */
+  announce(): void {
+    const { group, state, isCurrent } = this.#meta;
+    if (group === null || state === null || !isCurrent || group.leader === "") {
+      return;
+    }
+    for (const peer of this.#rivals) {
+      this.#deps.send(peer, { kind: "rival", group: group.name, isEmpty: state.isEmpty });
+      if (state.servers.has(peer)) {
+        this.#rivals.delete(peer);
+      }
+    }
+  }
+
+  /**
+   * On the leader: whether the entry may be proposed now, which the caller must then do. The
+   * dissolution follows only applied entries, and no entry follows it.
+   */
+  admits(group: ReplicaGroup, entry: MetaEntry): boolean {
+    const { state } = this.#meta;
+    const { term } = group;
+    if (state?.isDissolved || (this.#proposal?.group === group && this.#proposal.term === term)) {
+      return false;
+    }
+    if (entry.kind !== "dissolved") {
+      return true;
+    }
+    const isPossible =
+      state?.isEmpty === true &&
+      group.refusal === null &&
+      group.applied === group.log.lastIndex &&
+      group.peers.every((id) => this.#mayFollow(id));
+    this.#proposal = isPossible ? { group, term } : null;
+    return isPossible;
+  }
+
+  /** A member that has been down since this server started does not block the others. */
+  #mayFollow(id: ReplicaId): boolean {
+    const { replicator } = this.#deps;
+    const level = replicator.levelOf(id);
+    return level === null
+      ? replicator.silenceOf(peerOf(id)).isSilent
+      : hasFeature(level, "dissolution");
+  }
+}

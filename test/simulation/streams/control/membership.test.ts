@@ -1,0 +1,153 @@
+// Tests the procedures that change the members of the meta group: removing a running server, and
+// linking clusters that have each formed a group.
+
+import { describe, expect, test } from "bun:test";
+import { seeds } from "../../../support/seeds.ts";
+import { type SiteLink, TwoSites } from "../support/two-sites.ts";
+
+describe("removing a running server", () => {
+  test.each([
+    ["follower", 4, 1],
+    ["leader", 4, 1],
+    ["follower", 2, 0],
+    ["leader", 2, 0],
+  ] as const)("keeps a quorum without a %s of %d, with %d down", async (role, size, down) => {
+    for (const isStoppedAtOnce of [false, true]) {
+      const world = await new TwoSites("none", size, 0).form();
+      world.delay(size, 10);
+      const leader = world.leaderAmong(world.all);
+      const others = world.all.filter((one) => one !== leader);
+      for (const index of others.splice(0, down)) {
+        world.kill(index);
+      }
+      await world.run(2000);
+      const [removed = 0, ...rest] = role === "leader" ? [leader, ...others] : [...others, leader];
+      expect(await world.remove(leader, removed)).toMatchObject({ success: true });
+      if (isStoppedAtOnce) {
+        world.kill(removed);
+      } else {
+        expect(
+          await world.millisUntil(() => world.at(removed).jetStream.engine === null),
+        ).toBeFinite();
+      }
+      await world.run(3000);
+      await world.expectUnited(rest);
+    }
+  });
+
+  test("is refused if the others would have no quorum, or if there are none", async () => {
+    const world = await new TwoSites("none", 3, 0).form();
+    await world.fill(0, "S", 3);
+    world.kill(2);
+    await world.run(3000);
+    expect(JSON.stringify(await world.remove(0, 1))).toContain("would have no quorum");
+    expect(await world.remove(0, 2)).toMatchObject({ success: true });
+    expect(await world.remove(0, 1)).toMatchObject({ success: true });
+    await world.run(8000);
+    expect(await world.remove(0, 0)).toMatchObject({ error: { err_code: 10041 } });
+    await world.expectUnited([0]);
+    await world.expectKept([0], "S");
+  });
+});
+
+const links: readonly SiteLink[] = ["gateways", "one-way gateways", "leaf nodes", "routes"];
+
+describe("a meta group without streams", () => {
+  test.each([...links])("gives way over %s, and a member that was down follows", async (link) => {
+    const world = await new TwoSites(link, 2, 3).form();
+    await world.fill(0, "S", 2);
+    world.kill(4);
+    await world.connect([0, 1, 2, 3]);
+    await world.expectUnited([0, 1, 2, 3]);
+    await world.connect([0, 1, 2, 3], 0);
+    await world.connect([4]);
+    await world.expectUnited();
+    await world.expectKept(world.all, "S");
+    expect([...(await world.checks(0)), ...(await world.checks(4))]).not.toContain("wrong_store");
+  });
+
+  test.each([1, 2])("of %d leaf servers extends a hub that starts later", async (size) => {
+    const world = new TwoSites("leaf nodes", 2, size);
+    await world.form(world.west, "leaf nodes");
+    await world.form(world.east, "leaf nodes");
+    await world.expectUnited();
+  });
+});
+
+test.each(["gateways", "leaf nodes"] as const)(
+  "two groups with streams stay separate over %s until the doctor's advice is followed",
+  async (link) => {
+    const world = await new TwoSites(link, 2, 2).form();
+    await world.fill(0, "EAST", 2);
+    await world.fill(2, "WEST", 2);
+    await world.connect();
+    await world.run(5000);
+    await world.expectKept(world.east, "EAST");
+    await world.expectKept(world.west, "WEST");
+    for (const index of world.all) {
+      expect(await world.adviceFor(index, /^wrong_store .*separate meta group/)).toContain(
+        "delete the streams",
+      );
+    }
+    await world.request(2, "$JS.API.STREAM.DELETE.WEST");
+    await world.expectUnited(world.all, 45_000);
+    await world.expectKept(world.all, "EAST");
+    expect([...(await world.checks(0)), ...(await world.checks(2))]).not.toContain("wrong_store");
+  },
+);
+
+test.each([...seeds(4)])(
+  "drawn procedures leave one meta group with its data, seed %d",
+  async (seed) => {
+    const world = new TwoSites(
+      links[seed % links.length] ?? "gateways",
+      3,
+      2 + ((seed >> 2) % 2),
+      seed,
+    );
+    const { random } = world.simulation;
+    world.delay(world.all.length, random.pick([0, 2, 15]));
+    await world.form();
+    const hasStream = random.below(3) > 0;
+    if (hasStream) {
+      await world.fill(0, "S", 3);
+    }
+    const waiting = [...world.all];
+    while (waiting.length > 0) {
+      await world.connect(
+        waiting.splice(random.below(waiting.length), 1),
+        random.pick([0, 300, 3000]),
+      );
+      if (random.below(3) === 0) {
+        const crashed = random.pick(world.all);
+        world.losePower(crashed);
+        world.start(crashed);
+      }
+    }
+    await world.expectUnited(world.all, 45_000);
+    if (!hasStream) {
+      await world.fill(0, "S", 3);
+    }
+    for (let round = 0; round < 2; round++) {
+      const down = random.pick(world.west);
+      const removed = random.pick(world.all.filter((one) => one !== down));
+      const rest = world.all.filter((one) => one !== down && one !== removed);
+      world.kill(down);
+      await world.run(4000);
+      expect(await world.remove(random.pick(rest), removed)).toMatchObject({ success: true });
+      const isRemoved = (): boolean => world.at(removed).jetStream.engine === null;
+      await world.run(random.pick([0, 300, 3000]));
+      const crashed = random.pick(rest);
+      world.losePower(crashed);
+      world.start(crashed);
+      await world.run(3000);
+      await world.expectKept(rest, "S");
+      world.start(down);
+      expect(await world.millisUntil(isRemoved, 20_000), "the removal ends").toBeFinite();
+      await world.run(2000);
+      await world.connect([removed]);
+      await world.expectUnited();
+    }
+    await world.expectKept(world.all, "S");
+  },
+);
