@@ -35,5 +35,5 @@ export function gatewayStoreConflict(other: LinkInfo, own: LinkInfo): string | n
     return `This server and ${goQuote(other.serverName)} belong to different meta groups (${groups.join(", ")}); the gateway connects when the group without streams has dissolved`;
   }
   const two = `The streams of this server and those of ${goQuote(other.serverName)} belong to different clusters (${groups.join(", ")}), which are never merged`;
-  return `${two}: back up and delete the streams of one cluster, or connect the clusters as leaf node and hub`;
+  return `${two}: empty the store directories of one cluster, or connect the clusters as leaf node and hub`;
 }
