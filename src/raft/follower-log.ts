@@ -1,5 +1,6 @@
 // Compares a follower's log with a leader's append request, and brings it in line.
 
+import { assert } from "../base/assert.ts";
 import { entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import { isSoleVoter, type MemberId } from "./members.ts";
@@ -48,7 +49,11 @@ export function isOutgrown(store: MemberStore, self: MemberId, message: Message)
  */
 export function acceptEntries(store: MemberStore, message: Append): boolean {
   const { log } = store;
-  const { previousIndex, entries } = message;
+  const { previousIndex, previousTerm, entries } = message;
+  assert(
+    previousIndex <= log.snapshotPoint.index || log.termAt(previousIndex) === previousTerm,
+    "a follower would commit a log that does not match the leader's",
+  );
   for (const entry of entries) {
     const known = log.at(entry.index);
     if (known?.term === entry.term) {

@@ -495,6 +495,8 @@ export class Leadership {
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;
     }
+    assert(this.#store.state.term === this.term, "a deposed leader advances the commit index");
+    assert(agreed <= ofQuorum, "an entry is committed before a quorum has it");
     this.#store.commit(agreed);
     const { voters, leaving, learners } = log.members;
     if (log.membersIndex > agreed) {

@@ -6,8 +6,7 @@ import { clearList } from "../base/lists.ts";
 import type { Scheduler, TimeSlice } from "../base/scheduler.ts";
 import { failureOf } from "../base/server-error.ts";
 import { Timer } from "../base/timer.ts";
-import type { RaftLog } from "../raft/log.ts";
-import type { Changes, SavedMember } from "../raft/member-store.ts";
+import type { Changes } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import { recycleMessage } from "../raft/spare-messages.ts";
@@ -36,15 +35,16 @@ import type { PeerPath } from "./peer-channel.ts";
 import { PeerGroups } from "./peer-groups.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
-import { dataEntriesOf, endsBeforeState, withoutLog } from "./recovered-log.ts";
+import { dataEntriesOf, endsBeforeState } from "./recovered-log.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { cachedPeerOf, newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
+import { ReplicaLifecycle } from "./replica-lifecycle.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { StateComparison } from "./state-comparison.ts";
 import { raftTickMillis, Ticker } from "./ticker.ts";
 import { UnstoredChanges } from "./unstored-changes.ts";
-import { blankOf, haltEndangeredCopy, VolatileLog, withoutCopy } from "./volatile-log.ts";
+import { blankOf, haltEndangeredCopy, withoutCopy } from "./volatile-log.ts";
 
 /** How often the journal is reopened after a disk failure. */
 const reopenTicks = 50;
@@ -78,8 +78,7 @@ export class Replicator {
   readonly #comparison: StateComparison = new StateComparison(this);
   readonly #memory: LogMemory;
   #journal: Journal;
-  readonly #groups: Map<string, ReplicaGroup> = new Map();
-  readonly #volatile: Map<string, VolatileLog> = new Map();
+  readonly #replicas: ReplicaLifecycle;
   readonly #peerGroups: PeerGroups;
   readonly #peerOf: typeof peerOf = cachedPeerOf();
   readonly #turns: GroupTurns<ReplicaGroup>;
@@ -87,13 +86,6 @@ export class Replicator {
   /** The items of the frame that is being delivered. */
   readonly #items: FrameItem[] = [];
   readonly #unstored: UnstoredChanges = new UnstoredChanges();
-  /** New groups that are not yet durable, with their bootstrap parameters. */
-  readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
-  /**
-   * Groups that asked for a snapshot and have not caught up since. Their state may be ahead of
-   * their log.
-   */
-  readonly #receiving: Set<string>;
   #ticks = 0;
   #failedTicks = 0;
   readonly #compaction: JournalCompaction;
@@ -117,10 +109,15 @@ export class Replicator {
       untrimmed: this.#demand.untrimmed,
       memory: this.#memory,
       // A group with pending work may have changes that the journal has not seen.
-      settledLogOf: (name) => (this.#groups.get(name)?.isTouched ? undefined : this.#logOf(name)),
+      settledLogOf: (name) =>
+        this.group(name)?.isTouched ? undefined : this.#replicas.logOf(name),
     });
     this.peer = this.#journal.owner as PeerId;
-    this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
+    this.#replicas = new ReplicaLifecycle({
+      journal: () => this.#journal,
+      unstored: this.#unstored,
+      onClosed: (group) => this.#forget(group),
+    });
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
     this.#peers = new Peers(transport, this, incarnation, storage.budget);
     this.#peerGroups = new PeerGroups(this.#peers);
@@ -162,7 +159,7 @@ export class Replicator {
     this.#ticker[Symbol.dispose]();
     this.#lingerTimer.close();
     this.#snapshots.close();
-    for (const group of this.#groups.values()) {
+    for (const { group } of this.#replicas.open.values()) {
       group.closeCache();
     }
     this.#compaction.rewriteIfDue();
@@ -173,12 +170,12 @@ export class Replicator {
   // --- groups
 
   group(name: string): ReplicaGroup | undefined {
-    return this.#groups.get(name);
+    return this.#replicas.open.get(name)?.group;
   }
 
   /** The groups with a local replica, whether or not it has been resumed. */
   get names(): readonly string[] {
-    return [...new Set([...this.#journal.found.keys(), ...this.#groups.keys()])];
+    return this.#replicas.names;
   }
 
   /**
@@ -196,12 +193,12 @@ export class Replicator {
 
   /** The ID of the group's local replica, whether or not it has been resumed. */
   replicaOf(name: string): MemberId | undefined {
-    return this.#groups.get(name)?.id ?? this.#journal.found.get(name)?.member;
+    return this.group(name)?.id ?? this.#journal.found.get(name)?.member;
   }
 
   /** True if the journal lists this group with the local replica as its only member. */
   isOnlyMember(name: string): boolean {
-    const log = this.#logOf(name);
+    const log = this.#replicas.logOf(name);
     return log !== undefined && allOf(log.members).join() === this.replicaOf(name);
   }
 
@@ -250,13 +247,9 @@ export class Replicator {
   #begin(name: string, id: MemberId, state: ReplicatedState, beginning: Beginning): ReplicaGroup {
     const saved = bootstrapState(beginning);
     const group = new ReplicaGroup(name, id, state, { saved, isIntact: true }, this);
-    this.#beginning.set(group, beginning);
-    if (this.#journal.failure === null) {
-      this.#kept(group, this.#journal.begin(name, id, saved));
-    } else {
-      group.withNode((node) => node.halt("the disk failed before the replica started"));
-    }
-    return this.#add(group);
+    this.#replicas.begin(group, beginning, saved);
+    this.touch(group);
+    return group;
   }
 
   /**
@@ -273,16 +266,15 @@ export class Replicator {
       if (found.saved.log.lastIndex > 0) {
         this.#compaction.requestRewrite();
       }
-      this.#journal.found.delete(name);
       const blank = { saved: blankOf(found.saved), isIntact: true };
-      return this.#add(new ReplicaGroup(name, found.member, state, blank, this));
+      return this.#resume(new ReplicaGroup(name, found.member, state, blank, this));
     }
     if (found.saved.state.hasPartialCopy === true && state.caching?.startsEmpty === true) {
       const saved = withoutCopy(found.saved);
       this.#journal.begin(name, found.member, saved);
-      return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
+      return this.#resume(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
     }
-    const isBehind = !this.#receiving.has(name) && endsBeforeState(found.saved, state);
+    const isBehind = !this.#replicas.isReceiving(name) && endsBeforeState(found.saved, state);
     if (isBehind) {
       this.#options.storage.log.error(
         `Replication: the log of group ${name} ends before its stored state; this replica does not vote until it has caught up with its peers`,
@@ -292,7 +284,7 @@ export class Replicator {
     const group = new ReplicaGroup(name, found.member, state, { saved, isIntact }, this);
     group.mayBeRestored();
     this.#comparison.add(group);
-    return this.#add(group);
+    return this.#resume(group);
   }
 
   /**
@@ -300,24 +292,16 @@ export class Replicator {
    * resumed with an empty state. `initialMembers` is as for `begin`.
    */
   discardLog(group: ReplicaGroup, initialMembers: readonly MemberId[]): void {
-    if (this.#has(group)) {
-      const saved = withoutLog(group.saved, initialMembers);
-      this.#forget(group);
-      this.#journal.begin(group.name, group.id, saved);
-      this.#journal.found.set(group.name, { member: group.id, saved });
+    if (this.#replicas.isOpen(group)) {
+      this.#replicas.discardLog(group, initialMembers);
       this.#flushLater();
     }
   }
 
   /** The data entries of a group's log, whether committed or not. */
   entriesOf(name: string): readonly CommittedEntry[] {
-    const log = this.#logOf(name);
+    const log = this.#replicas.logOf(name);
     return log === undefined ? [] : dataEntriesOf(log);
-  }
-
-  #logOf(name: string): RaftLog | undefined {
-    const open = this.#volatile.get(name)?.blank ?? this.#groups.get(name);
-    return (open ?? this.#journal.found.get(name)?.saved)?.log;
   }
 
   /**
@@ -326,17 +310,10 @@ export class Replicator {
    * first.
    */
   remove(name: string, onGone: () => void): void {
-    const group = this.#groups.get(name);
-    const ticket = this.#journal.remove(name);
-    this.#unstored.add(ticket, onGone);
-    this.#journal.found.delete(name);
-    this.#receiving.delete(name);
-    if (group !== undefined) {
-      if (group.purge.isPending) {
-        this.#compaction.requestRewrite();
-      }
-      this.#forget(group);
+    if (this.group(name)?.purge.isPending) {
+      this.#compaction.requestRewrite();
     }
+    this.#replicas.remove(name, onGone);
     this.#flushLater();
   }
 
@@ -350,20 +327,10 @@ export class Replicator {
    * while its changes are not yet durable.
    */
   putBack(name: string): boolean {
-    const group = this.#groups.get(name);
-    const volatile = this.#volatile.get(name);
-    const isStored = (volatile ?? group)?.isStored !== false;
-    if (group !== undefined && isStored) {
-      this.#journal.found.set(name, { member: group.id, saved: volatile?.blank ?? group.saved });
-      this.#forget(group);
-    }
-    return isStored;
+    return this.#replicas.putBack(name);
   }
 
   #forget(group: ReplicaGroup): void {
-    this.#volatile.delete(group.name);
-    this.#groups.delete(group.name);
-    this.#beginning.delete(group);
     this.#snapshots.forget(group);
     this.#demand.forget(group);
     this.#comparison.forget(group);
@@ -399,7 +366,7 @@ export class Replicator {
   }
 
   touch(group: ReplicaGroup): void {
-    if (!group.isTouched && this.#has(group)) {
+    if (!group.isTouched && this.#replicas.isOpen(group)) {
       this.#turns.add(group);
       this.#flushLater();
     }
@@ -423,7 +390,7 @@ export class Replicator {
 
   change(group: ReplicaGroup, changes: Changes): void {
     if (group.state.isVolatile === true) {
-      this.#volatile.get(group.name)?.change(changes);
+      this.#replicas.open.get(group.name)?.volatile?.change(changes);
     } else {
       this.#unstored.addChanges(this.#journal.change(group.name, changes), group, changes);
     }
@@ -436,8 +403,7 @@ export class Replicator {
   }
 
   requestSnapshot(group: ReplicaGroup, from: MemberId): void {
-    this.#receiving.add(group.name);
-    this.#journal.isReceivingSnapshot = true;
+    this.#replicas.beginReceiving(group.name);
     this.#snapshots.want(group, from);
   }
 
@@ -451,7 +417,7 @@ export class Replicator {
   }
 
   onDrained(name: string): void {
-    this.#groups.get(name)?.wantFlush();
+    this.group(name)?.wantFlush();
     this.#snapshots.wake();
   }
 
@@ -511,14 +477,6 @@ export class Replicator {
 
   // --- internals
 
-  /**
-   * A removed group may still be notified of its last changes, and a new group may have taken its
-   * name.
-   */
-  #has(group: ReplicaGroup): boolean {
-    return this.#groups.get(group.name) === group;
-  }
-
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
     return new Journal(
@@ -530,11 +488,8 @@ export class Replicator {
     );
   }
 
-  #add(group: ReplicaGroup): ReplicaGroup {
-    this.#groups.set(group.name, group);
-    if (group.state.isVolatile === true) {
-      this.#volatile.set(group.name, new VolatileLog(group, () => this.#journal, this.#unstored));
-    }
+  #resume(group: ReplicaGroup): ReplicaGroup {
+    this.#replicas.resume(group);
     this.touch(group);
     return group;
   }
@@ -580,12 +535,12 @@ export class Replicator {
       this.#flushLater();
     }
     for (const { group, from: id, term } of heartbeat.notLeading) {
-      this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
+      this.group(group)?.withNode((node) => node.notLeading(id, term));
     }
   }
 
   #deliver(from: PeerId, item: GroupItem): void {
-    const group = this.#groups.get(item.group);
+    const group = this.group(item.group);
     if (group === undefined || group.id !== item.to || this.#peerOf(item.from) !== from) {
       return;
     }
@@ -615,7 +570,7 @@ export class Replicator {
     if (!this.#memory.mustDrop(group, message)) {
       haltEndangeredCopy(group, message);
       group.receiveMessage(from, message);
-      this.#volatile.get(group.name)?.received(message);
+      this.#replicas.open.get(group.name)?.volatile?.received(message);
       this.#memory.update(group);
     }
   }
@@ -631,7 +586,7 @@ export class Replicator {
       this.#memory.relieve(this.#demand.untrimmed, this.#ticks);
     }
     if (this.#ticks % trimTicks === 0) {
-      this.#reviewReceiving();
+      this.#replicas.reviewReceiving();
       this.#compaction.trim(this.#ticks);
       this.#comparison.requestDue();
     }
@@ -652,16 +607,6 @@ export class Replicator {
       }
       this.#flushLater();
     }
-  }
-
-  #reviewReceiving(): void {
-    for (const name of this.#receiving) {
-      const group = this.#groups.get(name);
-      if (group?.hasCaughtUp && group.isStored) {
-        this.#receiving.delete(name);
-      }
-    }
-    this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
   }
 
   /**
@@ -697,9 +642,9 @@ export class Replicator {
   }
 
   #work(group: ReplicaGroup, storesFirst: boolean): void {
-    if (this.#has(group)) {
-      const volatile = this.#volatile.get(group.name);
-      if (volatile === undefined) {
+    if (this.#replicas.isOpen(group)) {
+      const volatile = this.#replicas.open.get(group.name)?.volatile ?? null;
+      if (volatile === null) {
         group.work(this.#journal.isBusy, storesFirst);
       } else {
         volatile.work();
@@ -751,7 +696,7 @@ export class Replicator {
 
   /** Updates the periodic work and the peers that are tracked for a group. */
   #updateTracking(group: ReplicaGroup): void {
-    if (!this.#has(group)) {
+    if (!this.#replicas.isOpen(group)) {
       return;
     }
     this.#demand.update(group);
@@ -771,11 +716,6 @@ export class Replicator {
     this.#unstored.onDurable(ticket);
   }
 
-  /** Records that the new replica is durable once `ticket` is. */
-  #kept(group: ReplicaGroup, ticket: number): void {
-    this.#unstored.add(ticket, () => this.#beginning.delete(group));
-  }
-
   /**
    * Halts all groups after a journal failure. Written data may be lost, so no replica may vote or
    * lead based on it.
@@ -784,7 +724,7 @@ export class Replicator {
     this.#unstored.clear();
     this.#failedTicks = 0;
     this.#options.storage.log.error(`Replication: ${reason}`);
-    for (const group of this.#groups.values()) {
+    for (const { group } of this.#replicas.open.values()) {
       group.withNode((node) => node.halt(reason));
     }
   }
@@ -808,28 +748,9 @@ export class Replicator {
     // The new journal's tickets start from zero, so a leftover ticket of the old journal would
     // block all later ones.
     this.#unstored.clear();
-    for (const group of this.#groups.values()) {
-      this.#snapshots.forget(group);
-      const saved = this.#journal.found.get(group.name)?.saved ?? this.#beginAgain(group);
-      if (group.state.isVolatile === true) {
-        this.#volatile.get(group.name)?.restart();
-      } else if (saved !== null) {
-        group.restart(saved);
-      }
+    for (const state of this.#replicas.open.values()) {
+      this.#snapshots.forget(state.group);
+      this.#replicas.restart(state);
     }
-  }
-
-  /**
-   * Recreates a replica that never became durable. This is safe because it cannot have acknowledged
-   * anything.
-   */
-  #beginAgain(group: ReplicaGroup): SavedMember | null {
-    const beginning = this.#beginning.get(group);
-    if (beginning === undefined) {
-      return null;
-    }
-    const saved = bootstrapState(beginning);
-    this.#kept(group, this.#journal.begin(group.name, group.id, saved));
-    return saved;
   }
 }

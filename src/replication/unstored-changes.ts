@@ -1,5 +1,6 @@
 // Queues the changes of groups, and other callbacks, until their journal ticket is durable.
 
+import { required } from "../base/assert.ts";
 import { TicketQueue } from "../base/ticket-queue.ts";
 import { type Changes, recycleChanges } from "../raft/member-store.ts";
 
@@ -33,7 +34,7 @@ export class UnstoredChanges {
       if (typeof next === "function") {
         next();
       } else {
-        this.#groups.shift()?.stored(next.change);
+        required(this.#groups.shift(), "durable changes have no group").stored(next.change);
         recycleChanges(next);
       }
     }

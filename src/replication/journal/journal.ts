@@ -662,9 +662,12 @@ export class Journal {
   }
 
   #onDurable(): void {
-    this.#durable = required(this.#inFlight.shift(), "an unknown batch has become durable");
-    const { ticket } = this.#durable;
+    const durable = required(this.#inFlight.shift(), "an unknown batch has become durable");
+    const { ticket, batch } = durable;
+    assert(batch === this.#durable.batch + 1, "batches have become durable out of order");
+    this.#durable = durable;
     if (this.#recordDurable()) {
+      assert(this.#watermark.value.batch === batch, "a batch is acknowledged before its watermark");
       this.#owner.onDurable(ticket);
     }
   }
