@@ -66,6 +66,31 @@ describe("a meta group without streams", () => {
     expect([...(await world.checks(0)), ...(await world.checks(4))]).not.toContain("wrong_store");
   });
 
+  test("either gives way or keeps a stream that is being created", async () => {
+    const outcomes = new Set<boolean>();
+    for (const leadMillis of [10, -10]) {
+      const world = await new TwoSites("none", 2, 0).form();
+      world.delay(2, 20);
+      const leader = world.leaderAmong(world.all);
+      const group = world.groupOf(leader);
+      const client = world.client(leader, "a");
+      await world.run(1000);
+      const rival = { streamGroup: "M-other", isGroupEmpty: false, dissolvedGroups: [] };
+      const { cluster } = world.at(leader).jetStream.engine ?? {};
+      world.host(leader).timers.after(20 + leadMillis, () => cluster?.meetRival(rival));
+      await world.run(20);
+      const config = JSON.stringify({ name: "S", num_replicas: 2 });
+      const reply = await world.finish(client.request("$JS.API.STREAM.CREATE.S", config, "", 5000));
+      await world.run(1000);
+      const isCreated = reply?.body.includes('"config"') === true;
+      expect(world.all.map((index) => world.groupOf(index) === group)).toEqual([isCreated, isCreated]);
+      outcomes.add(isCreated);
+      // The other group is never reached, so servers that have left bootstrap again.
+      await world.expectUnited();
+    }
+    expect(outcomes.size).toBe(2);
+  });
+
   test.each([1, 2])("of %d leaf servers extends a hub that starts later", async (size) => {
     const world = new TwoSites("leaf nodes", 2, size);
     await world.form(world.west, "leaf nodes");
