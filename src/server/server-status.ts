@@ -407,6 +407,7 @@ export class ServerStatus implements ServerView {
       this.#from.links?.identities ?? {
         duplicates: [],
         foreignServers: [],
+        rivalClusters: [],
         withdrawal: null,
         obstacle: null,
       }
