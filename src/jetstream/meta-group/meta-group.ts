@@ -420,7 +420,14 @@ export class MetaGroup {
       );
       return;
     }
-    this.divergedData.report({ subject: "meta state", directory: aside });
+    if (this.#isOnlyMember && this.state?.knowsOthers === false) {
+      // No change is undone: the server reports its streams to the leader, as a new one does.
+      storage.log.notice(
+        `JetStream cluster: the meta state is from before this server had peers, and was moved to ${aside}`,
+      );
+    } else {
+      this.divergedData.report({ subject: "meta state", directory: aside });
+    }
     this.wasRebuilt = true;
     replicator.discardLog(group, begun?.id === name ? begun.replicas : []);
     this.currency.restart();

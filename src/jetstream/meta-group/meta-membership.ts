@@ -119,8 +119,7 @@ export class MetaMembership {
    * voter would replace the cluster's state with the copy's.
    */
   #onOtherVoter(group: ReplicaGroup): void {
-    const { state } = this.#meta;
-    const hasAlwaysBeenAlone = state !== null && state.servers.size <= 1 && state.left.size === 0;
+    const hasAlwaysBeenAlone = this.#meta.state?.knowsOthers === false;
     if (this.#meta.isLeading && hasAlwaysBeenAlone && group.members.voters.length === 1) {
       group.halt(diverged);
     }

@@ -85,6 +85,11 @@ export class MetaState {
     return this.streams.size === 0 && this.erasing.size === 0;
   }
 
+  /** Whether the group has or had more than one server. */
+  get knowsOthers(): boolean {
+    return this.servers.size > 1 || this.left.size > 0;
+  }
+
   #put(group: string, placed: PlacedStream): void {
     this.loads.replace(this.streams.get(group), placed);
     this.streams.set(group, placed);

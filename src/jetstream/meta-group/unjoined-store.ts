@@ -81,7 +81,7 @@ function isUnjoined(deps: UnjoinedStoreDeps, journal: string): boolean {
   }
   const { id } = saved.begun;
   const snapshot = new MetaReplica(storage, `${directory}/meta/${id}`, noListener, sealer);
-  if (knowsOthers(snapshot.state)) {
+  if (snapshot.state.knowsOthers) {
     return false;
   }
   const { groups, hasLost } = recoverJournal(storage, journal, sealer);
@@ -101,10 +101,6 @@ function isUnjoined(deps: UnjoinedStoreDeps, journal: string): boolean {
   return voters.length + learners.length + leaving.length === 1 && isDispensable(state, deps);
 }
 
-function knowsOthers({ servers, left }: MetaState): boolean {
-  return servers.size > 1 || left.size > 0;
-}
-
 /**
  * Whether a meta group of one may be given up. The server that created it keeps it while it has
  * streams, so that it need not wait for its routes.
@@ -113,7 +109,7 @@ function isDispensable(state: MetaState, { serverName, serverId }: UnjoinedStore
   const streams = [...state.streams.values()];
   // Only the meta state records memory streams and unfinished deletions.
   if (
-    knowsOthers(state) ||
+    state.knowsOthers ||
     state.erasing.size > 0 ||
     streams.some(({ stream }) => stream.isInMemory)
   ) {
