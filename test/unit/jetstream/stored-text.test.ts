@@ -32,7 +32,10 @@ import {
   parseSourceHeader,
   sourceHeader,
 } from "../../../src/jetstream/stream/source/source-header.ts";
-import { positionsState } from "../../../src/jetstream/stream/source/source-positions.ts";
+import {
+  newPosition,
+  positionsState,
+} from "../../../src/jetstream/stream/source/source-positions.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 import { nameOfSegment, streamPrefix } from "../../../src/jetstream/tier/tiered-storage.ts";
 import { headerBlock } from "../../../src/protocol/headers.ts";
@@ -169,7 +172,7 @@ test("stored configurations keep their text", () => {
 test("source positions keep their names", () => {
   forAll(anyText, (stream, subject) => {
     const indexName = `${stream} ${subject} >`;
-    const state = positionsState(new Map([[indexName, { sequence: 1, identity: "" }]]), 1);
+    const state = positionsState(new Map([[indexName, newPosition(1)]]), 1);
     expect(parseSourceHeader(sourceHeader(indexName, 1, subject, ""))?.indexName).toBe(indexName);
     expect(readBack({ kind: "origins", state })).toEqual({ kind: "origins", state });
     expect(textOfLatin1(String(decodeOrigins(encodeOrigins(state)).flat(2)[1]))).toBe(indexName);
