@@ -373,12 +373,16 @@ function originSample({
   activeNanos,
   lag,
   notGainingMillis = 0,
+  offset = 0,
+  sinceRepeatMillis = Number.POSITIVE_INFINITY,
 }: SourceStatus): OriginSample {
   return {
     name,
     error: error?.description ?? "",
     silentNanos: Number(activeNanos ?? -1n),
     lag: { messages: lag, notGainingMillis },
+    offset,
+    sinceRepeatMillis,
   };
 }
 
