@@ -92,6 +92,9 @@ export class Call {
       }
       this.reserve(part.length);
       parts.push(part);
+      if (length === declared) {
+        break;
+      }
     }
     return concatBytes(parts);
   }

@@ -88,8 +88,17 @@ export class Session {
     }
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | null>();
     this.#bodyReads.add(reject);
-    request.read().then(resolve, (cause) => reject(causedBy(cause, 400, "the body is incomplete")));
-    return promise.finally(() => this.#bodyReads.delete(reject));
+    request.read().then(
+      (part) => {
+        this.#bodyReads.delete(reject);
+        resolve(part);
+      },
+      (cause) => {
+        this.#bodyReads.delete(reject);
+        reject(causedBy(cause, 400, "the body is incomplete"));
+      },
+    );
+    return promise;
   }
 
   /** Makes current and later reads of request bodies fail. */

@@ -24,13 +24,16 @@ import { serveWithEscapedUrl } from "./unescaped-urls.ts";
 const maxIdleMillis = 75_000;
 /** Replaces `maxIdleMillis` while a closing connection discards the rest of a request. */
 const maxLingerIdleMillis = 2000;
+const connectionClosed = new Error("the connection has closed");
 const beyondAscii = /[^\0-\x7f]/;
 
 const serverOptions = {
   // An upload may take any time, as long as it makes progress.
   requestTimeout: 0,
   headersTimeout: maxIdleMillis,
-  keepAliveTimeout: maxIdleMillis,
+  // The runtime adds a second. If the sum differed from the idle timeout, it would replace the
+  // socket's timer twice for each request.
+  keepAliveTimeout: maxIdleMillis - 1000,
 };
 
 export class NodeWebListener implements WebListener {
@@ -173,7 +176,8 @@ class Exchange implements WebRequest {
   readonly #outgoing: ServerResponse;
   readonly #idleMillis: number;
   readonly #abortActions: (() => void)[] = [];
-  #wakeReader: (() => void) | null = null;
+  /** The read that waits for the next part of the body. */
+  #reader: PromiseWithResolvers<Uint8Array | null> | null = null;
 
   constructor(incoming: IncomingMessage, outgoing: ServerResponse, idleMillis: number) {
     const { method = "", url = "", socket, httpVersion, rawHeaders } = incoming;
@@ -197,30 +201,35 @@ class Exchange implements WebRequest {
     this.#abortActions.push(action);
   }
 
-  async read(): Promise<Uint8Array | null> {
-    const incoming = this.#incoming;
-    while (!this.isAborted) {
-      const part: Uint8Array | null = incoming.read();
-      if (part !== null || incoming.complete) {
-        return part;
-      }
-      if (this.#wakeReader === null) {
-        incoming.on("readable", () => this.#wakeReader?.());
-      }
-      await new Promise<void>((resolve) => {
-        this.#wakeReader = resolve;
-      });
+  read(): Promise<Uint8Array | null> {
+    if (this.isAborted) {
+      return Promise.reject(connectionClosed);
     }
-    throw new Error("the connection has closed");
+    const incoming = this.#incoming;
+    const part: Uint8Array | null = incoming.read();
+    if (part !== null || incoming.complete) {
+      return Promise.resolve(part);
+    }
+    this.#reader = Promise.withResolvers();
+    incoming.push = (next: Uint8Array | null) => this.#push(next);
+    return this.#reader.promise;
   }
 
-  async send({ status, headers, body }: WebResponse, isLast: boolean): Promise<void> {
+  /** A waiting read takes the part directly, because the stream's buffer and events are costly. */
+  #push(part: Uint8Array | null): boolean {
+    const reader = this.#reader;
+    this.#reader = null;
+    reader?.resolve(part);
+    const isTaken = reader !== null && part !== null;
+    return isTaken || Object.getPrototypeOf(this.#incoming).push.call(this.#incoming, part);
+  }
+
+  send({ status, headers, body }: WebResponse, isLast: boolean): void {
     const outgoing = this.#outgoing;
     if (!this.#incoming.complete) {
       answeredEarly.add(outgoing);
       // Discard the rest of the body. Many callers read the response only after sending all of it.
       this.#incoming
-        .removeAllListeners("readable")
         .on("data", () => undefined)
         .once("end", () => setImmediate(() => answeredEarly.delete(outgoing)))
         .resume();
@@ -231,7 +240,7 @@ class Exchange implements WebRequest {
     }
     if (body instanceof ReadableStream) {
       outgoing.writeHead(status, fields);
-      await this.#stream(body).catch(() => outgoing.destroy());
+      this.#stream(body).catch(() => outgoing.destroy());
       return;
     }
     if (status !== 204 && status !== 304) {
@@ -279,7 +288,7 @@ class Exchange implements WebRequest {
   #onClosed(): void {
     if (!this.#outgoing.writableEnded) {
       this.isAborted = true;
-      this.#wakeReader?.();
+      this.#reader?.reject(connectionClosed);
       for (const action of this.#abortActions.splice(0)) {
         action();
       }

@@ -75,6 +75,13 @@ test("unescaped UTF-8 in a URL is accepted with every kind of body", async () =>
   expect(await send("1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n")).toStartWith("HTTP/1.1 400");
 });
 
+test.each(["a", "é"])("a chunked request for /%s cannot also declare a length", async (path) => {
+  using listener = new NodeWebListener(anyPort, describing);
+  const head = `PUT /${path} HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked`;
+  const url = `http://127.0.0.1:${listener.port}`;
+  expect(await rawExchange(url, `${head}\r\n\r\n0\r\n\r\n`)).toStartWith("HTTP/1.1 400");
+});
+
 test("a large upload to an unescaped URL can follow a rejected request on its connection", async () => {
   using listener = new NodeWebListener(anyPort, describing);
   const socket = connect(listener.port, "127.0.0.1");
