@@ -30,7 +30,9 @@ const env: Record<string, string | undefined> = {
  */
 function inParallel(name: string, paths: readonly string[], flags: readonly string[]): string[] {
   const isEarly = (path: string): boolean =>
-    /^test\/(?:contract\/fabric\/|fuzz\/delivery)/.test(path);
+    /^test\/(?:contract\/fabric\/|fuzz\/delivery)/.test(path) ||
+    // No long simulation may start last, when the other workers are about to become idle.
+    /^test\/simulation\/.*(?:-runs|-pulls|linked-restarts|balance|api-gate)\.test/.test(path);
   const files = Object.fromEntries(paths.map((path) => [path, isEarly(path) ? 2 : 1]));
   const directory = join(root, "build", "timings");
   const timings = join(directory, `${name}.json`);

@@ -14,6 +14,7 @@ function setting(name: string): number | null {
 }
 
 export const scale: number = setting("MIDGE_SCALE") ?? 1;
+export const minSeeds: number = setting("MIDGE_MIN_SEEDS") || 1;
 export const onlySeed: number | null = setting("MIDGE_SEED");
 export const firstSeed: number | null = onlySeed === null ? setting("MIDGE_FIRST_SEED") : null;
 

@@ -2,7 +2,7 @@
 // and MIDGE_SCALE multiplies it. MIDGE_SEED repeats a single seed, and MIDGE_FIRST_SEED starts from
 // another seed than the usual one.
 
-import { firstSeed, onlySeed, scale } from "./seed-settings.ts";
+import { firstSeed, minSeeds, onlySeed, scale } from "./seed-settings.ts";
 
 const chosenSeed: number | null = onlySeed ?? firstSeed;
 
@@ -22,10 +22,10 @@ export function seedOr(usual: number): number {
 
 /**
  * The seeds of a test that runs once per seed: `count` consecutive ones in the full suite, and
- * always at least one.
+ * always at least one. A small scale does not reduce them below MIDGE_MIN_SEEDS.
  */
 export function seeds(count: number, first = 1): number[] {
-  return consecutive(seedOr(first), onlySeed === null ? scaled(count) : 1);
+  return consecutive(seedOr(first), onlySeed === null ? scaled(count, Math.min(count, minSeeds)) : 1);
 }
 
 /**

@@ -2,7 +2,7 @@
 // they are full. Nothing acknowledged may be lost, and a client alone must be able to free space.
 
 import { expect, test } from "bun:test";
-import { seeds } from "../../../support/seeds.ts";
+import { allSeeds } from "../../../support/seeds.ts";
 import { untilReplicasAgree } from "../support/replica-comparison.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { FilledVolumes, kinds, mebibyte } from "./filled-volumes.ts";
@@ -36,7 +36,7 @@ async function occupyDuringBurst(world: FilledVolumes, full: readonly number[]):
   await burst;
 }
 
-test.each(seeds(8))("clients can free full volumes, and lose nothing, seed %d", (seed) => {
+test.each(allSeeds(8))("clients can free full volumes, and lose nothing, seed %d", (seed) => {
   // Every eight seeds cover each number of full volumes and a standalone server, filled both ways.
   const isForeign = (seed >> 2) % 2 === 1;
   const servers = seed % 4 === 0 ? [0] : [0, 1, 2];
