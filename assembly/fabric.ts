@@ -44,6 +44,7 @@ import {
   windowTarget as windowTargetOf,
 } from "./delivery/ingest";
 import { leaveLinks, nameAccount } from "./delivery/links";
+import { dropReceiver } from "./delivery/receivers";
 import { setRemoteAccountName } from "./delivery/renamed-accounts";
 import {
   clearStaging,
@@ -130,6 +131,7 @@ export {
   setDistance,
   startAdvertising,
 } from "./delivery/links";
+export { recordReceivers, takeReceiver } from "./delivery/receivers";
 export { setRemoteAccountName } from "./delivery/renamed-accounts";
 export { closeTally, openTally } from "./delivery/tallies";
 export {
@@ -379,6 +381,7 @@ export function closeSlot(index: u32): bool {
     removeSubscription(changetype<Subscription>(<usize>slot.firstSubscription));
   }
   leaveLinks(slot);
+  dropReceiver(slot);
   releaseSlot(slot);
   return true;
 }

@@ -39,6 +39,8 @@ export const FLAG_STOPS: u32 = 131072;
 export const FLAG_ALLOWED: u32 = 262144;
 /** The slot's queue members get a message only if no other member takes it. */
 export const FLAG_AVOIDED: u32 = 524288;
+/** The slot is in the list of delivery/receivers.ts. */
+export const FLAG_RECORDED: u32 = 1048576;
 
 /**
  * Protocol lines on this link name the account. Without this flag the link belongs to one account.
@@ -164,6 +166,7 @@ export class Slot {
    * read.
    */
   consumerDeliveries: u32;
+  nextRecorded: u32;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

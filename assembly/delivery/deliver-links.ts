@@ -52,6 +52,7 @@ import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putHoldNames, putQueue, putReply, writtenWhole } from "./link-frame";
 import { displayPrefix, message } from "./message";
 import { reportForwarded } from "./observers";
+import { isRecording, recordReceiver } from "./receivers";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { isForStandby, isStandby } from "./standby";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
@@ -490,6 +491,10 @@ export function isNamed(items: usize, start: u32): bool {
   return name != null && name.namedBy == source.count;
 }
 
+export function isFromLink(): bool {
+  return source.kind != KIND_CLIENT;
+}
+
 function isForGroup(match: Match, items: usize, start: u32, count: u32): bool {
   if (held.isReleased != 0 || isHoldGroup(memberAt(items, start).queue)) {
     return false;
@@ -538,7 +543,7 @@ function isOwnGroup(name: QueueName): bool {
  * The server's own groups only pick a server to act on a message. Picking this one saves a hop and
  * keeps messages in order.
  */
-function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
+export function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   const name = memberAt(items, start).queue;
   if (name == null || !isOwnGroup(name)) {
     return false;
@@ -653,6 +658,9 @@ function countSent(subscription: Subscription, slot: Slot, account: Account): vo
   subscription.delivered++;
   slot.outMessages++;
   slot.outBytes += payload;
+  if (isRecording) {
+    recordReceiver(slot);
+  }
   noteSent(slot);
   account.outMessages++;
   account.outBytes += payload;

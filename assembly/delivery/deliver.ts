@@ -30,7 +30,13 @@ import {
   Subscription,
   sidBytes,
 } from "../subject/subscription";
-import { appliesImports, deliverWithLinks, isNamed } from "./deliver-links";
+import {
+  appliesImports,
+  deliverToOwnGroup,
+  deliverWithLinks,
+  isFromLink,
+  isNamed,
+} from "./deliver-links";
 import { addRow, rowAt, rowCount, rowRound } from "./handoff";
 import {
   composeStripped,
@@ -40,6 +46,7 @@ import {
   strippedPrefixStart,
   writeVerb,
 } from "./message";
+import { isRecording, recordReceiver } from "./receivers";
 import { appendStaged, stage } from "./staging";
 
 /** `$JS.` as a little-endian word. No client may use a reply subject that begins with it. */
@@ -81,6 +88,9 @@ function countDelivery(subscription: Subscription, slot: Slot, payload: u32): vo
   }
   slot.outMessages++;
   slot.outBytes += payload;
+  if (isRecording) {
+    recordReceiver(slot);
+  }
   const account = slot.account;
   account.outMessages++;
   account.outBytes += payload;
@@ -356,6 +366,9 @@ export function deliverTo(subscription: Subscription): bool {
   const payload: u64 = message.payloadLength;
   slot.outMessages++;
   slot.outBytes += payload;
+  if (isRecording) {
+    recordReceiver(slot);
+  }
   const account = slot.account;
   account.outMessages++;
   account.outBytes += payload;
@@ -372,6 +385,9 @@ export function isAvoided(subscription: Subscription): bool {
 
 /** Tries the members in turn from a random one. Avoided members are tried in a second round. */
 function deliverToGroup(items: usize, start: u32, count: u32): bool {
+  if (count > 1 && isFromLink() && deliverToOwnGroup(items, start, count)) {
+    return true;
+  }
   let member: u32 = count == 1 ? 0 : nextRandom() % count;
   for (let tried: u32 = 0; tried < 2 * count; tried++) {
     const record: usize = load<u32>(items + ((<usize>(start + member)) << 2));

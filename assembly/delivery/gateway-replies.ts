@@ -37,6 +37,7 @@ import {
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { beginFrame, endFrame, putReply } from "./link-frame";
 import { displayPrefix, message } from "./message";
+import { isRecording, recordReceiver } from "./receivers";
 import { hasStandby } from "./standby";
 import { beginHop, endHop, isFollowed } from "./traced-links";
 
@@ -318,6 +319,9 @@ function sendWrapped(
   message.subjectLength = bareLength;
   slot.outMessages++;
   slot.outBytes += message.payloadLength;
+  if (isRecording) {
+    recordReceiver(slot);
+  }
   const account = message.account;
   account.outMessages++;
   account.outBytes += message.payloadLength;

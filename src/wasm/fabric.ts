@@ -405,6 +405,10 @@ export interface Fabric {
    * previous call, or noSlot.
    */
   takeFullLink(): SlotIndex;
+  /** While this is on, each slot that receives a message is listed once for `takeReceiver`. */
+  recordReceivers(isOn: boolean): void;
+  /** Removes one slot from that list and returns it, or noSlot if the list is empty. */
+  takeReceiver(): SlotIndex;
   /**
    * Delivers the pending opKind.mapped publish under this subject. Returns the number of receivers,
    * -1 if the permissions deny the subject, or -2 if the reply subject may not be used.
@@ -576,7 +580,7 @@ export interface Fabric {
   took(slot: SlotIndex, count: number): void;
   /** The total number of bytes in the slot's outbox. */
   pendingBytes(slot: SlotIndex): number;
-  /** A stuck slot no longer stalls publishers (it makes no progress and will be disconnected). */
+  /** A stuck slot is not reported as full, so it stalls no publisher. */
   setStuck(slot: SlotIndex, isStuck: boolean): void;
   /** Above this many pending bytes, a slot that is not stuck stalls its publishers. */
   setStallBytes(bytes: number): void;

@@ -68,6 +68,8 @@ export interface FabricExports {
   saveInput(slot: number): number;
   stalledBy(): number;
   takeStall(): number;
+  recordReceivers(isOn: number): void;
+  takeReceiver(): number;
   takeFullLink(): number;
   write(slot: number, start: number, length: number): number;
   takeTouched(): number;

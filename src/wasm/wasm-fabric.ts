@@ -334,6 +334,14 @@ export class WasmFabric implements Fabric {
     return this.#exports.takeFullLink() as SlotIndex;
   }
 
+  recordReceivers(isOn: boolean): void {
+    this.#exports.recordReceivers(isOn ? 1 : 0);
+  }
+
+  takeReceiver(): SlotIndex {
+    return this.#exports.takeReceiver() as SlotIndex;
+  }
+
   takeStall(): SlotIndex {
     return this.#exports.takeStall() as SlotIndex;
   }

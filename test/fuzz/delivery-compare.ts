@@ -239,17 +239,39 @@ export function compareMany(run: Run): Report {
   }
 }
 
+/** A failing sequence is replayed alone from this many states of the random generator. */
+const maxReplayDraws = 8;
+
+/** Even an empty sequence draws one random number. */
+function afterDraws(pair: Pair, draws: number): Pair {
+  for (let drawn = 0; drawn < draws; drawn += 1) {
+    compare(pair, []);
+  }
+  return pair;
+}
+
+/**
+ * Runs a sequence on fresh fabrics, and returns its shrunk form with the difference, or null. The
+ * choice of queue members depends on how many random numbers earlier sequences have drawn.
+ */
+export function replayAlone(makeFresh: MakePair, steps: readonly Step[]): string | null {
+  for (let draws = 0; draws < maxReplayDraws; draws += 1) {
+    const makePair = (): Pair => afterDraws(makeFresh(), draws);
+    if (difference(makePair(), steps) !== null) {
+      const short = shrunk(makePair, steps);
+      const lines = short.map((step) => `  ${JSON.stringify(step)},`).join("\n");
+      return `shortened:\n${lines}\n${difference(makePair(), short)}`;
+    }
+  }
+  return null;
+}
+
 function describeFailure(
   { makePair, seed }: Run,
   number: number,
   steps: readonly Step[],
   found: string,
 ): string {
-  const name = `seed ${seed}, sequence ${number}`;
-  if (difference(makePair(), steps) === null) {
-    return `${name} differs only after the sequences before it:\n${found}`;
-  }
-  const short = shrunk(makePair, steps);
-  const lines = short.map((step) => `  ${JSON.stringify(step)},`).join("\n");
-  return `${name}, shortened:\n${lines}\n${difference(makePair(), short)}`;
+  const alone = replayAlone(makePair, steps);
+  return `seed ${seed}, sequence ${number}, ${alone ?? `differs only after the sequences before it:\n${found}`}`;
 }

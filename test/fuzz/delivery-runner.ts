@@ -49,6 +49,7 @@ export class DeliveryRunner {
 
   constructor(fabric: Fabric) {
     this.#fabric = fabric;
+    fabric.recordReceivers(true);
     this.#transcript = new Transcript(fabric);
     this.#rows = new DeliveryRows(fabric, this.#transcript);
     this.#links = new DeliveryLinks(fabric, this.#transcript, () => this.#rows.route());

@@ -13,6 +13,7 @@ export function noteTurn(fabric: Fabric, transcript: Transcript): void {
       .join(" ");
   transcript.note(`touched ${names(() => fabric.takeTouched())}`);
   transcript.note(`overflowed ${names(() => fabric.takeOverflowed())}`);
+  transcript.note(`received ${names(() => fabric.takeReceiver())}`);
   noteInterestChanges(fabric, transcript);
 }
 

@@ -181,7 +181,7 @@ function handOver(
     state.write(slot, packet);
     state.servedSlots.add(slot.index);
   }
-  slot.counters.countOut(message.body.length);
+  state.countMessageTo(slot, message.body.length);
   state.account(slot.options.account).counters.countOut(message.body.length);
   state.totals.countOut(message.body.length);
 }
@@ -201,7 +201,7 @@ function writeFrame(
   const sizeText = isCut ? `${payload.length}` : message.sizeText;
   const sizes = showsHeaders ? `${message.headerText} ${sizeText}` : sizeText;
   state.write(slot, `${verb} ${subject} ${sid} ${reply}${sizes}\r\n${payload}\r\n`);
-  slot.counters.countOut(payload.length);
+  state.countMessageTo(slot, payload.length);
   state.account(slot.options.account).counters.countOut(payload.length);
   state.totals.countOut(payload.length);
 }

@@ -182,6 +182,7 @@ export class PlainFabric implements Fabric {
     for (const subscription of own) {
       this.#state.removeSubscription(subscription);
     }
+    this.#state.recorded.delete(slot);
     this.#state.slots.delete(slot);
     return true;
   }
@@ -304,6 +305,16 @@ export class PlainFabric implements Fabric {
     const slot = this.#state.fullLink;
     this.#state.fullLink = null;
     return slot?.index ?? noSlot;
+  }
+
+  recordReceivers(isOn: boolean): void {
+    this.#state.isRecording = isOn;
+  }
+
+  takeReceiver(): SlotIndex {
+    const [slot = noSlot] = this.#state.recorded;
+    this.#state.recorded.delete(slot);
+    return slot;
   }
 
   takeStall(): SlotIndex {

@@ -438,7 +438,7 @@ export class LinkDelivery {
   #countOut(slot: PlainSlot, account: Message["account"]): void {
     const size = this.#message.headers.length + this.#message.body.length;
     const { counters, linkCounters } = this.#state.account(account);
-    slot.counters.countOut(size);
+    this.#state.countMessageTo(slot, size);
     counters.countOut(size);
     linkCounters[slot.link?.kind ?? 0]?.countOut(size);
     this.#state.totals.countOut(size);

@@ -166,6 +166,8 @@ export class PlainState {
   readonly touched: Set<SlotIndex> = new Set();
   readonly overflowed: Set<SlotIndex> = new Set();
   readonly random: PlainRandom;
+  isRecording = false;
+  readonly recorded: Set<SlotIndex> = new Set();
   stallBytes: number = Number.POSITIVE_INFINITY;
   /**
    * For the message being traced: the headers that links receive. `chosen` contains the interest
@@ -196,6 +198,13 @@ export class PlainState {
   /** Finds an account by its name on links. */
   accountNamed(name: string): AccountIndex | undefined {
     return [...this.accounts].find(([, account]) => account.name === name)?.[0];
+  }
+
+  countMessageTo(slot: PlainSlot, bytes: number): void {
+    slot.counters.countOut(bytes);
+    if (this.isRecording) {
+      this.recorded.add(slot.index);
+    }
   }
 
   slot(index: SlotIndex): PlainSlot {

@@ -260,6 +260,18 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("");
   });
 
+  test("they also prefer it for a message from a link, if no link has interest", () => {
+    const client = here.client();
+    client.send("SUB a _midge_q 1\r\n");
+    here.fabric.subscribeInternal(here.account, "a", "_midge_q", 7);
+    const from = link(route);
+    for (let count = 0; count < 20; count++) {
+      expect(arrive(from, "a", "x", { queues: ["_midge_q"] })).toBe(1);
+    }
+    expect(here.fabric.slotCounters(client.slot).subscriptions).toBe(1);
+    expect(client.received()).toBe("");
+  });
+
   test("a queue message from a route goes to a local member, or otherwise back to a route", () => {
     const [from, other] = [link(route), link(route)];
     want(other, "a", "q", 100);

@@ -108,6 +108,20 @@ describeFabrics("outboxes", (implementation) => {
     expect(all(() => here.fabric.takeTouched())).toEqual([c.slot]);
   });
 
+  test("while recording is on, each open slot that receives a message is listed once", () => {
+    const here = stage();
+    const [a, b, c, publisher] = [here.client(), here.client(), here.client(), here.client()];
+    for (const client of [a, b, c]) {
+      client.send("SUB x 1\r\n");
+    }
+    publisher.send("PUB x 0\r\n\r\n");
+    expect(here.fabric.takeReceiver()).toBe(noSlot);
+    here.fabric.recordReceivers(true);
+    publisher.send("PUB x 0\r\n\r\nPUB x 0\r\n\r\nPING\r\n");
+    b.close();
+    expect(all(() => here.fabric.takeReceiver())).toEqual([a.slot, c.slot].sort());
+  });
+
   test("a closed slot is on no list", () => {
     const here = stage();
     here.fabric.setMaxPending(4);
