@@ -154,6 +154,12 @@ export const benchmarks: readonly Benchmark[] = [
     summary: "The dashboard with 10,000 streams",
   },
   {
+    name: "slow-subscriber",
+    path: "bench/features/slow-subscriber.ts",
+    usage: "[OPTIONS]",
+    summary: "The delay of a healthy subscriber beside a slow one",
+  },
+  {
     name: "distant-mirrors",
     path: "bench/distance/distant-mirrors.ts",
     usage: "HUB [EDGE] [--only TEXT]",

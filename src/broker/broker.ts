@@ -32,9 +32,14 @@ import { InputPauses } from "./connection/input-pauses.ts";
 import { Keepalive } from "./connection/keepalive.ts";
 import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
+import type { PacingReceiver } from "./connection/pacing-report.ts";
 import { SilentPeers } from "./connection/silent-peers.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
-import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
+import {
+  type SlowConsumerLimits,
+  SlowConsumers,
+  slowConsumerError,
+} from "./connection/slow-consumer.ts";
 import { AccountImports } from "./imports/account-imports.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
@@ -77,6 +82,7 @@ export interface BrokerStatus {
   readonly ofLinks: LinkShare;
   /** The number of times a publisher was stalled. */
   readonly stalledClients: number;
+  readonly pacingReceivers: readonly PacingReceiver[];
 }
 
 interface TraceDeps {
@@ -152,9 +158,7 @@ export class Broker {
     this.#linkShares = new LinkShares(fabric);
     fabric.guard.onRejected = rejectedFieldLogger(clock, log);
     this.silentPeers = new SilentPeers(fabric, log);
-    this.slowConsumers = new SlowConsumers(fabric, clock, timers, limits, this.memory, (slot) =>
-      this.#isSystemRoute(slot),
-    );
+    this.slowConsumers = this.#openSlowConsumers(limits);
     this.flushList = this.#openFlushList();
     const wantFlush = (): void => this.flushList.wantFlush();
     const whenWritable = writableWatch(this.connections, this.slowConsumers, timers);
@@ -406,6 +410,7 @@ export class Broker {
       staleConnections: this.keepalive.staleConnections + route + gateway + leafnode,
       ofLinks: shares.of(connections.links),
       stalledClients: this.#stalls,
+      pacingReceivers: this.slowConsumers.pacing.receivers,
     };
   }
 
@@ -498,6 +503,23 @@ export class Broker {
       serverLimits: () => this.#limits,
       accountNamed: (name) => this.accountNamed(name),
     });
+  }
+
+  #openSlowConsumers(limits: SlowConsumerLimits): SlowConsumers {
+    const { fabric, clock, timers, log } = this.#deps;
+    return new SlowConsumers(
+      {
+        fabric,
+        clock,
+        timers,
+        log,
+        router: this.router,
+        memory: this.memory,
+        receiverAt: (slot) => this.connections.at(slot)?.connection,
+        isSystemRoute: (slot) => this.#isSystemRoute(slot),
+      },
+      limits,
+    );
   }
 
   #connectionDeps(): ConnectionDeps {

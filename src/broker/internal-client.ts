@@ -313,6 +313,11 @@ export class InternalClient implements SubscriptionOwner, Disposable {
     return true;
   }
 
+  /** Makes `mustWait` disregard the messages so far, which other parts of the server have sent. */
+  forgetStall(): void {
+    this.#delivery.fabric.takeStall();
+  }
+
   /**
    * Subscribes without advertising to the other servers of the cluster, which have their own
    * subscriber or use another account.

@@ -17,6 +17,8 @@ export class Router {
    * it.
    */
   highBacklog: Backlog | null = null;
+  /** Set when a stream receives a message. It costs nothing until a reader clears it. */
+  hasReachedStream = true;
   readonly #fabric: Fabric;
   readonly #message: PassingMessage;
   /** By receiver number. 0 is never assigned. */
@@ -70,6 +72,7 @@ export class Router {
       for (let row = 0; row < rows.count; row++) {
         const subscriber = this.#subscribers[rows.receiver(row)];
         if (subscriber) {
+          this.hasReachedStream ||= subscriber.trace !== undefined;
           message.moveTo(row);
           subscriber.deliver(message);
           // The subscriber may have consumed further rows.

@@ -3,7 +3,7 @@
 // dialled.
 
 import type { Broker } from "../broker/broker.ts";
-import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
+import type { WriteLimits } from "../broker/connection/receiver.ts";
 import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
 import type { LinkOptions } from "../config/options/link-options.ts";
 import { parseLinkUrl } from "../config/options/link-url.ts";

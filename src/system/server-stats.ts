@@ -3,6 +3,7 @@
 
 import type { MessageCount, SubscriptionRecord } from "../broker/connection/connection-record.ts";
 import type { LinkShare } from "../broker/connection/link-share.ts";
+import type { PacingReceiver } from "../broker/connection/pacing-report.ts";
 import type { PermissionOptions } from "../config/options/user-options.ts";
 
 /** The `server` part of every event and reply. */
@@ -45,6 +46,7 @@ export interface TrafficStats {
   readonly staleConnections: number;
   /** Number of times a publisher was stalled. */
   readonly stalledClients: number;
+  readonly pacingReceivers?: readonly PacingReceiver[];
   /** The part of these totals that belongs to links to other servers. */
   readonly ofLinks?: LinkShare;
   /** Number of logins rejected because the account is not in `resolver_pinned_accounts`. */

@@ -10,7 +10,8 @@ import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { type FinalWrites, takeFinalWrites } from "./final-writes.ts";
 import type { FlushList, FlushTarget } from "./flush-list.ts";
 import type { Lingering } from "./lingering.ts";
-import type { Receiver, SlowConsumers } from "./slow-consumer.ts";
+import type { Receiver } from "./receiver.ts";
+import type { SlowConsumers } from "./slow-consumer.ts";
 
 /**
  * A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A
@@ -29,7 +30,6 @@ export interface OutputDeps {
 /** The part of a connection that its output uses. */
 interface Writer extends FlushTarget, Receiver {
   readonly socket: Socket;
-  readonly isClosed: boolean;
   readonly limited: LimitedInput | null;
   lastActiveMillis: number;
   closeFor(reason: ClosedReason): void;

@@ -40,11 +40,11 @@ import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
   LinkKind,
+  Publisher,
   PublisherKind,
-  Receiver,
-  Waiter,
+  RecentReceivers,
   WriteLimits,
-} from "./slow-consumer.ts";
+} from "./receiver.ts";
 
 const letterO = 0x4f;
 
@@ -76,7 +76,7 @@ export interface ConnectionDeps extends OutputDeps {
   onStall(): void;
 }
 
-export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter, WheelItem {
+export class Connection implements SocketHandlers, FlushTarget, Publisher, WheelItem {
   readonly cid: number;
   readonly slot: SlotIndex;
   readonly origin: ConnectionOrigin | null;
@@ -93,7 +93,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   dueTick = 0;
   /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
-  longestPauseMillis = 0;
+  busyUntil = 0;
+  recentReceivers: RecentReceivers | null = null;
   /** Set for a link, which has its own write limits. */
   writeLimits: WriteLimits | null = null;
   /** Replaced when the connection is upgraded to TLS. */
@@ -374,6 +375,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#isSuspended = false;
     this.#isDeferred = false;
     this.lastInMillis = this.#deps.clock.monotonicMillis();
+    this.#deps.slowConsumers.recorder.start(this);
     this.#run(this.#decoder.resume(this.slot));
     while (!this.#isSuspended && !this.#isClosed && this.#waiting !== null) {
       const chunk = this.#waiting.shift();
@@ -407,6 +409,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   #receive(chunk: Uint8Array, now: number): void {
     this.#output.trace?.received(chunk);
+    this.#deps.slowConsumers.recorder.start(this);
     const first = this.#decoder.ingest(this.slot, chunk, now);
     const ownsChunk = this.socket.kind === "tcp" || this.origin?.httpGateway !== undefined;
     if (ownsChunk && this.#decoder.keepsChunks !== true) {
@@ -416,7 +419,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   #run(first: Outcome): void {
-    const { fabric, router, flushList } = this.#deps;
+    const { fabric, router, flushList, slowConsumers } = this.#deps;
     let next = first;
     let shouldContinue = true;
     let rowsToPart = firstPartRows;
@@ -424,6 +427,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     router.highBacklog = null;
     while (shouldContinue) {
       const rows = fabric.rows.count;
+      if (next !== outcome.stalled) {
+        slowConsumers.endOvertaking();
+      }
       // A decoder other than the fabric returns `outcome.rows` even if its publishes have already
       // been routed.
       let mayStall = rows > 0 || next === outcome.rows;
@@ -432,7 +438,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         rowsToPart -= rows;
       }
       if (rowsToPart <= 0 && next === outcome.rows) {
+        // This also sends the deliveries of consumers, which are not this connection's messages.
+        slowConsumers.recorder.stop();
         flushList.flushPart();
+        slowConsumers.recorder.start(this);
         rowsToPart = laterPartRows;
       }
       shouldContinue = !this.#isClosed && next !== outcome.done && this.#actOn(next);
@@ -445,18 +454,25 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         shouldContinue = false;
       }
       if (shouldContinue) {
-        next = this.#decoder.resume(this.slot);
-        if (this.#mustSendViolation) {
-          this.#mustSendViolation = false;
-          this.#session?.afterResume?.();
-        }
+        next = this.#decodeMore();
       }
     }
+    slowConsumers.endOvertaking();
+    slowConsumers.recorder.stop();
     if (this.#limited?.isFull) {
       this.#reviewPause();
     }
     this.afterInput?.();
     flushList.want();
+  }
+
+  #decodeMore(): Outcome {
+    const next = this.#decoder.resume(this.slot);
+    if (this.#mustSendViolation) {
+      this.#mustSendViolation = false;
+      this.#session?.afterResume?.();
+    }
+    return next;
   }
 
   /**
@@ -562,10 +578,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (this.#isClosed) {
       return true;
     }
-    if (!slowConsumers.mustWait(receiver, kind, this)) {
+    if (!slowConsumers.mustSuspend(receiver, kind, this)) {
       return false;
     }
-    receiver.stalls += 1;
     this.#deps.onStall();
     this.suspendInput();
     return true;

@@ -11,9 +11,9 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
  */
 const minStallBytes: number = 32 * 1024;
 /**
- * A client that makes progress is disconnected only above this backlog. It exceeds what a receiver
- * collects while its publishers are suspended, so these messages come from a link, which does not
- * wait.
+ * A client that paces its publishers is disconnected only above this backlog. It exceeds what a
+ * receiver collects while its publishers are suspended, so these messages come from a link, which
+ * does not wait.
  */
 const maxSparedBytes: number = 2 * 1024 * 1024;
 /**
@@ -21,14 +21,18 @@ const maxSparedBytes: number = 2 * 1024 * 1024;
  * backlogs is rare.
  */
 const relievedShare = 15 / 16;
+/** The total of all outboxes, however large the memory budget is. The fabric addresses 4 GiB. */
+const maxOutboxBytes: number = 3 * 1024 * 1024 * 1024;
 
 export interface BlockedReceiver {
   readonly slot: SlotIndex;
   readonly linkKind: string | null;
-  readonly blockedState: { readonly isStuck: boolean } | null;
+  readonly blockedState: { readonly isStuck: boolean; readonly isOvertaken: boolean } | null;
 }
 
 export class OutboxBudget {
+  /** Whether the outboxes used more than half of their share at the last `enforce`. */
+  isHalfUsed = false;
   readonly #fabric: Fabric;
   readonly #memory: MemoryBudget;
 
@@ -71,15 +75,17 @@ export class OutboxBudget {
   }
 
   /**
-   * Disconnects clients until the outboxes fit their share: stuck ones first, and the largest
-   * backlog first. Links may displace only half of the share.
+   * Disconnects clients and overtaken leaf nodes until the outboxes fit their share: stuck ones
+   * first, and the largest backlog first. Other links may displace only half of the share.
    */
   enforce<Receiver extends BlockedReceiver>(
     blocked: Iterable<Receiver>,
     disconnect: (receiver: Receiver) => void,
   ): void {
-    const share = this.#memory.share("outboxes");
-    if (this.usedBytes <= share) {
+    const share = Math.min(this.#memory.share("outboxes"), maxOutboxBytes);
+    const { usedBytes } = this;
+    this.isHalfUsed = usedBytes > share / 2;
+    if (usedBytes <= share) {
       return;
     }
     let linkBytes = 0;
@@ -87,9 +93,10 @@ export class OutboxBudget {
     for (const receiver of blocked) {
       const bytes = this.#fabric.pendingBytes(receiver.slot);
       const isStuck = receiver.blockedState?.isStuck === true;
-      if (receiver.linkKind !== null) {
+      const isOvertaken = receiver.blockedState?.isOvertaken === true;
+      if (receiver.linkKind !== null && !isOvertaken) {
         linkBytes += bytes;
-      } else if (isStuck || bytes > maxSparedBytes) {
+      } else if (isStuck || isOvertaken || bytes > maxSparedBytes) {
         clients.push({ receiver, isStuck, bytes });
       }
     }

@@ -1,13 +1,13 @@
-// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. A
-// client that makes none is declared stuck: it no longer stalls them, and is disconnected by
-// max_pending or by the write deadline. A link to another server keeps stalling them until the
-// write deadline, because closing it loses the messages of all its clients.
+// Handles receivers whose socket is full. Such a receiver stalls its publishers, unless they
+// overtake it for the sake of their other receivers, or it is a client that has stopped reading.
+// Its backlog then grows until it catches up or is disconnected. Routes and gateways always stall
+// their publishers, because closing one loses the messages of all its clients.
 
-import { pushAll } from "../../base/lists.ts";
-import { MemoryBudget } from "../../base/memory-budget.ts";
+import type { MemoryBudget } from "../../base/memory-budget.ts";
 import { Timer } from "../../base/timer.ts";
 import { goDuration } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
@@ -15,29 +15,29 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Backlog } from "../subscriber.ts";
 import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
 import { OutboxBudget } from "./outbox-budget.ts";
+import { isLagging, noteAccepted, noteFull, othersBusyUntil } from "./overtaking.ts";
+import { PacingReport } from "./pacing-report.ts";
+import {
+  type BlockedState,
+  isPublisher,
+  type Publisher,
+  type PublisherKind,
+  type Receiver,
+  type Wait,
+  type Waiter,
+  type WriteLimits,
+} from "./receiver.ts";
+import { ReceiverRecorder, type RecorderDeps } from "./receiver-recorder.ts";
 
+/** A client that accepts nothing for this long is stuck, and stalls no publisher until it reads. */
+export const stuckMillis = 1000;
 /**
- * A blocked receiver that makes no progress for this long is declared stuck. The period is
- * multiplied by the number of blocked receivers, because several at once suggest that the machine
- * or the network is slow.
+ * While other publishers enlarge a backlog, those that wait for it may each send a message at this
+ * interval. Their wait could otherwise last until the receiver is disconnected.
  */
-export const stuckGraceMillis = 15;
-/**
- * The upper limit of the grace period, which grows for receivers with long gaps in their progress
- * and when many are blocked.
- */
-const maxStuckGraceMillis = 400;
-/**
- * The grace period while other receivers get little traffic. Declaring a receiver stuck early only
- * serves to protect them, so without them it may pause as long as a garbage collection or a busy
- * machine can stop a process.
- */
-export const lowTrafficGraceMillis = 1000;
-/**
- * Other receivers get little traffic if together they accept less than this fraction of what is
- * sent to the blocked one.
- */
-const littleTrafficShare = 0.25;
+const futileWaitMillis = 100;
+/** A longer gap between two probes is the server's own pause, and no receiver's fault. */
+const maxProbeGapMillis = 50;
 /**
  * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait
  * later than clients do, because two servers that both stop reading a link until they can write to
@@ -71,16 +71,6 @@ export const pauseMillis = 2;
  */
 export const maxPauseBytes: number = 48 * 1024 * 1024;
 /**
- * A stuck receiver stalls its publishers again after its socket has accepted bytes steadily for
- * this long.
- */
-export const recoveryMillis = 5;
-/**
- * With this fraction of max_pending used, any progress ends the stuck state, because stalling is
- * better than disconnecting.
- */
-const nearlyFullShare = 0.75;
-/**
  * A receiver stalls its publishers above this many pending bytes, or above three quarters of
  * max_pending if that is lower.
  */
@@ -88,94 +78,11 @@ export const maxStallBytes: number = 1024 * 1024;
 /** Publishers resume when the pending bytes have fallen to this fraction of the stall threshold. */
 const resumeShare = 0.5;
 
-/** The state of a receiver that could not write all its pending bytes. */
-export interface BlockedState {
-  /** When the socket last accepted a byte. */
-  progressAt: number;
-  /** When the server at the other end of a link last showed that it is reading. */
-  peerReadAt: number;
-  /** How long the receiver may go without progress before it is declared stuck. */
-  graceMillis: number;
-  /** When a route or gateway was first stalled by this leaf node link. */
-  meshStalledAt: number | null;
-  /** The longest time without progress since the backlog was last small. */
-  longestGapMillis: number;
-  /**
-   * The bytes that the socket has accepted since it blocked, and the total that all sockets had
-   * accepted by then.
-   */
-  acceptedBytes: number;
-  readonly totalBytesBefore: number;
-  /**
-   * The socket did not accept all of the last write. If it did, the server is the one that is late,
-   * and the receiver is not penalized.
-   */
-  isFull: boolean;
-  isStuck: boolean;
-  /**
-   * The receiver is stuck or paused. The fabric does not report it as full, and only the periodic
-   * probe writes to it.
-   */
-  isSkipped: boolean;
-  /** The start of the current period of progress without a gap longer than the grace period. */
-  steadySince: number;
-  /**
-   * For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be
-   * written by `deadlineAt`.
-   */
-  deadlineAt: number;
-  owedBytes: number;
-  /** Whether its missed deadline was reported (write_timeout retry). */
-  isReported: boolean;
-  /** The publishers that are stalled until there is space. */
-  readonly waiters: Record<PublisherKind, Waiter[]>;
-}
-
-/**
- * - `direct`: a client whose own message filled the receiver.
- * - `indirect`: the server itself, or a connection whose message it passed on through an import or
- *   answered.
- * - `forwarded`: a link whose message was forwarded to another link. It carries the traffic of many
- *   clients, so it waits last.
- */
-export type PublisherKind = "direct" | "indirect" | "forwarded";
-
-const publisherKinds: readonly PublisherKind[] = ["direct", "indirect", "forwarded"];
-
-/** A publisher that is stalled by a full receiver. */
-export interface Waiter {
-  /** Called when the receiver has space again or is no longer waited for. */
-  resumeInput(): void;
-  /** Set if the publisher is a link. */
-  readonly linkKind?: LinkKind | null;
-}
-
-/** Routes and gateways form the mesh, and carry many accounts. */
-export type LinkKind = "mesh" | "leafnode";
-
-/** The part of a connection that slow consumer handling uses. */
-export interface Receiver {
-  readonly slot: SlotIndex;
-  blockedState: BlockedState | null;
-  /** Null for a client. */
-  readonly linkKind: LinkKind | null;
-  /** The longest pause after which the receiver has caught up. */
-  longestPauseMillis: number;
-  /** If null, the server's limits apply. */
-  readonly writeLimits: WriteLimits | null;
-  /** Writes pending bytes to the socket. */
-  flush(): void;
-  /** Disconnects the receiver because its backlog is too large. */
-  overflowed(): void;
-  /** Disconnects the receiver because it missed the write deadline. */
-  missedDeadline(): void;
-  /** Reports a missed write deadline without disconnecting. */
-  reportMissedDeadline(): void;
-}
-
-export interface WriteLimits {
-  readonly writeDeadlineMillis: number;
-  readonly writeTimeout: "default" | "close" | "retry";
+interface SlowConsumerDeps extends RecorderDeps {
+  readonly timers: Timers;
+  readonly log: Log;
+  readonly memory: MemoryBudget;
+  readonly isSystemRoute: (slot: SlotIndex) => boolean;
 }
 
 export interface SlowConsumerLimits extends WriteLimits {
@@ -184,6 +91,8 @@ export interface SlowConsumerLimits extends WriteLimits {
 }
 
 export class SlowConsumers {
+  readonly recorder: ReceiverRecorder;
+  readonly pacing: PacingReport;
   readonly #fabric: Fabric;
   readonly #clock: Clock;
   readonly #timers: Timers;
@@ -197,20 +106,17 @@ export class SlowConsumers {
   #indirectBytes = 0;
   #isShedding = false;
   #pauseBytes = 0;
-  /** The bytes that all sockets have accepted. */
-  #totalBytes = 0;
+  /** The receivers that the fabric does not report while one publisher overtakes them. */
+  readonly #overtaken: Receiver[] = [];
+  #probedAt = 0;
   readonly #probe = new Timer();
   #ready: Waiter[] = [];
   #isReleasing = false;
 
-  constructor(
-    fabric: Fabric,
-    clock: Clock,
-    timers: Timers,
-    limits: SlowConsumerLimits,
-    memory: MemoryBudget = new MemoryBudget(),
-    isSystemRoute: (slot: SlotIndex) => boolean = () => false,
-  ) {
+  constructor(deps: SlowConsumerDeps, limits: SlowConsumerLimits) {
+    const { fabric, clock, timers, memory, isSystemRoute } = deps;
+    this.recorder = new ReceiverRecorder(deps);
+    this.pacing = new PacingReport(clock, deps.log);
     this.#fabric = fabric;
     this.#isSystemRoute = isSystemRoute;
     this.#budget = new OutboxBudget(fabric, memory);
@@ -275,7 +181,7 @@ export class SlowConsumers {
    * Like `mustWait`, for an internal subscriber. The wait ends well before the other end of a link
    * would reach its write deadline.
    */
-  mustWaitForBacklog(backlog: Backlog, publisher: Receiver & Waiter, isShared: boolean): boolean {
+  mustWaitForBacklog(backlog: Backlog, publisher: Publisher, isShared: boolean): boolean {
     const maxWaitMillis = Math.min(
       isShared ? maxSharedBacklogWaitMillis : maxBacklogWaitMillis,
       this.#writeLimits(publisher).writeDeadlineMillis / 2,
@@ -307,20 +213,23 @@ export class SlowConsumers {
     receiver.blockedState = {
       progressAt: now,
       peerReadAt: now,
-      graceMillis: stuckGraceMillis,
       meshStalledAt: null,
-      longestGapMillis: 0,
       acceptedBytes: 0,
-      totalBytesBefore: this.#totalBytes,
+      lagMillis: 0,
       isFull: false,
       isStuck: false,
+      isOvertaken: false,
+      catchUpUntil: 0,
       isSkipped: false,
-      steadySince: now,
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
       isReported: false,
-      waiters: { direct: [], indirect: [], forwarded: [] },
+      waits: [],
+      stalledAtBytes: 0,
     };
+    if (this.#blocked.size === 0) {
+      this.#probedAt = now;
+    }
     this.#blocked.add(receiver);
     this.#probe.repeat(this.#timers, probeMillis, () => this.#probeAll());
     return receiver.blockedState;
@@ -328,34 +237,15 @@ export class SlowConsumers {
 
   /** Called when the socket of any receiver accepted some bytes. */
   onProgress(receiver: Receiver, bytes: number): void {
-    this.#totalBytes += bytes;
     const { blockedState } = receiver;
     if (blockedState === null) {
       return;
     }
     const now = this.#clock.monotonicMillis();
-    const gap = now - blockedState.progressAt;
-    blockedState.acceptedBytes += bytes;
-    if (blockedState.isFull) {
-      blockedState.longestGapMillis = Math.max(blockedState.longestGapMillis, gap);
-    }
-    if (gap > blockedState.graceMillis) {
-      blockedState.steadySince = now;
-    }
+    noteAccepted(blockedState, bytes);
     blockedState.progressAt = now;
     blockedState.isFull = false;
-    // The grace period decays quickly after one long gap, but stays long for a receiver that is
-    // always slow.
-    const earned = Math.min(maxStuckGraceMillis, Math.max(2 * gap, blockedState.graceMillis / 2));
-    blockedState.graceMillis = Math.max(stuckGraceMillis, earned);
-    // Require steady progress: the kernels at both ends occasionally accept a megabyte even if the
-    // peer reads nothing.
-    if (
-      blockedState.isStuck &&
-      (now - blockedState.steadySince >= recoveryMillis || this.#isNearlyFull(receiver))
-    ) {
-      blockedState.isStuck = false;
-    }
+    blockedState.isStuck &&= this.#limits.noFastProducerStall;
     this.#setSkipped(receiver, blockedState, blockedState.isStuck);
     blockedState.owedBytes -= bytes;
     if (blockedState.owedBytes <= 0) {
@@ -364,12 +254,6 @@ export class SlowConsumers {
       blockedState.isReported = false;
     }
     if (this.#hasSpace(receiver.slot)) {
-      // Only catching up proves that the receiver reads. A few accepted writes can be the kernel's
-      // doing.
-      receiver.longestPauseMillis = Math.max(
-        receiver.longestPauseMillis,
-        blockedState.longestGapMillis,
-      );
       this.#release(blockedState);
     }
   }
@@ -401,8 +285,39 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must stall for this receiver, which was just flushed. If so, the waiter is
-   * registered, and the caller suspends the publisher until resumeInput().
+   * Called when the input of a connection has met this full receiver, which was just flushed. If it
+   * returns true, the caller suspends the connection until resumeInput().
+   */
+  mustSuspend(receiver: Receiver, kind: PublisherKind, publisher: Publisher): boolean {
+    if (receiver.blockedState === null) {
+      return false;
+    }
+    const blocked = this.recorder.onFullReceiver(publisher);
+    // The receiver that is being overtaken must not hide another one, such as a route.
+    const mayHide = receiver.blockedState.isOvertaken && publisher.linkKind === null;
+    const isFull = (other: Receiver): boolean =>
+      other !== receiver && this.#fabric.pendingBytes(other.slot) > this.#stallBytes;
+    const cause = [receiver, ...(mayHide ? blocked.filter(isFull) : [])].find((one) =>
+      this.mustWait(one, kind, publisher),
+    );
+    if (cause !== undefined) {
+      cause.stalls += 1;
+    }
+    return cause !== undefined;
+  }
+
+  /** Called before anything other than the overtaking publisher can send a message. */
+  endOvertaking(): void {
+    for (let one = this.#overtaken.pop(); one !== undefined; one = this.#overtaken.pop()) {
+      if (!one.isClosed) {
+        this.#fabric.setStuck(one.slot, one.blockedState?.isSkipped === true);
+      }
+    }
+  }
+
+  /**
+   * Whether the waiter must stall for this receiver, which was just flushed. If so, its
+   * resumeInput() is called later.
    */
   mustWait(receiver: Receiver, kind: PublisherKind, waiter: Waiter): boolean {
     const blockedState = receiver.blockedState;
@@ -422,13 +337,68 @@ export class SlowConsumers {
     if (this.#mayContinue(receiver, blockedState, kind)) {
       return false;
     }
-    if (waiter.linkKind === "mesh" && receiver.linkKind === "leafnode") {
-      blockedState.meshStalledAt ??= this.#clock.monotonicMillis();
-      if (this.#hasStalledMeshTooLong(receiver, blockedState)) {
+    const now = this.#clock.monotonicMillis();
+    if (isPublisher(waiter)) {
+      if (waiter.linkKind === "mesh" && receiver.linkKind === "leafnode") {
+        blockedState.meshStalledAt ??= now;
+      }
+      if (this.#overtakes(waiter, receiver, blockedState, now)) {
+        if (
+          kind === "direct" &&
+          waiter.recentReceivers?.isKnown &&
+          this.#pauseBytes >= maxStallBytes
+        ) {
+          this.#overtaken.push(receiver);
+          this.#fabric.setStuck(receiver.slot, true);
+        }
         return false;
       }
     }
-    blockedState.waiters[kind].push(waiter);
+    blockedState.waits.push({ kind, waiter, startedAt: now });
+    blockedState.stalledAtBytes = this.#fabric.pendingBytes(receiver.slot);
+    return true;
+  }
+
+  #isNearLimit({ slot }: Receiver): boolean {
+    return this.#budget.isHalfUsed || this.#fabric.pendingBytes(slot) >= this.#pauseBytes;
+  }
+
+  #mayBeOvertaken(receiver: Receiver, blockedState: BlockedState): boolean {
+    return (
+      receiver.linkKind !== "mesh" &&
+      this.#writeLimits(receiver).writeTimeout !== "retry" &&
+      isLagging(blockedState, this.#fabric.pendingBytes(receiver.slot), this.#isNearLimit(receiver))
+    );
+  }
+
+  /**
+   * Decides whether the publisher continues although the receiver is full, and records it if so.
+   */
+  #overtakes(
+    publisher: Publisher,
+    receiver: Receiver,
+    blockedState: BlockedState,
+    now: number,
+  ): boolean {
+    if (publisher.linkKind === "mesh" && this.#hasStalledMeshTooLong(receiver, blockedState)) {
+      return true;
+    }
+    if (!this.#mayBeOvertaken(receiver, blockedState)) {
+      return false;
+    }
+    const busyUntil = othersBusyUntil(publisher, now, ({ slot }) => this.#hasSpace(slot));
+    if (!Number.isFinite(busyUntil)) {
+      return false;
+    }
+    // A busy receiver is hardly faster, so it waits for one that would otherwise be disconnected.
+    if (busyUntil > now && (blockedState.catchUpUntil > now || this.#isNearLimit(receiver))) {
+      blockedState.catchUpUntil = busyUntil;
+      return false;
+    }
+    if (publisher.recentReceivers?.isKnown) {
+      blockedState.isOvertaken = true;
+      blockedState.catchUpUntil = 0;
+    }
     return true;
   }
 
@@ -493,8 +463,9 @@ export class SlowConsumers {
 
   /** Whether the receiver buffers the messages of this kind of publisher instead of stalling it. */
   #mayContinue(receiver: Receiver, blockedState: BlockedState, kind: PublisherKind): boolean {
-    const hasPaused =
-      blockedState.isFull && this.#clock.monotonicMillis() - blockedState.progressAt >= pauseMillis;
+    const { isFull, progressAt, catchUpUntil } = blockedState;
+    const now = this.#clock.monotonicMillis();
+    const hasPaused = isFull && now - progressAt >= pauseMillis && now >= catchUpUntil;
     if (!hasPaused && kind !== "forwarded") {
       return false;
     }
@@ -522,48 +493,33 @@ export class SlowConsumers {
   }
 
   /** Resumes the publishers that need not wait for the backlog to be written. */
-  #releaseEarly(receiver: Receiver, blockedState: BlockedState): void {
-    const isMeshFree = this.#hasStalledMeshTooLong(receiver, blockedState);
-    for (const kind of publisherKinds) {
-      const waiters = blockedState.waiters[kind];
-      if (waiters.length > 0 && this.#mayContinue(receiver, blockedState, kind)) {
-        pushAll(this.#ready, waiters.splice(0));
-      } else if (isMeshFree) {
-        const isMesh = ({ linkKind }: Waiter): boolean => linkKind === "mesh";
-        pushAll(this.#ready, waiters.filter(isMesh));
-        blockedState.waiters[kind] = waiters.filter((waiter) => !isMesh(waiter));
+  #releaseEarly(receiver: Receiver, blockedState: BlockedState, now: number): void {
+    const isFutile =
+      this.#fabric.pendingBytes(receiver.slot) > blockedState.stalledAtBytes &&
+      this.#mayBeOvertaken(receiver, blockedState);
+    const isOver = ({ kind, waiter, startedAt }: Wait): boolean =>
+      this.#mayContinue(receiver, blockedState, kind) ||
+      (isPublisher(waiter) &&
+        ((isFutile && now - startedAt >= futileWaitMillis) ||
+          this.#overtakes(waiter, receiver, blockedState, now)));
+    for (const wait of blockedState.waits.splice(0)) {
+      if (isOver(wait)) {
+        this.#ready.push(wait.waiter);
+      } else {
+        blockedState.waits.push(wait);
       }
     }
-  }
-
-  /**
-   * How long a client may accept nothing. `slowingCount` is the number of clients that are blocked
-   * but not yet stuck.
-   */
-  #graceOf(receiver: Receiver, blockedState: BlockedState, slowingCount: number): number {
-    const { acceptedBytes, totalBytesBefore, graceMillis } = blockedState;
-    const ownBytes = acceptedBytes + this.#fabric.pendingBytes(receiver.slot);
-    const otherBytes = this.#totalBytes - totalBytesBefore - acceptedBytes;
-    if (otherBytes < ownBytes * littleTrafficShare) {
-      return lowTrafficGraceMillis;
-    }
-    const earned = Math.max(graceMillis * slowingCount, 2 * receiver.longestPauseMillis);
-    return Math.min(maxStuckGraceMillis, earned);
-  }
-
-  #isNearlyFull(receiver: Receiver): boolean {
-    return this.#fabric.pendingBytes(receiver.slot) > this.#limits.maxPending * nearlyFullShare;
   }
 
   #hasSpace(slot: SlotIndex): boolean {
     return this.#fabric.pendingBytes(slot) <= this.#resumeBytes;
   }
 
-  #release({ waiters }: BlockedState): void {
-    for (const kind of publisherKinds) {
-      pushAll(this.#ready, waiters[kind]);
-      waiters[kind].length = 0;
+  #release({ waits }: BlockedState): void {
+    for (const { waiter } of waits) {
+      this.#ready.push(waiter);
     }
+    waits.length = 0;
   }
 
   #declareStuck(receiver: Receiver, blockedState: BlockedState): void {
@@ -574,17 +530,18 @@ export class SlowConsumers {
 
   #probeAll(): void {
     const blocked = [...this.#blocked];
+    const now = this.#clock.monotonicMillis();
+    const millis = Math.min(now - this.#probedAt, maxProbeGapMillis);
+    this.#probedAt = now;
     for (const receiver of blocked) {
+      this.#noteBlockedTime(receiver, millis, now);
       receiver.flush();
     }
-    const slowingCount = blocked.filter(
-      ({ blockedState, linkKind }) => linkKind === null && blockedState?.isStuck === false,
-    ).length;
     const untilMillis = this.#clock.monotonicMillis() + closingMillis;
     for (const receiver of blocked) {
       const blockedState = receiver.blockedState;
       if (blockedState !== null) {
-        this.#evaluate(receiver, blockedState, slowingCount);
+        this.#evaluate(receiver, blockedState);
         if (receiver.blockedState === null && this.#clock.monotonicMillis() >= untilMillis) {
           break;
         }
@@ -593,11 +550,24 @@ export class SlowConsumers {
     this.releaseReady();
   }
 
+  #noteBlockedTime(receiver: Receiver, millis: number, now: number): void {
+    const { blockedState } = receiver;
+    if (!blockedState?.isFull) {
+      return;
+    }
+    noteFull(receiver, blockedState, millis, now);
+    for (const { waiter } of blockedState.waits) {
+      if (isPublisher(waiter) && !waiter.isClosed) {
+        this.pacing.noteWait(waiter, receiver, millis, now);
+      }
+    }
+  }
+
   #writeLimits(receiver: Receiver): WriteLimits {
     return receiver.writeLimits ?? this.#limits;
   }
 
-  #evaluate(receiver: Receiver, blockedState: BlockedState, slowingCount: number): void {
+  #evaluate(receiver: Receiver, blockedState: BlockedState): void {
     const now = this.#clock.monotonicMillis();
     const idle = now - blockedState.progressAt;
     const { writeDeadlineMillis, writeTimeout } = this.#writeLimits(receiver);
@@ -606,10 +576,10 @@ export class SlowConsumers {
       return;
     }
     const mayGetStuck = receiver.linkKind === null && blockedState.isFull && !blockedState.isStuck;
-    if (mayGetStuck && idle >= this.#graceOf(receiver, blockedState, slowingCount)) {
+    if (mayGetStuck && idle >= stuckMillis) {
       this.#declareStuck(receiver, blockedState);
-    } else {
-      this.#releaseEarly(receiver, blockedState);
+    } else if (blockedState.waits.length > 0) {
+      this.#releaseEarly(receiver, blockedState, now);
     }
     if (now >= blockedState.deadlineAt && writeTimeout !== "default") {
       if (writeTimeout === "close") {

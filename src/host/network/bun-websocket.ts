@@ -275,7 +275,11 @@ class BunWebsocketListener implements WebsocketListener {
 }
 
 export class BunWebsockets implements Websockets {
-  readonly #network: Network = new BunNetwork();
+  readonly #network: Network;
+
+  constructor(network: Network = new BunNetwork()) {
+    this.#network = network;
+  }
 
   serve(serving: WebsocketServeOptions, validate: UpgradeValidator): WebsocketListener {
     return new BunWebsocketListener(this.#network, serving, validate);

@@ -103,6 +103,8 @@ export interface AccountClient {
    * until `onWritable` is called, once.
    */
   mustWait(onWritable: () => void): boolean;
+  /** Makes `mustWait` disregard the messages so far, which other parts of the server have sent. */
+  forgetStall(): void;
   /**
    * Called during a delivery: makes the connection that the message came from wait while the
    * backlog is high.
@@ -145,6 +147,7 @@ export const nullAccountClient: AccountClient = {
   hasListener: () => false,
   watchInterest: () => noSubscription,
   mustWait: () => false,
+  forgetStall: () => undefined,
   slowPublisher: ignore,
 };
 

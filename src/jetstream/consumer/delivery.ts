@@ -106,6 +106,7 @@ export class Delivery {
     if (!this.#isRunning || this.#isPumping || isBlocked || this.#core.cursor.isCounting) {
       return;
     }
+    this.#core.accountClient.forgetStall();
     if (!this.#checkLease()) {
       return;
     }
@@ -136,6 +137,7 @@ export class Delivery {
 
   #sendWhenDurable(send: () => void): void {
     this.#core.whenDurable(() => {
+      this.#core.accountClient.forgetStall();
       send();
       if (!this.#mustWait() && this.#awaitsDeferred) {
         this.#awaitsDeferred = false;

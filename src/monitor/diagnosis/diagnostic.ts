@@ -26,6 +26,7 @@ export const checkNames = [
   "certificate",
   "connection_limit",
   "slow_consumers",
+  "publishers_paced",
   "no_authentication",
   "storage_limit",
   "memory_limit",

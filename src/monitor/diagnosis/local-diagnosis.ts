@@ -50,6 +50,7 @@ import {
   checkRoutes,
   checkStorage,
   openListener,
+  pacedPublisher,
 } from "./server-checks.ts";
 import {
   checkLeader,
@@ -232,6 +233,7 @@ export class LocalDiagnosis {
     const general = new Fields(parsed.ok ? parsed.value : {});
     yield* checkHealth(new Fields({ ...health }));
     yield* checkConnections(general);
+    yield* (view.traffic().pacingReceivers ?? []).map(pacedPublisher);
     yield* view.openListeners().map(({ peer, host }) => openListener(peer, host));
     for (const [listener, subject] of certificates) {
       const expiry = view.certificateExpiryMillis(listener);

@@ -3,6 +3,7 @@
 
 import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
+import type { PacingReceiver } from "../../broker/connection/pacing-report.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
 import { copiedStoreAdvice, foreignStoreAdvice } from "./cluster-checks.ts";
@@ -282,4 +283,15 @@ export function* checkStorage(varz: Fields): Iterable<Finding> {
       };
     }
   }
+}
+
+export function pacedPublisher({ cid, receiver, publisher }: PacingReceiver): Finding {
+  return {
+    check: "publishers_paced",
+    severity: "warning",
+    subject: `connection ${cid}`,
+    problem: `${receiver} reads slowly, and has stalled the publisher ${publisher} for most of ten seconds`,
+    advice:
+      "give the receiver more bandwidth or CPU, or have it read from a stream; with no_fast_producer_stall, it is disconnected instead",
+  };
 }

@@ -30,11 +30,18 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   // nats-server's /connz, from which the exporter takes these values, also lists leaf nodes.
   const leafnodes = view.leafnodes().map(({ connection }) => connection);
-  const connections = view.traffic().connections + leafnodes.length;
+  const { connections: clients, pacingReceivers = [] } = view.traffic();
+  const connections = clients + leafnodes.length;
   const help = "Number of client and leaf node connections";
   yield scrape.single(`${core}_connz_num_connections`, help, connections);
   yield scrape.single(`${core}_connz_total`, help, connections);
   yield* windowMetrics(scrape, `${core}_connz`);
+  yield* exposition.table(
+    "midge_",
+    { pacing_receiver: ["A connection that stalls a publisher for most of the time", () => 1] },
+    pacingReceivers,
+    ({ cid, receiver }) => `${serverLabel},${labelled({ cid: String(cid), receiver })}`,
+  );
   if (scrape.options.connections) {
     yield* exposition.table(
       `${core}_connz_`,

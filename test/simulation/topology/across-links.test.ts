@@ -212,8 +212,11 @@ describe("back-pressure", () => {
     ]);
   });
 
-  test("from a leaf node that has stopped reading suspends a route for only half the write deadline", async () => {
-    const servers = await started([routed(0), `${hub}\n${routed(0)}`, leafOf(1)], limit);
+  test("from a leaf node that has stopped reading suspends a route for only half the write deadline, even with write_timeout: retry", async () => {
+    const servers = await started(
+      [routed(0), `${hub}\n${routed(0)}`, leafOf(1)],
+      `${limit}\nwrite_timeout: retry`,
+    );
     const count = maxIndirectBytes / body.length + 40;
     const one = upload(servers, 0, 2, count);
     await servers.run(100);

@@ -149,6 +149,8 @@ export class FakeAccountClient implements AccountClient {
     // There is no connection to suspend.
   }
 
+  forgetStall(): void {}
+
   mustWait(onWritable: () => void): boolean {
     if (this.isFull) {
       this.#waiting.push(onWritable);

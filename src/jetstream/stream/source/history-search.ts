@@ -1,6 +1,7 @@
 // Searches an origin for the last message that a mirror or source has already copied. It is a pure
-// state machine: the reader shows it the deliveries of its ordinary consumer, and moves that consumer
-// as requested. The search therefore needs no further permission, and works with nats-server.
+// state machine: the reader shows it the deliveries of its ordinary consumer, and moves that
+// consumer as requested. The search therefore needs no further permission, and works with
+// nats-server.
 
 import { assert, required } from "../../../base/assert.ts";
 import type { SubjectFilter } from "../../store/subject-filter.ts";
@@ -56,7 +57,9 @@ export interface SeenMessage extends MessageStamp {
 
 /** A range of this many sequences is read instead of being halved again. */
 const shortRange = 32;
-/** If the last copied message is deleted from a trusted origin, this many earlier ones are tried. */
+/**
+ * If the last copied message is deleted from a trusted origin, this many earlier ones are tried.
+ */
 const fallbackSamples = 8;
 const noMessage: MessageStamp = { sequence: 0, timeMicros: 0 };
 

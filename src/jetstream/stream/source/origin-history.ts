@@ -3,8 +3,9 @@
 // even after the copy has removed it.
 
 /**
- * How a message of an origin relates to the copied ones. A "plausible" message is not in the sample,
- * but its timestamp fits between those of its neighbours there. An "unknown" one follows the sample.
+ * How a message of an origin relates to the copied ones. A "plausible" message is not in the
+ * sample, but its timestamp fits between those of its neighbours there. An "unknown" one follows
+ * the sample.
  */
 export type Likeness = "same" | "plausible" | "unknown" | "different";
 

@@ -106,8 +106,8 @@ export class PositionCheck {
     }
     const isDurable = keepsPosition(consumer, identity);
     const origin = { identity, isDurable, change: this.#change, nowMicros: consumer.nowMicros };
-    // A server that reports no identity may delete the messages of a work queue as it delivers them,
-    // so none may be read without being stored.
+    // A server that reports no identity may delete the messages of a work queue as it delivers
+    // them, so none may be read without being stored.
     const isSearchable = identity !== "";
     if (!this.hasPosition) {
       const candidates = this.#copy.candidates();

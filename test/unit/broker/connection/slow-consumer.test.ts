@@ -1,18 +1,17 @@
 import { describe, expect, test } from "bun:test";
+import { maxLagMillis } from "../../../../src/broker/connection/overtaking.ts";
+import type { Receiver } from "../../../../src/broker/connection/receiver.ts";
 import {
-  lowTrafficGraceMillis,
   maxPauseBytes,
   pauseMillis,
-  type Receiver,
-  recoveryMillis,
-  stuckGraceMillis,
+  stuckMillis,
 } from "../../../../src/broker/connection/slow-consumer.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
 import type { SlotIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
 /** Long enough for a receiver to count as stuck, regardless of when the probe runs. */
-const untilStuck = stuckGraceMillis + 20;
+const untilStuck = stuckMillis + 20;
 
 const body = "x".repeat(64 * 1024);
 const publish = `PUB a ${body.length}\r\n${body}\r\n`;
@@ -81,9 +80,9 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     const kept = publishUntilSuspended(scene, 1000) * body.length;
     expect(kept).toBeGreaterThan(maxPauseBytes / 2);
     expect(kept).toBeLessThan(maxPauseBytes);
-    scene.rig.time.advance(untilStuck);
+    scene.rig.time.advance(maxLagMillis);
     expect(scene.publisher.socket.isPaused).toBeFalse();
-    // The receiver now counts as stuck, so it no longer stalls the publisher.
+    // The publisher now overtakes the receiver.
     expect(publishUntilSuspended(scene, 50)).toBe(50);
     expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
   });
@@ -95,7 +94,11 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       slot: 1 as SlotIndex,
       blockedState: null,
       linkKind: null,
-      longestPauseMillis: 0,
+      cid: 1,
+      label: "",
+      isClosed: false,
+      busyUntil: 0,
+      stalls: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
       overflowed: () => undefined,
@@ -103,7 +106,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       reportMissedDeadline: () => undefined,
     };
     const blockedState = slowConsumers.onPutOff(receiver);
-    rig.time.advance(lowTrafficGraceMillis + untilStuck);
+    rig.time.advance(untilStuck);
     expect(blockedState.isStuck).toBeFalse();
     slowConsumers.onShortWrite(receiver);
     rig.time.advance(untilStuck);
@@ -119,7 +122,11 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         slot: 1 as SlotIndex,
         blockedState: null,
         linkKind: null,
-        longestPauseMillis: 0,
+        cid: 1,
+        label: "",
+        isClosed: false,
+        busyUntil: 0,
+        stalls: 0,
         writeLimits: null,
         flush: () => {
           sinceProbe = 0;
@@ -139,23 +146,6 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect([closed, longest]).toEqual([20, 3]);
   });
 
-  test("is marked as stuck later if it is one of several", () => {
-    const scene = openScene(makeFabric);
-    for (const other of [scene.rig.client(), scene.rig.client(), scene.rig.client()]) {
-      other.connect();
-      other.say("SUB a 1\r\n");
-      other.socket.room = 0;
-    }
-    publishUntilSuspended(scene, 100);
-    scene.rig.time.advance(2 * pauseMillis);
-    expect(publishUntilSuspended(scene, 1000)).toBeLessThan(1000);
-    scene.rig.time.advance(untilStuck);
-    expect(scene.publisher.socket.isPaused).toBeTrue();
-    scene.rig.time.advance(4 * stuckGraceMillis);
-    expect(scene.publisher.socket.isPaused).toBeFalse();
-    expect(publishUntilSuspended(scene, 50)).toBe(50);
-  });
-
   test("that reads nothing is retried periodically, not for every message", () => {
     const scene = openScene(makeFabric);
     publishUntilSuspended(scene, 100);
@@ -173,27 +163,14 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.room).toBe(0);
   });
 
-  test("that resumes reading stalls its publishers again", () => {
+  test("that is the only receiver stalls its publisher again when it resumes reading", () => {
     const scene = openScene(makeFabric);
-    publishUntilSuspended(scene, 100);
-    scene.rig.time.advance(untilStuck);
-    expect(scene.publisher.socket.isPaused).toBeFalse();
-    // A single accepted write may be due to kernel buffering, and does not count as recovery.
-    scene.slow.socket.makeRoom(1000);
-    expect(publishUntilSuspended(scene, 50)).toBe(50);
-    for (let millis = 0; millis <= recoveryMillis; millis++) {
-      scene.slow.socket.makeRoom(1000);
-      scene.rig.time.advance(1);
-    }
-    expect(publishUntilSuspended(scene, 50)).toBeLessThan(5);
-  });
-
-  test("stalls its publishers again even if only the probe sees it read", () => {
-    const scene = openScene(makeFabric);
+    scene.healthy.socket.hangUp();
     publishUntilSuspended(scene, 100);
     scene.rig.time.advance(untilStuck);
     expect(publishUntilSuspended(scene, 50)).toBe(50);
-    for (let millis = 0; millis <= 4 * recoveryMillis; millis++) {
+    // Only the probe sees this progress.
+    for (let millis = 0; millis < 4; millis++) {
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(1);
     }
@@ -207,7 +184,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       sent += publishUntilSuspended(scene, 1000);
       expect(scene.publisher.socket.isPaused).toBeTrue();
       scene.slow.socket.room += 1000;
-      scene.rig.time.advance(stuckGraceMillis - 5);
+      scene.rig.time.advance(10);
     }
     expect(sent * body.length).toBeLessThan(maxPauseBytes + 2 * body.length);
     expect(scene.rig.broker.connections.open.size).toBe(3);
@@ -222,8 +199,9 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.isEnded).toBeFalse();
   });
 
-  test("that reads in bursts stalls its publishers before it would be disconnected", () => {
+  test("that is the only receiver and reads in bursts is not disconnected", () => {
     const scene = openScene(makeFabric, { maxPending: 8 * 1024 * 1024 });
+    scene.healthy.say("UNSUB 1\r\n");
     // Every 40 ms the receiver reads 14 messages at once, while 16 are published gradually.
     for (let round = 0; round < 200; round++) {
       for (let gulp = 0; gulp < 7; gulp++) {
@@ -241,7 +219,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   test("that is the only receiver survives a long pause, but does not stall its publisher for longer", () => {
     const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
     scene.healthy.socket.hangUp();
-    for (let millis = 0; millis < lowTrafficGraceMillis - 100; millis += 50) {
+    for (let millis = 0; millis < stuckMillis - 100; millis += 50) {
       publishUntilSuspended(scene, 100);
       scene.rig.time.advance(50);
     }
@@ -252,7 +230,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.isEnded).toBeTrue();
   });
 
-  test("that has caught up after a pause survives pauses of that length under any load", () => {
+  test("survives repeated short pauses under any load", () => {
     const scene = openScene(makeFabric, { maxPending: 4 * 1024 * 1024 });
     publishUntilSuspended(scene, 10);
     scene.rig.time.advance(100);

@@ -1,0 +1,300 @@
+// Tests that a slow receiver does not delay the other receivers of its publisher, and that
+// receivers which delay nobody, or only briefly, lose no message. Rates are in megabytes per
+// second.
+
+import { describe, expect, test } from "bun:test";
+import { maxLagMillis } from "../../../src/broker/connection/overtaking.ts";
+import { ip, monitorPort } from "../cluster/configured-servers.ts";
+import { FeedScene, megabyte, megabytesOf, type Peer, subscription } from "./feed-scene.ts";
+
+const fast = 1000;
+const burst = Number.POSITIVE_INFINITY;
+const small = "max_pending: 2MB";
+/** The budget lowers the limit of a link to 16 MiB. */
+const hub = 'memory_budget: 64MB\nleafnodes { listen: "0.0.0.0:7422", compression: off }';
+const routed = `cluster { name: c, listen: "0.0.0.0:6222", routes: ["nats://${ip(0)}:6222"] }`;
+const jetStream = 'jetstream { store_dir: "/store" }';
+
+async function started(...configs: readonly string[]): Promise<FeedScene> {
+  const scene = new FeedScene();
+  for (const [index, config] of configs.entries()) {
+    await scene.start(index, config);
+  }
+  return scene;
+}
+
+/** Starts server `index` as a leaf node of `server`. */
+async function addLeaf(
+  scene: FeedScene,
+  rate: number,
+  server = 0,
+  index: number = server + 1,
+): Promise<void> {
+  const remote = `{ url: "nats://A:A@${ip(server)}:7422", account: A, compression: off }`;
+  scene.limit(server, ip(index), rate);
+  await scene.start(index, `leafnodes { remotes: [${remote}], reconnect: 600 }`);
+}
+
+async function joinByLeaf(
+  scene: FeedScene,
+  rate: number,
+  server = 0,
+  index: number = server + 1,
+): Promise<void> {
+  await addLeaf(scene, rate, server, index);
+  await scene.connect(fast, subscription(), index);
+}
+
+async function joinByWebSocket(scene: FeedScene, rate: number): Promise<void> {
+  const upgrade =
+    "GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n" +
+    "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n";
+  const peer = await scene.connect(rate, upgrade, 0, 8080);
+  peer.send(`\x82${String.fromCharCode(0x80 + subscription().length)}\0\0\0\0${subscription()}`);
+}
+
+async function joinByMqtt(scene: FeedScene, rate: number): Promise<void> {
+  const peer = await scene.connect(rate, "\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01m", 0, 1883);
+  await scene.servers.run(500);
+  peer.send("\x82\x09\0\x01\0\x04feed\0");
+}
+
+async function request(scene: FeedScene, api: string, body: object): Promise<void> {
+  const client = scene.servers.client(0, "A");
+  await scene.servers.run(50);
+  const reply = await scene.servers.finish(client.request(`$JS.API.${api}`, JSON.stringify(body)));
+  expect(JSON.parse(reply?.body ?? "").error).toBeUndefined();
+}
+
+type Join = (scene: FeedScene, rate: number) => Promise<unknown>;
+
+/** The number is the backlog in megabytes that exceeds all buffers on the way. */
+const kinds: readonly (readonly [string, string, number, Join])[] = [
+  ["TCP client", "", 4, (scene, rate) => scene.connect(rate)],
+  [
+    "client of an importing account",
+    "",
+    4,
+    (scene, rate) => scene.connect(rate, subscription("feed", "B")),
+  ],
+  ["WebSocket client", "websocket { port: 8080, no_tls: true }", 4, joinByWebSocket],
+  ["MQTT client", `${jetStream}\nmqtt { port: 1883 }`, 4, joinByMqtt],
+  ["event stream", "http_gateway { listen: 8080 }", 4, (scene, rate) => scene.readEvents(rate)],
+  ["leaf node", hub, 19, joinByLeaf],
+];
+
+describe.each(kinds)("a slow %s", (_name, config, backlog, join) => {
+  test.each([10, 50, 90])(
+    "that reads %d percent of a feed is disconnected, and delays nobody",
+    async (percent) => {
+      const scene = await started(`${small}\n${config}`);
+      await join(scene, (8 * percent) / 100);
+      const feed = { rate: 8, megabytes: Math.ceil((backlog * 100) / (100 - percent)) };
+      expect(await scene.publishTo([await scene.connect(fast)], feed)).toBeLessThan(100);
+      expect(scene.slowConsumers()).toBe(1);
+    },
+  );
+});
+
+describe("a slow subscriber does not delay", () => {
+  const feed = { rate: 4, megabytes: 12 };
+
+  test.each([0, 5, 25])(
+    "a fast feed under the default limits, if it reads %d MB/s",
+    async (rate) => {
+      const scene = await started("");
+      const slow = await scene.connect(rate || fast);
+      if (rate === 0) {
+        slow.socket?.pause();
+      }
+      expect(
+        await scene.publishTo([await scene.connect(fast)], { rate: 50, megabytes: 150 }),
+      ).toBeLessThan(100);
+      expect(scene.slowConsumers()).toBe(1);
+    },
+  );
+
+  test("a burst for more than a second", async () => {
+    const scene = await started("");
+    await scene.connect(1);
+    expect(
+      await scene.publishTo([await scene.connect(fast)], { rate: burst, megabytes: 80 }),
+    ).toBeLessThan(1000);
+  });
+
+  test("the only healthy subscriber among many", async () => {
+    const scene = await started(small);
+    const peers: Peer[] = [];
+    for (let index = 0; index < 40; index++) {
+      peers.push(await scene.connect(index === 20 ? fast : 0.1 + index / 50));
+    }
+    expect(await scene.publishTo(peers.slice(20, 21), feed)).toBeLessThan(100);
+    expect(scene.slowConsumers()).toBe(39);
+  });
+
+  test.each(["subscriber", "stream"])("a %s of another subject", async (kind) => {
+    const scene = await started(`${small}\n${jetStream}`);
+    await scene.connect(1);
+    if (kind === "stream") {
+      await request(scene, "STREAM.CREATE.S", { name: "S", subjects: ["other"] });
+    }
+    let count = 0;
+    scene.servers.client(0, "A").subscribe(kind === "stream" ? "ack" : "other", () => count++);
+    const extra = "PUB other ack 0\r\n\r\n";
+    expect(await scene.publish({ ...feed, extra }, () => megabytesOf(count))).toBeLessThan(100);
+  });
+
+  test("a subscriber that joins while it paces the publisher", async () => {
+    const scene = await started(small);
+    await scene.connect(1);
+    const late = await scene.connect(fast, subscription("nothing"));
+    scene.servers.simulation.time.after(3000, () => late.send("SUB feed 2\r\n"));
+    const progress = (): number => (late.bytes > 10 * megabyte ? 20 : 0);
+    expect(await scene.publish({ rate: burst, megabytes: 20 }, progress)).toBeLessThan(4000);
+  });
+
+  test("the consumer of a stream that republishes to it", async () => {
+    const scene = await started(`max_pending: 8MB\n${jetStream}`);
+    await scene.connect(1, subscription("copy"));
+    const healthy = await scene.connect(fast, subscription("out"));
+    await request(scene, "STREAM.CREATE.S", {
+      name: "S",
+      subjects: ["feed"],
+      republish: { src: "feed", dest: "copy" },
+    });
+    await request(scene, "CONSUMER.CREATE.S", {
+      stream_name: "S",
+      config: { deliver_subject: "out", ack_policy: "none" },
+    });
+    expect(await scene.publishTo([healthy], { rate: 4, megabytes: 16 })).toBeLessThan(100);
+  });
+
+  test("a service that has replied only to it", async () => {
+    const scene = await started("max_pending: 8MB");
+    await scene.connect(0.1);
+    const healthy = await scene.connect(fast);
+    const service = await scene.connect(fast, subscription("own"));
+    const caller = await scene.connect(fast, subscription("reply"));
+    const before = caller.bytes;
+    scene.servers.simulation.time.after(8600, () =>
+      service.send(`${"PUB feed 0\r\n\r\n".repeat(3)}PUB reply 0\r\n\r\n`),
+    );
+    await scene.publishTo([healthy], { rate: 1, megabytes: 9 });
+    expect([caller.bytes > before, scene.slowConsumers()]).toEqual([true, 0]);
+  });
+
+  test.each([
+    [0, 1],
+    [1, 0],
+    [1, 1],
+  ])("a cluster, from server %d a subscriber on server %d", async (slowAt, healthyAt) => {
+    const scene = await started(`${small}\n${routed}`, `${small}\n${routed}`);
+    await scene.connect(1, subscription(), slowAt);
+    const healthy = await scene.connect(fast, subscription(), healthyAt);
+    expect(await scene.publishTo([healthy], feed)).toBeLessThan(100);
+    expect(scene.slowConsumers(slowAt)).toBe(1);
+  });
+
+  test("a cluster from behind a route and a leaf node link", async () => {
+    const scene = await started(`${small}\n${routed}`, `${small}\n${routed}\n${hub}`);
+    await joinByLeaf(scene, 1, 1);
+    expect(
+      await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 24 }),
+    ).toBeLessThan(100);
+    expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 1]);
+  });
+});
+
+test("slow leaf nodes together stay within the memory budget", async () => {
+  const scene = await started(`${small}\n${hub}`);
+  for (const index of [1, 2, 3]) {
+    await joinByLeaf(scene, 1, 0, index);
+  }
+  expect(
+    await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 14 }),
+  ).toBeLessThan(100);
+  expect(scene.slowConsumers()).toBe(2);
+});
+
+describe("no message is lost", () => {
+  test.each([
+    ["4, 4.5 and 5", "max_pending: 8MB", 1, [4, 4.5, 5], 80],
+    ["16 and 20", "max_pending: 16MB", 4, [16, 20], 160],
+    ["45 and 60", "", 6, [45, 60], 400],
+    ["100 and 1000", "", 6, [100, 1000], 200],
+    ["8 to 10, with little memory", "memory_budget: 128MB", 1, [8, 8.5, 9, 9.5, 10], 80],
+  ])("in a burst to subscribers that read %s", async (_name, config, window, rates, megabytes) => {
+    const scene = await started(config);
+    scene.windowBytes = window * megabyte;
+    const peers: Peer[] = [];
+    for (const rate of rates) {
+      peers.push(await scene.connect(rate));
+    }
+    const millis = await scene.publishTo(peers, { rate: burst, megabytes });
+    expect(scene.slowConsumers()).toBe(0);
+    expect(millis).toBeLessThan((1100 * megabytes) / Math.min(...rates));
+  });
+
+  test("by a subscriber that pauses for half a second of a burst", async () => {
+    const scene = await started("");
+    const peers = [await scene.connect(fast), await scene.connect(fast)];
+    peers[0]?.socket?.pause();
+    scene.servers.simulation.time.after(550, () => peers[0]?.socket?.resume());
+    expect(await scene.publishTo(peers, { rate: burst, megabytes: 100 })).toBeLessThan(1000);
+  });
+
+  test("with write_timeout: retry", async () => {
+    const scene = await started(`${small}\nwrite_timeout: retry`);
+    const peers = [await scene.connect(2), await scene.connect(fast)];
+    expect(await scene.publishTo(peers, { rate: burst, megabytes: 8 })).toBeLessThan(4200);
+  });
+
+  test("on a slow route, whatever the other receivers do", async () => {
+    const scene = await started(`${small}\n${routed}\n${hub}`, routed);
+    scene.limit(0, ip(1), 8);
+    await scene.connect(7);
+    const peers = [await scene.connect(fast), await scene.connect(fast, subscription(), 1)];
+    expect(await scene.publishTo(peers, { rate: burst, megabytes: 32 })).toBeLessThan(5000);
+  });
+
+  test("by a consumer behind a slow leaf node link that a publisher overtakes", async () => {
+    const scene = await started(`${small}\n${hub}\n${jetStream}`);
+    await addLeaf(scene, 4);
+    const reader = await scene.connect(fast, subscription("out"), 1);
+    await scene.connect(fast, subscription("tick"), 1);
+    await request(scene, "STREAM.CREATE.S", { name: "S", subjects: ["feed"] });
+    await request(scene, "CONSUMER.CREATE.S", {
+      stream_name: "S",
+      config: { deliver_subject: "out", ack_policy: "none" },
+    });
+    const extra = "PUB tick 0\r\n\r\n";
+    expect(
+      await scene.publishTo([await scene.connect(fast)], { rate: 16, megabytes: 28, extra }),
+    ).toBeLessThan(maxLagMillis);
+    await scene.servers.run(6000);
+    expect([reader.bytes > 28 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
+  });
+});
+
+test("a publisher's only receiver paces it, and the log, the metrics and the diagnosis name it", async () => {
+  const scene = await started(`${small}\nhttp_port: ${monitorPort}`);
+  const { servers } = scene;
+  const slow = await scene.connect(1, 'CONNECT {"verbose":false,"name":"phone"}\r\nSUB feed 1\r\n');
+  // Neither the traffic of other clients nor the publisher's own counts as another receiver.
+  const other = await scene.connect(fast, subscription("nothing"));
+  await scene.connect(fast, subscription("chat"));
+  const progress = (): number => {
+    other.send("PUB chat 0\r\n\r\nPUB own 0\r\n\r\n");
+    return slow.bytes / megabyte;
+  };
+  await scene.publish({ rate: burst, megabytes: 14, extra: "PUB own 0\r\n\r\nPING\r\n" }, progress);
+  expect(scene.slowConsumers()).toBe(0);
+  expect(
+    servers.complaints(0).filter((line) => /phone.* has stalled a publisher/.test(line)),
+  ).toHaveLength(1);
+  const metrics = await servers.get(0, "/metrics");
+  expect(metrics).toMatch(/^midge_pacing_receiver\{.*phone.*\} 1$/m);
+  expect(metrics).toMatch(/^midge_diagnostics\{.*"publishers_paced".*\} 1$/m);
+  await servers.run(20_000);
+  expect(await servers.get(0, "/metrics")).not.toContain("phone");
+});
