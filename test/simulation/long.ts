@@ -36,7 +36,12 @@ export const simulations: readonly Kind[] = [
   { name: "streams", share: 15, run: (seed) => runWithHistory(runOf(seed)) },
   { name: "cache-loss", share: 1, run: (seed) => runWithHistory(runOf(seed, "cache-loss")) },
   { name: "volumes", share: 3, run: (seed) => runWithHistory(new VolumeRun(seed)) },
-  testFilesKind("filled-volumes", 3, ["test/simulation/streams/store/filled-volumes.test.ts"]),
+  testFilesKind(
+    "filled-volumes",
+    3,
+    ["test/simulation/streams/store/filled-volumes.test.ts"],
+    "MIDGE_SEED",
+  ),
   { name: "tier", share: 5, run: (seed) => runWithHistory(new TierRun(seed)) },
   { name: "mqtt", share: 5, run: (seed) => play(new MqttRun(seed)) },
   { name: "topology", share: 3, run: (seed) => play(new TopologyRun(seed)) },

@@ -25,7 +25,10 @@ export function seedOr(usual: number): number {
  * always at least one. A small scale does not reduce them below MIDGE_MIN_SEEDS.
  */
 export function seeds(count: number, first = 1): number[] {
-  return consecutive(seedOr(first), onlySeed === null ? scaled(count, Math.min(count, minSeeds)) : 1);
+  return consecutive(
+    seedOr(first),
+    onlySeed === null ? scaled(count, Math.min(count, minSeeds)) : 1,
+  );
 }
 
 /**
