@@ -69,7 +69,7 @@ const rules: Readonly<Record<RejectionCause, Rule>> = {
     "connections_rejected",
     "error",
     "login",
-    "the credentials could not be checked in time",
+    "the credentials could not be checked before a timeout",
     "check the auth callout service, the account resolver or the OIDC provider, or lower the bcrypt cost",
   ],
   permissions: [
