@@ -45,12 +45,12 @@ function recoveredPublish(misread: Publish): Publish {
       };
 }
 
-/** Returns the first number below `end` from which a condition holds, or else `end`. */
-function firstWhere(end: number, holds: (number: number) => boolean): number {
+/** Returns the first number below `end` from which a condition is met, or else `end`. */
+function firstWhere(end: number, isMet: (number: number) => boolean): number {
   let [low, high] = [0, end];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
-    [low, high] = holds(middle) ? [low, middle] : [middle + 1, high];
+    [low, high] = isMet(middle) ? [low, middle] : [middle + 1, high];
   }
   return low;
 }
