@@ -21,6 +21,11 @@ const env: Record<string, string | undefined> = {
   BUN_JSC_maxNumWasmFastMemories: "256",
   ...process.env,
 };
+// The tests' own HTTP clients would send their requests for loopback to a proxy.
+const unproxied: string = env["no_proxy"] || env["NO_PROXY"] || "";
+for (const name of unproxied === "*" ? [] : ["no_proxy", "NO_PROXY"]) {
+  env[name] = `localhost,127.0.0.1,127.0.0.0/8,0.0.0.0,::1,${unproxied}`;
+}
 
 /**
  * Returns the command that runs the files in several workers, and records their times in

@@ -1,5 +1,5 @@
-# Runs what CI has no time for: new seeds, all fixed seeds, the servers from source, the rollbacks
-# and the browser tests.
+# Runs what CI has no time for: new seeds, all fixed seeds, the servers from source, the rollbacks,
+# the package managers and the browser tests.
 name: Nightly
 
 on:
@@ -23,6 +23,8 @@ jobs:
             command: bun run test:full --randomize
           - name: rollbacks
             command: MIDGE_ROLL_BACK=1 bun run test test/faults/rolling-upgrade.test.ts
+          - name: package managers
+            command: scripts/package-managers.sh
           # Without a browser, the tests would be skipped. The runner's image has this one.
           - name: browser
             command: google-chrome --version && CHROMIUM=google-chrome bun run test:browser
