@@ -204,6 +204,7 @@ export class LeafnodeService {
   #checkHubs(): void {
     for (const hub of this.#hubs.values()) {
       hub.reportRival();
+      hub.skipStoppedServer();
       if (hub.isMissedByStreams) {
         const { jetStream, accounts } = this.#server;
         jetStream.onHubLost(hub.remote.account ?? accounts.global.name);

@@ -12,6 +12,7 @@ import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
+import { goQuote } from "../../formats/go-quote.ts";
 import { type SignedNonce, signNonce } from "../../formats/nonce-signature.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
@@ -110,6 +111,8 @@ export class ConfiguredHub implements Disposable {
   #lostMillis: number;
   /** The connections that timed out waiting for INFO since the link was last up. */
   #lateInfos = 0;
+  /** The servers that `skipStoppedServer` has left since it last found one with JetStream. */
+  #skippedServers = 0;
   #isDisposed = false;
 
   constructor(deps: HubDeps, remote: LeafnodeRemote) {
@@ -177,6 +180,25 @@ export class ConfiguredHub implements Disposable {
 
   #extensionWith(group: string): Extension {
     return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred, group);
+  }
+
+  /**
+   * A hub server whose JetStream has stopped, as after its removal, cuts this server off from the
+   * meta group. The other addresses are tried once each.
+   */
+  skipStoppedServer(): void {
+    if (!this.isJoined || this.#lastInfo?.hasReplicas !== true) {
+      return;
+    }
+    if (this.#lastInfo.jetstream) {
+      this.#skippedServers = 0;
+    } else if (this.extension === "coming" && this.#skippedServers < this.#urls.length - 1) {
+      this.#skippedServers++;
+      this.#deps.sessions.log.notice(
+        `JetStream has stopped on hub server ${goQuote(this.#lastInfo.serverName)}: reconnecting the leaf node`,
+      );
+      this.#session?.connection.closeFor(closedReason.clientClosed);
+    }
   }
 
   /** Reports a hub that this server would extend if it had no meta group of its own. */

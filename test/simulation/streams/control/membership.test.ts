@@ -35,6 +35,16 @@ describe("removing a running server", () => {
     }
   });
 
+  test("does not strand a leaf node that connects to it", async () => {
+    const world = new TwoSites("leaf nodes", 2, 1);
+    await world.form(world.all, "leaf nodes");
+    expect(await world.remove(1, 0)).toMatchObject({ success: true });
+    await world.run(3000);
+    world.kill(2);
+    world.start(2, world.configOf(2).replaceAll("account:", "no_randomize: true, account:"));
+    await world.expectUnited([1, 2]);
+  });
+
   test("is refused if the others would have no quorum, or if there are none", async () => {
     const world = await new TwoSites("none", 3, 0).form();
     await world.fill(0, "S", 3);
@@ -83,7 +93,10 @@ describe("a meta group without streams", () => {
       const reply = await world.finish(client.request("$JS.API.STREAM.CREATE.S", config, "", 5000));
       await world.run(1000);
       const isCreated = reply?.body.includes('"config"') === true;
-      expect(world.all.map((index) => world.groupOf(index) === group)).toEqual([isCreated, isCreated]);
+      expect(world.all.map((index) => world.groupOf(index) === group)).toEqual([
+        isCreated,
+        isCreated,
+      ]);
       outcomes.add(isCreated);
       // The other group is never reached, so servers that have left bootstrap again.
       await world.expectUnited();
