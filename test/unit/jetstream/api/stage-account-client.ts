@@ -112,6 +112,8 @@ export class StageAccountClient implements AccountClient {
     // There is no connection to suspend.
   }
 
+  forgetStall(): void {}
+
   mustWait(): boolean {
     return false;
   }
