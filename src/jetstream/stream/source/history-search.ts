@@ -79,13 +79,11 @@ export class HistorySearch<C extends Candidate> {
     this.origin = origin;
   }
 
-  /** Begins at the end of the only candidate's history instead, wherever the consumer is. */
-  verify(): SearchStep {
+  /** Begins with the only candidate at this sequence instead, wherever the consumer is. */
+  verify(from: number): SearchStep {
     const candidate = required(this.#candidates[0], "a position to verify");
     this.#current = new Comparison(candidate, this.origin, true);
-    return this.origin.isDurable
-      ? "read"
-      : this.#current.seek(candidate.history.sequenceFromEnd(0));
+    return this.origin.isDurable ? "read" : this.#current.seek(from);
   }
 
   /** Whether all delivered messages were copied before, so that the origin may delete them. */
@@ -300,7 +298,8 @@ class Comparison<C extends Candidate> {
     const settled = isCertain ? Math.max(common, this.#next - 1) : common;
     const isRelated = candidate.isSameName || common > 0;
     // A new message with an old timestamp may be a copied one under another sequence.
-    const mayRepeat = !isCertain || (isRelated && this.#hasOldClock && settled < candidate.sequence);
+    const mayRepeat =
+      !isCertain || (isRelated && this.#hasOldClock && settled < candidate.sequence);
     const history = this.#learned.upTo(settled);
     const last = common === this.#same.sequence ? this.#same : this.#plausible;
     history.add(last.sequence, last.timeMicros);

@@ -114,6 +114,7 @@ export class PositionCheck {
       this.search = new HistorySearch(candidates, origin);
       return isSearchable && candidates.length > 0 ? "read" : "done";
     }
+    const wasInterrupted = this.search !== null;
     this.search = null;
     const current = this.#copy.current();
     const isPast = consumer.deliveredSequence >= current.sequence + (isDurable ? 0 : 1);
@@ -127,7 +128,10 @@ export class PositionCheck {
     // The reported message may have a subject that was never copied, so it proves nothing.
     const change = likeness === "different" ? "suspected" : "none";
     this.search = new HistorySearch([current], { ...origin, change });
-    return this.search.verify();
+    // Reading from the last sample completes the history, but a poor link may never get that far.
+    return this.search.verify(
+      wasInterrupted ? current.sequence : current.history.sequenceFromEnd(0),
+    );
   }
 
   /** Ends a search that has confirmed the position. */

@@ -677,7 +677,11 @@ export class SourceReader implements Subscriber {
         this.#firstFlowRequest ||= message.reply;
       }
       const { search } = this.#check;
-      if (search !== null && this.#isDurable && this.#delivered - this.#confirmed[0] >= maxUnconfirmedMessages) {
+      if (
+        search !== null &&
+        this.#isDurable &&
+        this.#delivered - this.#confirmed[0] >= maxUnconfirmedMessages
+      ) {
         this.#follow(search.idle(true));
       }
       this.#respondToFlow(message.reply, this.#contact.lastSeenAt);

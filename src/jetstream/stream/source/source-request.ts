@@ -123,7 +123,11 @@ export function keepsPosition({ ackPolicy }: OriginConsumer, identity: string): 
  * Resets an existing consumer on the origin, so that it delivers from `sequence` on, or for 0
  * redelivers its unacknowledged messages.
  */
-export function resetRequest(source: StreamSourceConfig, consumer: string, sequence = 0n): OriginRequest {
+export function resetRequest(
+  source: StreamSourceConfig,
+  consumer: string,
+  sequence = 0n,
+): OriginRequest {
   const body = sequence === 0n ? "" : JSON.stringify({ seq: exactInteger(sequence) });
   return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body };
 }

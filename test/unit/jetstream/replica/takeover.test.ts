@@ -81,9 +81,12 @@ test("a new leader resumes a source after the last sourced message, even if that
   stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
   rig.time.turn();
   const next = takeOver(rig, stream);
-  expect(twin.last.config["opt_start_seq"]).toBe(10);
+  expect(twin.requests.at(-2)?.config["opt_start_seq"]).toBe(10);
   expect(twin.last.identity).toBe("one");
-  twin.deliver({ streamSequence: 10, consumerSequence: 1 });
+  // The former leader had not recorded the timestamps yet, so they are read again.
+  twin.deliver({ streamSequence: 7, consumerSequence: 1 });
+  twin.deliver({ streamSequence: 9, consumerSequence: 2 });
+  twin.deliver({ streamSequence: 10, consumerSequence: 3 });
   expect(rig.stored(next).map(({ sequence, body }) => [sequence, body])).toEqual([[3, "m10"]]);
 });
 
@@ -110,7 +113,8 @@ test("a mirror of a re-created origin appends after its existing messages", () =
   stream.stop();
   rig.time.turn();
   stream.start();
-  rig.time.advance(5000);
+  rig.time.advance(200);
+  twin.revealNewHistory(1);
   twin.deliver({ streamSequence: 1, consumerSequence: 1 });
   expect(rig.stored(stream).map(({ sequence }) => sequence)).toEqual([5, 6]);
   const next = takeOver(rig, stream);

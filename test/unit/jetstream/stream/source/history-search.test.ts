@@ -3,16 +3,30 @@
 
 import { expect, test } from "bun:test";
 import { SubjectFilter } from "../../../../../src/jetstream/store/subject-filter.ts";
-import { HistorySearch, type SearchedOrigin, type SearchStep } from "../../../../../src/jetstream/stream/source/history-search.ts";
-import { type Evidence, lastCommon } from "../../../../../src/jetstream/stream/source/last-common.ts";
-import { type MessageStamp, maxSamples, OriginHistory } from "../../../../../src/jetstream/stream/source/origin-history.ts";
+import {
+  HistorySearch,
+  type SearchedOrigin,
+  type SearchStep,
+} from "../../../../../src/jetstream/stream/source/history-search.ts";
+import {
+  type Evidence,
+  lastCommon,
+} from "../../../../../src/jetstream/stream/source/last-common.ts";
+import {
+  type MessageStamp,
+  maxSamples,
+  OriginHistory,
+} from "../../../../../src/jetstream/stream/source/origin-history.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { seeds } from "../../../../support/seeds.ts";
 
 const [start, later, step] = [1.7e15, 1.8e15, 10_000_000];
 
 function stamps(first: number, count: number, firstMicros: number): MessageStamp[] {
-  return Array.from({ length: count }, (_, at) => ({ sequence: first + at, timeMicros: firstMicros + at * step }));
+  return Array.from({ length: count }, (_, at) => ({
+    sequence: first + at,
+    timeMicros: firstMicros + at * step,
+  }));
 }
 
 function historyOf(messages: readonly MessageStamp[]): OriginHistory {
@@ -24,13 +38,32 @@ function historyOf(messages: readonly MessageStamp[]): OriginHistory {
 }
 
 /** The copy has the identity "old". The result is "read" if the search waits for more messages. */
-function search(copied: readonly MessageStamp[], messages: readonly MessageStamp[], settings: Partial<SearchedOrigin> = {}, history = historyOf(copied)) {
-  const origin: SearchedOrigin = { identity: "new", change: "proven", isDurable: false, nowMicros: later, ...settings };
+function search(
+  copied: readonly MessageStamp[],
+  messages: readonly MessageStamp[],
+  settings: Partial<SearchedOrigin> = {},
+  history = historyOf(copied),
+) {
+  const origin: SearchedOrigin = {
+    identity: "new",
+    change: "proven",
+    isDurable: false,
+    nowMicros: later,
+    ...settings,
+  };
   const compare = history.compare.bind(history);
   const sequence = copied.at(-1)?.sequence ?? 0;
-  const candidate = { sequence, identity: "old", isSameName: true, filter: SubjectFilter.all, history, compare };
+  const candidate = {
+    sequence,
+    identity: "old",
+    isSameName: true,
+    filter: SubjectFilter.all,
+    history,
+    compare,
+  };
   const running = new HistorySearch([candidate], origin);
-  let result: SearchStep = origin.change === "proven" ? "read" : running.verify();
+  let result: SearchStep =
+    origin.change === "proven" ? "read" : running.verify(history.sequenceFromEnd(0));
   let [at, steps] = [0, 0];
   for (; result !== "done" && result !== "changed" && steps < 3 * messages.length + 50; steps++) {
     if (result === "read") {
@@ -58,7 +91,11 @@ test.each<[string, Partial<Evidence>, number]>([
 });
 
 test("a sample is bounded, and contradicts no copied message even if the clock stepped back", () => {
-  const copied = [...stamps(1, 3000, later), ...stamps(3001, 10, start), ...stamps(3011, 3000, later)];
+  const copied = [
+    ...stamps(1, 3000, later),
+    ...stamps(3001, 10, start),
+    ...stamps(3011, 3000, later),
+  ];
   const history = historyOf(copied);
   const found = copied.map(({ sequence, timeMicros }) => history.compare(sequence, timeMicros));
   expect(new Set(found)).toEqual(new Set(["same", "plausible"] as const));
@@ -66,9 +103,12 @@ test("a sample is bounded, and contradicts no copied message even if the clock s
   expect([found[0], ...found.slice(-8)]).toEqual(Array(9).fill("same"));
 });
 
-test.each(["?", "1,1 -1,1", "1,zzzzzzzzzzzzzzz", "1,,"])("the malformed sample %p is empty", (text) => {
-  expect(new OriginHistory(text).compare(1, 1)).toBe("unknown");
-});
+test.each(["?", "1,1 -1,1", "1,zzzzzzzzzzzzzzz", "1,,"])(
+  "the malformed sample %p is empty",
+  (text) => {
+    expect(new OriginHistory(text).compare(1, 1)).toBe("unknown");
+  },
+);
 
 test("the end of an old backup of a long stream is found in few steps", () => {
   const copied = stamps(1, 100_000, start);
@@ -108,10 +148,17 @@ test("no new message is skipped, and none is repeated without a report", () => {
     const kept = random.below(copied.length + 1);
     const identity = random.pick(["old", "new"]);
     const imageClock = identity === "old" ? [start + kept * step + 1] : [];
-    const added = stamps(kept + 1, random.pick([1, 5, 900]), random.pick([later, 1e15, ...imageClock]));
+    const added = stamps(
+      kept + 1,
+      random.pick([1, 5, 900]),
+      random.pick([later, 1e15, ...imageClock]),
+    );
     const sparseness = random.pick([1, 2, 50]);
     const old = copied.slice(0, kept).filter(() => random.below(sparseness) === 0);
-    const found = search(copied, [...old, ...added], { identity, isDurable: random.below(2) === 0 });
+    const found = search(copied, [...old, ...added], {
+      identity,
+      isDurable: random.below(2) === 0,
+    });
     expect(found.settled, `seed ${seed}`).toBeLessThanOrEqual(kept);
     expect(found.mayRepeat || found.settled === kept, `seed ${seed}`).toBe(true);
   }

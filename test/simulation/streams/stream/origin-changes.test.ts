@@ -1,0 +1,274 @@
+// Tests mirrors and sources whose origin is restored, rebuilt or reset, and sources that are
+// edited. Each message must reach each copy's worker once, unless no evidence of the history is
+// left.
+
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { ip } from "../../cluster/configured-servers.ts";
+import { CopySites, edge, range } from "../support/copy-sites.ts";
+
+setDefaultTimeout(120_000);
+
+const subjects = ["s.>"];
+const origin = { name: "S" };
+const inDomain = (domain: string): object => ({
+  ...origin,
+  external: { api: `$JS.${domain}.API` },
+});
+const withKeys = (keys: string): object => ({
+  ...origin,
+  subject_transforms: [...keys].map((key) => ({ src: `s.${key}` })),
+});
+
+async function copied(replicas: number, settings: object = {}): Promise<CopySites> {
+  const sites = await CopySites.of(replicas);
+  await sites.create("S", { subjects, ...settings });
+  await sites.createCopies(origin);
+  return sites;
+}
+
+async function queued(replicas: number, source: object): Promise<CopySites> {
+  const sites = await CopySites.of(replicas);
+  await sites.create("S", { subjects });
+  await sites.createWorked("Q", { retention: "workqueue", subjects: ["q"], sources: [source] });
+  return sites;
+}
+
+describe.each([1, 3])("a changed origin (R%d)", (replicas) => {
+  test("a restore repeats nothing, even if the last copied message was deleted", async () => {
+    const sites = await copied(replicas);
+    await sites.write(50);
+    await sites.restore(await sites.backUp());
+    await sites.write(2);
+    await sites.expectJobs();
+    await sites.api("STREAM.MSG.DELETE.S", { seq: 52 });
+    await sites.restore(await sites.backUp());
+    await sites.restartHub();
+    await sites.write(2);
+    await sites.expectJobs();
+    expect(sites.sequencesOf("M")).toEqual(range(1, 54));
+    expect(await sites.diagnosed(/origin/)).toEqual([]);
+  });
+
+  test("after an older backup, shifted mirrors are reported and serve no gets for the origin", async () => {
+    const sites = await copied(replicas, { allow_direct: true });
+    await sites.write(100);
+    const backup = await sites.backUp();
+    await sites.write(100);
+    await sites.restore(backup);
+    await sites.write(3);
+    await sites.expectJobs();
+    expect(await sites.diagnosed(/sequences differ .* by 100,/)).toEqual(["M", "MQ"]);
+    expect(await sites.diagnosed(/repeated/)).toEqual([]);
+    for (const at of range(1, 12)) {
+      const body: unknown = await sites.request(at % replicas, "$JS.API.DIRECT.GET.S", {
+        seq: 101,
+      });
+      expect(body).toBe(201);
+    }
+  });
+
+  test("an origin that is rebuilt as a mirror is awaited while it is still empty", async () => {
+    const sites = await copied(replicas);
+    await sites.create("STANDBY", { mirror: origin });
+    await sites.write(3);
+    await sites.api("STREAM.DELETE.S");
+    await sites.edit("STANDBY", { mirror: null, subjects });
+    await sites.write(1);
+    await sites.create("S", { mirror: { name: "RELAY" } });
+    await sites.settle();
+    await sites.create("RELAY", { mirror: { name: "STANDBY" } });
+    await sites.settle();
+    await sites.api("STREAM.DELETE.STANDBY");
+    await sites.edit("S", { mirror: null, subjects });
+    await sites.write(1);
+    await sites.expectJobs();
+    expect(sites.sequencesOf("M")).toEqual(range(1, 5));
+  });
+
+  test("a new origin is read whole, the old one is still recognized, and first_seq is kept", async () => {
+    const sites = await copied(replicas);
+    await sites.write(3);
+    const backup = await sites.backUp();
+    await sites.api("STREAM.DELETE.S");
+    await sites.create("S", { subjects });
+    await sites.write(5);
+    await sites.expectJobs();
+    await sites.restore(backup);
+    await sites.write(1);
+    await sites.expectJobs();
+    await sites.api("STREAM.DELETE.S");
+    await sites.create("S", { subjects, first_seq: 100 });
+    await sites.write(1);
+    await sites.expectJobs();
+    expect(sites.sequencesOf("M")).toEqual([...range(1, 9), 100]);
+    expect(await sites.diagnosed(/origin/)).toEqual([]);
+  });
+
+  test("a restored work queue does not deliver the jobs that were copied after its backup", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention: "workqueue" });
+    // More jobs than a consumer may have unacknowledged.
+    await sites.write(replicas === 1 ? 3000 : 40);
+    const backup = await sites.backUp();
+    await sites.createWorked("Q", { retention: "workqueue", sources: [origin] });
+    await sites.write(5);
+    await sites.restore(backup);
+    await sites.write(2);
+    await sites.expectJobs();
+    expect(await sites.api("STREAM.INFO.S")).toMatchObject({ state: { messages: 0 } });
+  });
+
+  test("without evidence, messages are repeated, and the log and the doctor say so", async () => {
+    const sites = await queued(replicas, origin);
+    await sites.write(9);
+    await sites.write(20);
+    const backup = await sites.backUp();
+    await sites.write(600);
+    await sites.restore(backup);
+    await sites.api("STREAM.PURGE.S", { seq: 20 });
+    await sites.api("STREAM.MSG.DELETE.S", { seq: 29 });
+    await sites.expectJobs([...range(1, 629), ...range(20, 28)]);
+    expect(sites.log).toContain("there is no evidence");
+    await sites.restartHub();
+    expect(await sites.diagnosed(/may have repeated/)).toEqual(["Q"]);
+  });
+
+  test.each([
+    ["limits", 2, 0],
+    ["limits", 9, -3_600_000],
+    ["interest", 2, -3_600_000],
+    ["interest", 9, 0],
+  ])(
+    "a reset edge with %s retention loses none of %d readings (clock %d ms)",
+    async (retention, count, skew) => {
+      const sites = await CopySites.of(replicas);
+      await sites.startEdge();
+      await sites.create("S", { subjects, retention }, edge);
+      // It keeps the messages of an interest stream, whose image lacks the consumers of the copies.
+      const config = { durable_name: "D", ack_policy: "explicit" };
+      await sites.api("CONSUMER.CREATE.S.D", { stream_name: "S", config }, edge);
+      await sites.write(3, "a", edge);
+      const machine = sites.simulation.machine(ip(edge));
+      const image = structuredClone(machine.disk.files());
+      await sites.createCopies(inDomain("edge"));
+      await sites.write(5, "a", edge);
+      sites.attach(edge, image);
+      machine.wallOffsetMillis = skew;
+      await sites.startEdge("edge", false);
+      await sites.write(count, "a", edge);
+      sites.kill(edge);
+      machine.wallOffsetMillis = 0;
+      await sites.startEdge();
+      await sites.expectJobs();
+    },
+  );
+});
+
+describe.each([1, 3])("an edited source (R%d)", (replicas) => {
+  test("copied subjects keep their position, and new subjects get their history", async () => {
+    const sites = await queued(replicas, withKeys("aé"));
+    await sites.write(3, "aéc");
+    await sites.edit("Q", { sources: [withKeys("éa")] });
+    await sites.write(3, "aéc");
+    await sites.expectJobs([1, 2, 4, 5]);
+    await sites.edit("Q", { sources: [withKeys("ac")] });
+    await sites.write(3, "aéc");
+    await sites.restartHub();
+    await sites.edit("Q", { sources: [origin] });
+    await sites.expectJobs([1, 2, 4, 5, 3, 6, 7, 9, 8]);
+    await sites.edit("Q", { sources: [withKeys("aé"), withKeys("c")] });
+    await sites.write(1, "c");
+    await sites.expectJobs([1, 2, 4, 5, 3, 6, 7, 9, 8, 10]);
+    expect(await sites.diagnosed(/origin/)).toEqual([]);
+  });
+
+  test("a bucket does not get a purged key back, even if it restarts while it reads a new key", async () => {
+    const sites = await CopySites.of(replicas);
+    const sourceOf = (keys: string): object => ({
+      ...origin,
+      subject_transforms: [...keys].map((key) => ({ src: `s.${key}`, dest: `b.${key}` })),
+    });
+    await sites.create("S", { subjects, max_msgs_per_subject: 1 });
+    await sites.create("B", {
+      subjects: ["b.*"],
+      max_msgs_per_subject: 1,
+      sources: [sourceOf("é")],
+    });
+    await sites.write(2, "aé");
+    await sites.api("STREAM.PURGE.B");
+    // The limit stops the source at the new key, which precedes the copied one.
+    await sites.edit("B", { sources: [sourceOf("aé")], max_bytes: 1, discard: "new" });
+    await sites.run(3000);
+    await sites.restartHub();
+    await sites.edit("B", { sources: [sourceOf("aé")] });
+    await sites.settle();
+    const info = await sites.api("STREAM.INFO.B");
+    expect(info).toMatchObject({ state: { messages: 1, last_seq: 2 }, sources: [{ seq: 2 }] });
+  });
+
+  test.each([
+    ["workqueue", [1, 3, 2, 4, 5]],
+    ["interest", [1, 3, 4]],
+  ])("an origin with %s retention loses no message during the edit", async (retention, jobs) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention });
+    await sites.createWorked("Q", { retention: "workqueue", sources: [withKeys("a")] });
+    await sites.write(3, "ab");
+    await sites.run(2000);
+    // The limit keeps the next messages at the origin.
+    await sites.edit("Q", { max_bytes: 1, discard: "new" });
+    await sites.write(2, "ab");
+    await sites.edit("Q", { sources: [withKeys("ab")] });
+    await sites.expectJobs(jobs);
+  });
+
+  test("it follows a promoted mirror that lagged, and reads an unrelated stream whole", async () => {
+    const sites = await queued(replicas, origin);
+    await sites.create("STANDBY", { mirror: origin });
+    await sites.write(3);
+    await sites.edit("STANDBY", { mirror: null });
+    await sites.create("OTHER", { sources: [origin] });
+    await sites.write(2);
+    await sites.api("STREAM.DELETE.S");
+    await sites.edit("STANDBY", { mirror: null, subjects });
+    await sites.edit("Q", { sources: [{ name: "STANDBY" }] });
+    await sites.write(1);
+    await sites.expectJobs();
+    await sites.edit("Q", { sources: [{ name: "OTHER" }] });
+    await sites.expectJobs([...range(1, 6), ...range(1, 5)]);
+  });
+
+  test("it follows a renamed domain", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.startEdge();
+    await sites.create("S", { subjects }, edge);
+    await sites.createWorked("Q", { retention: "workqueue", sources: [inDomain("edge")] });
+    await sites.write(50, "a", edge);
+    sites.kill(edge);
+    await sites.edit("Q", { sources: [inDomain("shop")] });
+    await sites.restartHub();
+    await sites.startEdge("shop");
+    await sites.write(1, "a", edge);
+    await sites.settle();
+    await sites.expectJobs();
+  });
+
+  test("a newly given start wins over the remembered position, but only once", async () => {
+    const sites = await queued(replicas, origin);
+    await sites.write(3);
+    await sites.edit("Q", { sources: [] });
+    await sites.edit("Q", { sources: [{ ...origin, opt_start_seq: 2 }] });
+    await sites.run(2000);
+    await sites.restartHub();
+    await sites.edit("Q", { sources: [{ ...origin, opt_start_seq: 6 }] });
+    await sites.write(3);
+    await sites.expectJobs([1, 2, 3, 2, 3, 6]);
+  });
+
+  test("declaring a running source with another start time does not move it", async () => {
+    const sites = await queued(replicas, { ...origin, opt_start_time: "2001-01-01T00:00:00Z" });
+    await sites.write(3);
+    await sites.edit("Q", { sources: [{ ...origin, opt_start_time: "2002-01-01T00:00:00Z" }] });
+    await sites.expectJobs();
+  });
+});
