@@ -11,6 +11,7 @@ import {
   compileExport,
   type Export,
   findExport,
+  replaceBySubject,
   type ServiceExport,
   type StreamExport,
 } from "./exports.ts";
@@ -186,14 +187,5 @@ function addExport(importsAndExports: OpenImportsAndExports, offer: Export): voi
     replaceBySubject(importsAndExports.streamExports, offer);
   } else {
     replaceBySubject(importsAndExports.serviceExports, offer);
-  }
-}
-
-function replaceBySubject<Kind extends Export>(offers: Kind[], offer: Kind): void {
-  const position = offers.findIndex((known) => known.subject === offer.subject);
-  if (position === -1) {
-    offers.push(offer);
-  } else {
-    offers[position] = offer;
   }
 }

@@ -4,7 +4,7 @@
 import { matches } from "../subjects/overlap.ts";
 import type { Account } from "./account.ts";
 import type { AccountRegistry } from "./account-registry.ts";
-import type { ServiceImport } from "./imports.ts";
+import { importsByDestination, type ServiceImport, streamImportsOn } from "./imports.ts";
 
 /** The most subjects that are followed for one message. Mappings can lead it in a circle. */
 export const maxDestinations = 256;
@@ -88,7 +88,8 @@ export function subjectsLeadingTo(
 }
 
 function importedSubjects(importer: Account, { account, subject }: Destination): string[] {
-  return importer.importsAndExports.serviceImports
+  return importsByDestination
+    .candidates(importer.importsAndExports.serviceImports, subject)
     .filter((one) => one.exporter === account.name && matches(one.to, subject))
     .map(
       (one) =>
@@ -107,8 +108,7 @@ export function subjectsArrivingFrom(
 ): string[] {
   const { account, subject } = source;
   const forwarded = destinationsFrom(accounts, source)?.filter((one) => one.account === home) ?? [];
-  return home.streamImports
-    .filter((one) => one.exporter === account.name && matches(one.from, subject))
+  return streamImportsOn(home.streamImports, account.name, subject)
     .map(({ from, to, transform }) => transform?.rewrite(subject) ?? (from === to ? subject : to))
     .concat(forwarded.map((one) => one.subject));
 }

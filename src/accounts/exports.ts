@@ -1,6 +1,5 @@
 // Compiles the exports of an account and decides which accounts may import them.
 
-import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type {
   ActivationOptions,
@@ -8,9 +7,9 @@ import type {
   ExportOptions,
   LatencyOptions,
 } from "../config/options/options.ts";
+import { ListIndex } from "../subjects/list-index.ts";
 import { isSubset } from "../subjects/overlap.ts";
-import { PatternTrie } from "../subjects/pattern-trie.ts";
-import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
+import { hasWildcard, isValidSubject, isValidSubscription } from "../subjects/subject.ts";
 import { anyToken, tokenAt } from "../subjects/tokens.ts";
 
 /** The time a responder has to reply if the export sets no response threshold. */
@@ -40,6 +39,8 @@ export interface ServiceExport extends Offer {
 }
 
 export type Export = StreamExport | ServiceExport;
+
+const bySubject: ListIndex<Export> = new ListIndex(({ subject }) => subject);
 
 /** The context needed to validate an export. */
 export interface ExportDeps {
@@ -112,30 +113,18 @@ export function findExport<Kind extends Export>(
   exports: readonly Kind[],
   subject: string,
 ): Kind | null {
-  const positions = indexOf(exports).covering(subject);
-  const same = positions.find((exportIndex) => exports[exportIndex]?.subject === subject);
-  return exports[same ?? minOf(positions)] ?? null;
+  const covering = bySubject
+    .candidates(isValidSubscription(subject) ? exports : [], subject)
+    .filter((offer) => isValidSubscription(offer.subject) && isSubset(subject, offer.subject));
+  return covering.find((offer) => offer.subject === subject) ?? covering[0] ?? null;
 }
 
-interface ExportIndex {
-  readonly positions: PatternTrie<number>;
-  count: number;
-}
-
-const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
-
-/**
- * Maps subjects to positions in the list. The index is cached, which is safe because a list only
- * grows or has an export replaced by one with the same subject.
- */
-function indexOf(exports: readonly Export[]): PatternTrie<number> {
-  const index = indexes.get(exports) ?? { positions: new PatternTrie(), count: 0 };
-  indexes.set(exports, index);
-  for (const { subject } of exports.slice(index.count)) {
-    index.positions.add(subject, index.count);
-    index.count += 1;
-  }
-  return index.positions;
+/** Adds an export to the list, in place of an earlier one with the same subject. */
+export function replaceBySubject<Kind extends Export>(offers: Kind[], offer: Kind): void {
+  const position = bySubject
+    .positions(offers, offer.subject)
+    .find((known) => offers[known]?.subject === offer.subject);
+  offers[position ?? offers.length] = offer;
 }
 
 /**

@@ -3,8 +3,9 @@
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { ActivationOptions, ImportOptions } from "../config/options/options.ts";
+import { ListIndex } from "../subjects/list-index.ts";
 import { parseMappingFunction } from "../subjects/mapping-function.ts";
-import { collide, isSubset } from "../subjects/overlap.ts";
+import { collide, isSubset, matches } from "../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { tokensOf } from "../subjects/tokens.ts";
 import { SubjectTransform, withoutPlaceholders, withPlaceholders } from "../subjects/transform.ts";
@@ -66,6 +67,26 @@ export interface ImportsAndExports {
   readonly serviceImports: readonly ServiceImport[];
 }
 
+type Import = StreamImport | ServiceImport;
+
+/** Searches imports by `to`. */
+export const importsByDestination: ListIndex<Import> = new ListIndex(({ to }) => to);
+/** The exporter is part of the pattern, because many accounts may export the same subject. */
+const importsBySource: ListIndex<Import> = new ListIndex(
+  ({ exporter, from }) => `${exporter}.${from}`,
+);
+
+/** Returns the stream imports that take a subject which is published in the exporting account. */
+export function streamImportsOn(
+  imports: readonly StreamImport[],
+  exporter: string,
+  subject: string,
+): StreamImport[] {
+  return importsBySource
+    .candidates(imports, `${exporter}.${subject}`)
+    .filter((one) => one.exporter === exporter && matches(one.from, subject));
+}
+
 /** Looks up an account by name; undefined if it does not exist. */
 export type AllImportsAndExports = Pick<ReadonlyMap<string, ImportsAndExports>, "get">;
 
@@ -109,7 +130,7 @@ export function compileStreamImport(
     }
     transform = parsed.value;
   }
-  if (importer.streamImports.some((one) => one.exporter === exporter.name && one.from === from)) {
+  if (duplicateOf(importer.streamImports, exporter.name, from) !== undefined) {
     return streamError(from, "stream import already exists");
   }
   const to = hasWildcard(from) ? withoutPlaceholders(wanted).subject : wanted;
@@ -140,7 +161,7 @@ export function compileServiceImport(
   }
   const to = option.subject;
   const from = option.to === null || option.to === "" ? to : option.to;
-  const taken = duplicateOf(importer, exporter.name, from);
+  const taken = duplicateOf(importer.serviceImports, exporter.name, from);
   if (taken !== undefined) {
     return refused(
       `Duplicate service import subject ${JSON.stringify(from)}, previously used in import for account ` +
@@ -198,11 +219,13 @@ function serviceError(subject: string, what: string): { ok: false; refusal: stri
 }
 
 function duplicateOf(
-  importer: ImportsAndExports,
+  imports: readonly Import[],
   exporter: string,
   from: string,
-): ServiceImport | undefined {
-  return importer.serviceImports.find((one) => one.exporter === exporter && one.from === from);
+): Import | undefined {
+  return importsBySource
+    .candidates(imports, `${exporter}.${from}`)
+    .find((one) => one.exporter === exporter && one.from === from);
 }
 
 function isOfferedTo(
@@ -228,18 +251,17 @@ interface Step {
 type StepsOf = (importsAndExports: ImportsAndExports, wanted: string) => readonly Step[];
 
 /** A stream path continues only through accounts that export the subject again. */
-const streamSteps: StepsOf = (importsAndExports, wanted) =>
-  importsAndExports.streamImports.length > 0 &&
-  importsAndExports.streamExports.some((offer) => isSubset(wanted, offer.subject))
-    ? importsAndExports.streamImports.map(({ exporter, to }) => ({
+const streamSteps: StepsOf = ({ streamImports, streamExports }, wanted) =>
+  streamImports.length > 0 && findExport(streamExports, wanted) !== null
+    ? importsByDestination.candidates(streamImports, wanted).map(({ exporter, to }) => ({
         exporter,
         meets: to,
         becomes: to,
       }))
     : [];
 
-const serviceSteps: StepsOf = (importsAndExports) =>
-  importsAndExports.serviceImports.map(({ exporter, from, to }) => ({
+const serviceSteps: StepsOf = ({ serviceImports }, wanted) =>
+  importsByDestination.candidates(serviceImports, wanted).map(({ exporter, from, to }) => ({
     exporter,
     meets: to,
     becomes: from,

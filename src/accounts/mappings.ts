@@ -5,7 +5,7 @@ import { minOf } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { MappingDestination, MappingOptions } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
-import { collide, isSubset } from "../subjects/overlap.ts";
+import { isSubset } from "../subjects/overlap.ts";
 import { PatternTrie } from "../subjects/pattern-trie.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { SubjectTransform, withPlaceholders } from "../subjects/transform.ts";
@@ -95,7 +95,7 @@ export class Mappings {
    * no such single transform.
    */
   fixedTransformOf(pattern: string): SubjectTransform | null {
-    const first = this.#mappings.find(({ source }) => collide(source, pattern));
+    const first = this.#mappings[minOf(this.#positions.colliding(pattern))];
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
       return null;
     }

@@ -2,7 +2,7 @@
 // imports, and the subjects under which the client sees their messages. The fabric does the
 // delivery.
 
-import type { StreamImport } from "../../accounts/imports.ts";
+import { importsByDestination, type StreamImport } from "../../accounts/imports.ts";
 import { parseMappingFunction } from "../../subjects/mapping-function.ts";
 import { isSubset, isSubsetOfTokens } from "../../subjects/overlap.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -29,7 +29,7 @@ export function shadowsFor(
   subject: string,
   imports: readonly StreamImport[],
 ): readonly ShadowSpec[] {
-  return imports.flatMap((one) => {
+  return importsByDestination.candidates(imports, subject).flatMap((one) => {
     const seen = sharedPart(subject, one.to);
     return seen === null ? [] : [shadowFor(one, seen)];
   });

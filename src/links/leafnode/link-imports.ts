@@ -4,7 +4,11 @@
 // an import that the other end applies too, it is treated like a route.
 
 import type { Account } from "../../accounts/account.ts";
-import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
+import {
+  importsByDestination,
+  type ServiceImport,
+  type StreamImport,
+} from "../../accounts/imports.ts";
 import type { Broker } from "../../broker/broker.ts";
 import { type ImportKind, importKey } from "../../broker/imports/service-import-forwarder.ts";
 import { shadowsFor } from "../../broker/imports/stream-imports.ts";
@@ -103,8 +107,8 @@ export class LinkImports implements Disposable {
 
   /** Adds the shadow subscriptions for interest that the peer has advertised. */
   addShadows(interest: SubscriptionRef, subject: string): void {
-    for (const [number, one] of this.#streams.entries()) {
-      const [shadow] = shadowsFor(subject, [one]);
+    for (const number of importsByDestination.positions(this.#streams, subject)) {
+      const [shadow] = shadowsFor(subject, this.#streams.slice(number, number + 1));
       const exporter = shadow && this.#broker.indexOf(shadow.exporter);
       if (shadow !== undefined && exporter !== undefined) {
         const { show } = shadow;
@@ -129,7 +133,9 @@ export class LinkImports implements Disposable {
     if (sameValue(keysOf(streams), keysOf(this.#streams))) {
       return;
     }
-    this.#streams = streams;
+    // Links that apply every import share the account's list, and so its index.
+    const { streamImports } = this.#link.account;
+    this.#streams = streams.length === streamImports.length ? streamImports : streams;
     const { fabric } = this.#broker;
     const subscriptions = fabric.subscriptionsOf(this.#link.slot);
     for (const { ref } of subscriptions.filter(({ isShadow }) => isShadow)) {

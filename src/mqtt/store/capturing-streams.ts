@@ -3,11 +3,10 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { exportedSubject } from "../../accounts/destinations.ts";
-import type { ServiceImport } from "../../accounts/imports.ts";
+import { type ServiceImport, streamImportsOn } from "../../accounts/imports.ts";
 import { displaySubject, shadowsFor } from "../../broker/imports/stream-imports.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isJsonObject } from "../../formats/json-fields.ts";
-import { matches } from "../../subjects/overlap.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamClient } from "./stream-client.ts";
 
@@ -100,15 +99,14 @@ export class CapturingStreams {
   #copiesOf(account: Account, subject: string): Copy[] {
     const copies: (Copy | null)[] = [];
     for (const importer of this.#importers.get(account.name) ?? []) {
-      for (const one of importer.isOpen ? importer.streamImports : []) {
-        if (one.exporter === account.name && matches(one.from, subject)) {
-          for (const shadow of shadowsFor(one.to, [one])) {
-            copies.push({
-              account: importer,
-              subject: displaySubject(shadow, subject),
-              isRequest: false,
-            });
-          }
+      const imports = importer.isOpen ? importer.streamImports : [];
+      for (const one of streamImportsOn(imports, account.name, subject)) {
+        for (const shadow of shadowsFor(one.to, [one])) {
+          copies.push({
+            account: importer,
+            subject: displaySubject(shadow, subject),
+            isRequest: false,
+          });
         }
       }
     }

@@ -94,3 +94,20 @@ describe("the subject that a shadow delivers", () => {
     expect(displaySubject(shadowSpec, published)).toBe(expected);
   });
 });
+
+test("a subscription examines only the imports that overlap it", () => {
+  const many = imports(...Array.from({ length: 200 }, (_, at) => takesStream("A", `t.${at}.>`)));
+  const examined = new Set<number>();
+  const watched = many.map((one, at) => ({
+    ...one,
+    get to(): string {
+      examined.add(at);
+      return one.to;
+    },
+  }));
+  expect(shadowsFor("t.*.x", watched)).toHaveLength(200);
+  examined.clear();
+  expect(shadowsFor("_INBOX.a", watched)).toEqual([]);
+  expect(shadowsFor("*.7.x", watched).map(({ subject }) => subject)).toEqual(["t.7.x"]);
+  expect([...examined]).toEqual([7]);
+});
