@@ -171,16 +171,16 @@ describe("a slow subscriber does not delay", () => {
 
   test("a service that has replied only to it", async () => {
     const scene = await started("max_pending: 8MB");
-    await scene.connect(0.1);
+    await scene.connect(0.1, `${subscription()}SUB slow 2\r\n`);
     const healthy = await scene.connect(fast);
     const service = await scene.connect(fast, subscription("own"));
-    const caller = await scene.connect(fast, subscription("reply"));
-    const before = caller.bytes;
+    let replies = 0;
+    scene.servers.client(0, "A").subscribe("reply", () => replies++);
     scene.servers.simulation.time.after(8600, () =>
-      service.send(`${"PUB feed 0\r\n\r\n".repeat(3)}PUB reply 0\r\n\r\n`),
+      service.send(`${"PUB slow 0\r\n\r\n".repeat(3)}PUB reply 0\r\n\r\n`),
     );
     await scene.publishTo([healthy], { rate: 1, megabytes: 9 });
-    expect([caller.bytes > before, scene.slowConsumers()]).toEqual([true, 0]);
+    expect([replies, scene.slowConsumers()]).toEqual([1, 0]);
   });
 
   test.each([
