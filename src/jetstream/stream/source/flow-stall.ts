@@ -14,11 +14,19 @@ export class FlowStall {
   isStalled = false;
   #subject = "";
   #heartbeats = 0;
-  #sinceMillis = 0;
+  /** Null while the response waits for this stream's disk or quorum, which is not a stall. */
+  #respondedMillis: number | null = null;
 
   clear(): void {
     this.#subject = "";
     this.isStalled = false;
+  }
+
+  onResponded(subject: string, nowMillis: number): void {
+    if (subject === this.#subject && this.#respondedMillis === null) {
+      this.#respondedMillis = nowMillis;
+      this.#heartbeats = 1;
+    }
   }
 
   /**
@@ -28,15 +36,15 @@ export class FlowStall {
   onHeartbeat(subject: string, contact: OriginContact): boolean {
     if (subject === "" || subject !== this.#subject) {
       this.#subject = subject;
-      this.#heartbeats = 0;
-      this.#sinceMillis = contact.lastSeenAt ?? 0;
+      this.#respondedMillis = null;
       this.isStalled = false;
     }
     this.#heartbeats += 1;
     const isNew =
       !this.isStalled &&
       this.#heartbeats >= maxStalledHeartbeats &&
-      contact.isOverdue(this.#sinceMillis, minStalledMillis);
+      this.#respondedMillis !== null &&
+      contact.isOverdue(this.#respondedMillis, minStalledMillis);
     this.isStalled ||= isNew;
     return isNew;
   }

@@ -778,7 +778,11 @@ export class SourceReader implements Subscriber {
     this.#core.whenDurable((failure) => {
       const isCurrent =
         failure === null && subscription !== null && this.#subscription === subscription;
-      if (isCurrent && this.#core.accountClient.publish(reply, noBytes, { headers }) === 0) {
+      if (!isCurrent) {
+        return;
+      }
+      this.#stall.onResponded(reply, this.#core.clock.monotonicMillis());
+      if (this.#core.accountClient.publish(reply, noBytes, { headers }) === 0) {
         this.#givesUpPacing(reply);
       }
     });

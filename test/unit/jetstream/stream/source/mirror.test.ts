@@ -1,4 +1,5 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { MemoryStores } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import type { StreamSourceConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
@@ -241,6 +242,20 @@ test("an origin stalled on flow control is reported until it resumes", () => {
   expect(errors).toEqual([undefined, undefined, 10_228]);
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   expect(rig.status?.error).toBeNull();
+});
+
+test("a flow control response that waits for the mirror's own disk is not reported as lost", () => {
+  const rig = new MirrorRig();
+  using _ = spyOn(MemoryStores.prototype, "commitTurn").mockImplementation(() => undefined);
+  rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
+  rig.origin.flowControl();
+  for (let second = 0; second < 5; second++) {
+    rig.time.advance(1000);
+    rig.origin.heartbeat(1, 1, { "Nats-Consumer-Stalled": "$JS.FC.O.c.x" });
+  }
+  expect(rig.origin.flow).toEqual([]);
+  expect(rig.status?.error).toBeNull();
+  expect(rig.origin.requests).toHaveLength(1);
 });
 
 test("an error from the origin is reported, and the request is retried with backoff", () => {
