@@ -6,13 +6,8 @@ import type { ByteSource } from "../../../base/byte-snapshot.ts";
 import type { Gradual } from "../../../base/gradual.ts";
 import { type MessageStore, messageTag } from "../../store/message-store.ts";
 import { checkpointSection } from "../../store/store-checkpoints.ts";
-import { ScheduleTimes, scheduleEntryBytes } from "./schedule-times.ts";
+import { ScheduleTimes, savedMicrosAt, scheduleEntryBytes } from "./schedule-times.ts";
 
-/**
- * The due time of an unverified schedule is negative: this value, or its saved time if that was
- * still ahead at the restart.
- */
-export const unknownDue = -1;
 const stepEntries = 4096;
 
 export function* recoverSchedules(store: MessageStore, nowMicros: number): Gradual<ScheduleTimes> {
@@ -27,9 +22,12 @@ export function* recoverSchedules(store: MessageStore, nowMicros: number): Gradu
       }
       for (let at = 0; at < length / 8; at += scheduleEntryBytes / 8) {
         const sequence = numbers[at] ?? 0;
-        const due = Math.abs(numbers[at + 2] ?? 0);
+        const due = savedMicrosAt(numbers, at);
         if (store.isPresent(sequence)) {
-          times.add(sequence, due, due > nowMicros ? -due : unknownDue);
+          times.add(sequence, due, {
+            kind: "unverified",
+            savedMicros: due > nowMicros ? due : null,
+          });
         }
         from = sequence + 1;
       }
@@ -44,7 +42,7 @@ export function* recoverSchedules(store: MessageStore, nowMicros: number): Gradu
     left = stepEntries;
     store.index.eachTagged(messageTag.schedule, from, (sequence) => {
       // Schedules whose saved time has passed come first, because these may be due much later.
-      times.add(sequence, nowMicros, unknownDue);
+      times.add(sequence, nowMicros, { kind: "unverified", savedMicros: null });
       from = sequence + 1;
       return --left > 0;
     });

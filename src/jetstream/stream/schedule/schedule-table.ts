@@ -9,13 +9,12 @@ import { parseGoTime } from "../../../formats/go-time.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { deadlineNowNanos } from "../../deadline-time.ts";
 import { messageTag } from "../../store/message-store.ts";
-import { MessageView } from "../../store/message-view.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { maxSkewMicros } from "../message-ages.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
-import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
+import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { unknownDue } from "./schedule-recovery.ts";
+import { ScheduleReader, type StoredSchedule } from "./schedule-reader.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, plausibleFiring, type ScheduleSpec } from "./schedule-spec.ts";
 import type { ScheduleTimes } from "./schedule-times.ts";
@@ -41,8 +40,7 @@ const ownHeaderPrefixes = ["Nats-Schedule", "Nats-Expected-"];
 export class ScheduleTable {
   readonly times: ScheduleTimes;
   readonly #core: StreamCore;
-  readonly #view: MessageView = new MessageView();
-  readonly #headers: NatsHeaders = new NatsHeaders();
+  readonly #reader: ScheduleReader;
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #key: TextBytes = new TextBytes();
   /**
@@ -60,6 +58,7 @@ export class ScheduleTable {
 
   constructor(core: StreamCore, times: ScheduleTimes) {
     this.#core = core;
+    this.#reader = new ScheduleReader(core.store);
     this.times = times;
     // Recovery has planned its attempts by this time.
     this.#latestMicros = microsFrom(core.clock.wallNanos());
@@ -160,21 +159,18 @@ export class ScheduleTable {
   /**
    * Returns the due time of a recovered schedule, or null if it has ended. Throws UnreadableError.
    */
-  #verified(sequence: number, due: number, now: bigint): number | null {
-    if (!this.#readCurrent(sequence)) {
+  #verified(sequence: number, savedMicros: number | null, now: bigint): number | null {
+    const schedule = this.#reader.schedule(sequence);
+    if (schedule === null || this.#reader.isReplaced(schedule)) {
       return null;
     }
-    const { subject, timeNanos } = this.#view;
-    const spec = readSchedule(this.#headers);
-    if (!isSpec(spec)) {
-      return null;
-    }
+    const { spec, timeNanos } = schedule;
     if (spec.kind === "at") {
       return microsFrom(spec.nanos);
     }
-    const published = this.#publishedNext(sequence, subject);
-    if (due !== unknownDue) {
-      const saved = plausibleFiring(spec, BigInt(-due) * bigNanosPerMicro, now);
+    const published = this.#reader.publishedNext(schedule);
+    if (savedMicros !== null) {
+      const saved = plausibleFiring(spec, BigInt(savedMicros) * bigNanosPerMicro, now);
       const isLater =
         published !== null &&
         published > saved &&
@@ -194,24 +190,14 @@ export class ScheduleTable {
     this.#latestMicros = Math.max(this.#latestMicros, nowMicros);
     for (let left = seekBatchSize; left > 0 && this.#reviewFrom > 0; left--) {
       const sequence = this.times.firstFrom(this.#reviewFrom);
-      const due = this.times.dueOf(sequence) ?? 0;
-      if (due < 0 || due > nowMicros) {
-        this.times.update(sequence, nowMicros, -Math.abs(due));
+      const due = this.times.dueOf(sequence);
+      if (due?.kind === "unverified") {
+        this.times.update(sequence, nowMicros, due);
+      } else if (due !== null && due.micros > nowMicros) {
+        this.times.update(sequence, nowMicros, { kind: "unverified", savedMicros: due.micros });
       }
       this.#reviewFrom = sequence === 0 ? 0 : sequence + 1;
     }
-  }
-
-  /**
-   * Returns the next firing time from the last message on the target of the schedule that was just
-   * read, if it published that.
-   */
-  #publishedNext(sequence: number, subject: string): bigint | null {
-    const headers = this.#headers;
-    const last = this.#core.store.subjectTotals(headers.text(natsHeader.scheduleTarget))?.last ?? 0;
-    return last > sequence && this.#read(last) && headers.text(natsHeader.scheduler) === subject
-      ? parseGoTime(headers.text(natsHeader.scheduleNext))
-      : null;
   }
 
   // --- timers
@@ -223,14 +209,14 @@ export class ScheduleTable {
     if (isSpec(spec) && nanos !== null) {
       const isAhead = this.#isStarted && stored > now;
       const due = microsFrom(isAhead ? plausibleFiring(spec, nanos, now) : nanos);
-      this.times.add(draft.sequence, due, due);
+      this.times.add(draft.sequence, due, { kind: "verified", micros: due });
       this.#wakeAt(due);
     }
   }
 
-  #await(sequence: number, dueMicros: number, attemptMicros = dueMicros): void {
-    this.times.update(sequence, attemptMicros, dueMicros);
-    this.#wakeAt(attemptMicros);
+  #await(sequence: number, micros: number): void {
+    this.times.update(sequence, micros, { kind: "verified", micros });
+    this.#wakeAt(micros);
   }
 
   #wakeAt(micros: number): void {
@@ -269,11 +255,14 @@ export class ScheduleTable {
       }
       // Storing a firing advances the schedule. After any failure, this delay keeps it from firing
       // in a tight loop.
-      this.#await(sequence, due, nowMicros + retryMicros);
-      attemptRead(() =>
-        due < 0 ? this.#verify(sequence, due, now) : this.#fire(sequence, due, now),
-      );
-      left -= due < 0 ? verifyShare : 1;
+      this.times.update(sequence, nowMicros + retryMicros, due);
+      if (due.kind === "verified") {
+        attemptRead(() => this.#fire(sequence, due.micros, now));
+        left--;
+      } else {
+        attemptRead(() => this.#verify(sequence, due.savedMicros, now));
+        left -= verifyShare;
+      }
     }
     this.#sleep();
     if (this.#core.failure === null) {
@@ -283,8 +272,8 @@ export class ScheduleTable {
 
   // --- firing
 
-  #verify(sequence: number, due: number, now: bigint): void {
-    const verified = this.#verified(sequence, due, now);
+  #verify(sequence: number, savedMicros: number | null, now: bigint): void {
+    const verified = this.#verified(sequence, savedMicros, now);
     if (verified === null) {
       this.times.remove(sequence);
     } else {
@@ -293,43 +282,32 @@ export class ScheduleTable {
   }
 
   #fire(sequence: number, dueMicros: number, now: bigint): void {
-    const subject = this.#read(sequence) ? this.#view.subject : null;
-    const draft = subject === null ? null : this.#drafted(subject, dueMicros, now);
-    if (draft === null) {
+    const schedule = this.#reader.schedule(sequence);
+    const draft = schedule && this.#drafted(schedule, dueMicros, now);
+    if (schedule === null || draft === null) {
       this.times.remove(sequence);
       return;
     }
     const refusal = this.#core.publishing.storeFromOrigin(draft);
     if (refusal !== null) {
       this.#core.log.warn(
-        `JetStream: the schedule on ${subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
+        `JetStream: the schedule on ${schedule.subject} of stream ${this.#core.name} could not publish: ${refusal.description}`,
       );
     }
   }
 
-  /**
-   * Builds the message to publish for the schedule that was just read. Returns null if the schedule
-   * is no longer valid.
-   */
-  #drafted(subject: string, dueMicros: number, now: bigint): MessageDraft | null {
-    const headers = this.#headers;
-    const spec = readSchedule(headers);
-    const target = headers.text(natsHeader.scheduleTarget);
-    const source = headers.text(natsHeader.scheduleSource);
-    const ttl = headers.text(natsHeader.scheduleTtl);
-    const rollup = headers.text(natsHeader.scheduleRollup);
-    if (!isSpec(spec) || target === "") {
-      return null;
-    }
+  /** Builds the message to publish. Returns null if the schedule is no longer valid. */
+  #drafted(schedule: StoredSchedule, dueMicros: number, now: bigint): MessageDraft | null {
+    const { subject, spec, target, ttl, rollup } = schedule;
     const next = nextText(spec, BigInt(dueMicros) * bigNanosPerMicro, now);
-    if (next === null) {
+    if (next === null || target === "") {
       return null;
     }
-    const sourced = source === "" ? 0 : (this.#core.store.subjectTotals(source)?.last ?? 0);
-    if (sourced > 0 && !this.#read(sourced)) {
+    const content = this.#reader.content(schedule);
+    if (content === null) {
       return null;
     }
-    let block = withoutHeaders(this.#view.headers, isOwnHeader);
+    let block = withoutHeaders(content.headers, isOwnHeader);
     block = withHeader(block, "Nats-Scheduler", subject);
     block = withHeader(block, "Nats-Schedule-Next", next);
     block = ttl === "" ? block : withHeader(block, "Nats-TTL", ttl);
@@ -338,32 +316,8 @@ export class ScheduleTable {
     draft.clear();
     draft.subject = target;
     draft.setHeaders(block);
-    draft.setBody(this.#view.body.slice());
+    draft.setBody(content.body);
     return draft;
-  }
-
-  /**
-   * Like `#read`, but returns false if a later message on its subject has replaced the schedule.
-   */
-  #readCurrent(sequence: number): boolean {
-    if (!this.#read(sequence)) {
-      return false;
-    }
-    const last = this.#core.store.subjectTotals(this.#view.subject)?.last ?? sequence;
-    return (
-      last === sequence ||
-      (this.#read(last) && this.#headers.hasValue(natsHeader.scheduler) && this.#read(sequence))
-    );
-  }
-
-  /** Reads a message into #view and #headers. Throws UnreadableError. */
-  #read(sequence: number): boolean {
-    const view = this.#view;
-    if (!this.#core.store.read(sequence, view)) {
-      return false;
-    }
-    this.#headers.read(view.bytes, view.headerStart, view.headerLength);
-    return true;
   }
 
   #timeOf(draft: MessageDraft): bigint {

@@ -11,6 +11,35 @@ const pageEntries = 1024;
 const firstEntries = 8;
 const never = Number.POSITIVE_INFINITY;
 
+/**
+ * After a restart or a step of the clock, a due time is unverified until the schedule's message has
+ * been read again. `savedMicros` is the earlier due time, if that was still ahead.
+ */
+export type Due =
+  | { readonly kind: "verified"; readonly micros: number }
+  | { readonly kind: "unverified"; readonly savedMicros: number | null };
+
+/** Pages and checkpoints store an unverified time negated, and this number if there is none. */
+const noSavedTime = -1;
+
+function packed(due: Due): number {
+  if (due.kind === "verified") {
+    return due.micros;
+  }
+  return due.savedMicros === null ? noSavedTime : -due.savedMicros;
+}
+
+function unpacked(stored: number): Due {
+  return stored < 0
+    ? { kind: "unverified", savedMicros: stored === noSavedTime ? null : -stored }
+    : { kind: "verified", micros: stored };
+}
+
+/** Returns the due time of the entry at this offset of a snapshot, whether verified or not. */
+export function savedMicrosAt(numbers: Float64Array, at: number): number {
+  return Math.abs(numbers[at + 2] ?? 0);
+}
+
 class Page {
   numbers: Float64Array<ArrayBuffer>;
   /** The offset after the last entry. */
@@ -109,27 +138,26 @@ export class ScheduleTimes {
     return this.#earliestPage()?.earliest ?? never;
   }
 
-  /**
-   * `sequence` must be above all others. The times are opaque, except that attempts are ordered.
-   */
-  add(sequence: number, attemptMicros: number, dueMicros: number): void {
+  /** `sequence` must be above all others. */
+  add(sequence: number, attemptMicros: number, due: Due): void {
     let page = this.#pages.at(-1);
     if (page === undefined || page.end === pageEntries * entryNumbers) {
       page = new Page(page === undefined ? firstEntries : pageEntries);
       this.#pages.push(page);
     }
-    page.append(sequence, attemptMicros, dueMicros);
+    page.append(sequence, attemptMicros, packed(due));
     this.#size++;
   }
 
   /** Returns null if there is no such entry. */
-  dueOf(sequence: number): number | null {
-    return this.#find(sequence)?.numbers[this.#at + 2] ?? null;
+  dueOf(sequence: number): Due | null {
+    const stored = this.#find(sequence)?.numbers[this.#at + 2];
+    return stored === undefined ? null : unpacked(stored);
   }
 
   /** Does nothing if there is no such entry. */
-  update(sequence: number, attemptMicros: number, dueMicros: number): void {
-    this.#find(sequence)?.replace(this.#at, attemptMicros, dueMicros);
+  update(sequence: number, attemptMicros: number, due: Due): void {
+    this.#find(sequence)?.replace(this.#at, attemptMicros, packed(due));
   }
 
   remove(sequence: number): void {

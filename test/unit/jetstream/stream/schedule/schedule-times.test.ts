@@ -1,7 +1,16 @@
 import { expect, test } from "bun:test";
-import { ScheduleTimes } from "../../../../../src/jetstream/stream/schedule/schedule-times.ts";
+import {
+  type Due,
+  ScheduleTimes,
+} from "../../../../../src/jetstream/stream/schedule/schedule-times.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { bytesOf } from "../../../../support/byte-snapshots.ts";
+
+function dueAt(time: number): Due {
+  return time % 2 === 0
+    ? { kind: "verified", micros: time }
+    : { kind: "unverified", savedMicros: time === 1 ? null : time };
+}
 
 test("the table behaves like a map while it grows to several pages and shrinks, and snapshots do not change", () => {
   const random = new SimulatedRandom(1);
@@ -11,10 +20,10 @@ test("the table behaves like a map while it grows to several pages and shrinks, 
   const change = (adds: number): void => {
     const [sequence, time] = [1 + random.below(last + 1), 1 + random.below(500)];
     if (random.below(10) < adds) {
-      times.add(++last, time, -time);
+      times.add(++last, time, dueAt(time));
       plain.set(last, time);
     } else if (random.isOne(3)) {
-      times.update(sequence, time, -time);
+      times.update(sequence, time, dueAt(time));
       if (plain.has(sequence)) {
         plain.set(sequence, time);
       }
@@ -31,7 +40,7 @@ test("the table behaves like a map while it grows to several pages and shrinks, 
       change(round < 15 ? 9 : 1);
     }
     expect([...new Float64Array(bytesOf(snapshot).buffer)].join()).toBe(
-      entries.map((entry) => [...entry, -entry[1]]).join(),
+      entries.map((entry) => [...entry, entry[1] % 2 === 0 ? entry[1] : -entry[1]]).join(),
     );
     const [sequence = 0, time = Number.POSITIVE_INFINITY] =
       [...plain].sort((one, other) => one[1] - other[1])[0] ?? [];
@@ -41,6 +50,6 @@ test("the table behaves like a map while it grows to several pages and shrinks, 
       times.firstAttempt(500),
       times.firstAttempt(0),
     ]).toEqual([plain.size, time, sequence, 0]);
-    expect(times.dueOf(sequence)).toBe(sequence === 0 ? null : -time);
+    expect(times.dueOf(sequence)).toEqual(sequence === 0 ? null : dueAt(time));
   }
 });
