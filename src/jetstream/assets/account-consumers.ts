@@ -19,9 +19,7 @@ import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import {
-  checkChangedOnWorkQueue,
   checkConsumerConfig,
-  checkNewOnWorkQueue,
   sameConsumerConfig,
 } from "../consumer/config/consumer-config-check.ts";
 import {
@@ -35,6 +33,7 @@ import {
   withLifetime,
 } from "../consumer/config/consumer-defaults.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
+import { WorkQueueFilters } from "../consumer/config/work-queue-filters.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerDeps, ConsumerSettings } from "../consumer/consumer-deps.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
@@ -91,6 +90,8 @@ export class AccountConsumers implements ConsumerChanges {
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
+  /** Built when a work queue first validates a consumer, and then updated with `#byName`. */
+  #filters: WorkQueueFilters | null = null;
   readonly #fence = { isClosed: false, isSuspended: false };
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
@@ -340,6 +341,7 @@ export class AccountConsumers implements ConsumerChanges {
 
   adoptOffline(consumer: ApiConsumer): void {
     this.#byName.set(consumer.name, consumer);
+    this.#filters?.set(consumer);
   }
 
   /** Stops all consumers. Their state has been written when the promise resolves. */
@@ -377,6 +379,7 @@ export class AccountConsumers implements ConsumerChanges {
     this.closedError = apiErrors.streamNotFound;
     const running = [...this.#running.values()];
     this.#byName.clear();
+    this.#filters = null;
     this.#running.clear();
     this.#directCount = 0;
     const { longWork } = this.#deps.accountDeps;
@@ -476,9 +479,15 @@ export class AccountConsumers implements ConsumerChanges {
     if (max > 0 && this.#byName.size >= max && this.#counted() >= max) {
       return apiErrors.maximumConsumersLimit;
     }
-    return stream.config.retention === "workqueue"
-      ? checkNewOnWorkQueue(config, this.#byName.values())
-      : null;
+    return this.#workQueueFilters()?.checkNew(config) ?? null;
+  }
+
+  #workQueueFilters(): WorkQueueFilters | null {
+    if (this.#deps.stream.config.retention !== "workqueue") {
+      return null;
+    }
+    this.#filters ??= new WorkQueueFilters(this.#byName.values());
+    return this.#filters;
   }
 
   /**
@@ -491,10 +500,7 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   #refusalOfChange(former: ApiConsumer, config: ConsumerConfig): ApiError | null {
-    const isWorkQueue = this.#deps.stream.config.retention === "workqueue";
-    const shared = isWorkQueue
-      ? checkChangedOnWorkQueue(former.name, config, this.#byName.values())
-      : null;
+    const shared = this.#workQueueFilters()?.checkChanged(former.name, config);
     return shared ?? this.#running.get(former.name)?.mayBecome(config) ?? null;
   }
 
@@ -594,6 +600,7 @@ export class AccountConsumers implements ConsumerChanges {
   #run(consumer: Consumer, pending?: CopiedPending): void {
     const { name, config } = consumer;
     this.#byName.set(name, consumer);
+    this.#filters?.set(consumer);
     this.#running.set(name, consumer);
     this.#directCount += config.direct ? 1 : 0;
     consumer.start(pending);
@@ -657,6 +664,7 @@ export class AccountConsumers implements ConsumerChanges {
           accountDeps.log.warn(`JetStream consumer ${where}: ${text}`);
         }
         consumer.update(config);
+        this.#filters?.set(consumer);
         this.#whenDurable(consumer, onDone);
       } else {
         onDone(error);
@@ -700,6 +708,7 @@ export class AccountConsumers implements ConsumerChanges {
     const { name, config } = consumer;
     const { accountDeps, location, log } = this.#deps;
     this.#byName.delete(name);
+    this.#filters?.delete(name);
     this.#directCount -= config.direct ? 1 : 0;
     const running = this.#running.get(name);
     this.#running.delete(name);

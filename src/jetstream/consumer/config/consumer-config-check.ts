@@ -1,6 +1,5 @@
-// Validates a consumer configuration: on its own, against its stream, against the other consumers
-// of a work queue, and as an update. Defaults must be filled in first. Clients match the error
-// texts.
+// Validates a consumer configuration: on its own, against its stream, and as an update. Defaults
+// must be filled in first. Clients match the error texts.
 
 import { containedError } from "../../../base/input-guard.ts";
 import { utf8Bytes, utf8Length } from "../../../base/text.ts";
@@ -42,11 +41,6 @@ const fixedFields: readonly (readonly [field: keyof ConsumerConfig, what: string
   ["idleHeartbeatNanos", "heart beats"],
   ["flowControl", "flow control"],
 ];
-
-interface NamedConfig {
-  readonly name: string;
-  readonly config: ConsumerConfig;
-}
 
 /** Returns null if the configuration is valid. */
 export function checkConsumerConfig(
@@ -349,58 +343,4 @@ export function checkConsumerUpdate(
 /** Whether the existing configuration already satisfies a create request for `next`. */
 export function sameConsumerConfig(old: ConsumerConfig, next: ConsumerConfig): boolean {
   return goJson(consumerConfigJson(old)) === goJson(consumerConfigJson(next));
-}
-
-/**
- * Validates a new consumer of a work-queue stream against the existing `others`, so that each
- * message has only one consumer.
- */
-export function checkNewOnWorkQueue(
-  config: ConsumerConfig,
-  others: Iterable<NamedConfig>,
-): ApiError | null {
-  if (!countsOnWorkQueue(config)) {
-    return null;
-  }
-  if (config.ackPolicy !== "explicit" && config.ackPolicy !== "flow_control") {
-    return apiErrors.consumerWqRequiresExplicitAck;
-  }
-  if (config.deliverPolicy !== "all") {
-    return apiErrors.consumerWqConsumerNotDeliverAll;
-  }
-  const rivals = [...others].filter((other) => countsOnWorkQueue(other.config));
-  if (rivals.length === 0) {
-    return null;
-  }
-  if (filtersOf(config).length === 0) {
-    return apiErrors.consumerWqMultipleUnfiltered;
-  }
-  return checkChangedOnWorkQueue("", config, rivals);
-}
-
-/** Checks that the filters of the consumer `name` do not overlap those of the others. */
-export function checkChangedOnWorkQueue(
-  name: string,
-  config: ConsumerConfig,
-  others: Iterable<NamedConfig>,
-): ApiError | null {
-  const filters = filtersOf(config);
-  if (filters.length === 0) {
-    return null;
-  }
-  const tree = PatternTrie.of(filters);
-  for (const other of others) {
-    if (other.name === name || !countsOnWorkQueue(other.config)) {
-      continue;
-    }
-    const theirs = filtersOf(other.config);
-    if (theirs.length === 0 || tree.collides(theirs)) {
-      return apiErrors.consumerWqConsumerNotUnique;
-    }
-  }
-  return null;
-}
-
-function countsOnWorkQueue(config: ConsumerConfig): boolean {
-  return !config.direct && !config.sourcing;
 }

@@ -4,16 +4,15 @@
 import { expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../../../src/jetstream/consumer/config/consumer-config.ts";
 import {
-  checkChangedOnWorkQueue,
   checkConsumerConfig,
   checkConsumerUpdate,
-  checkNewOnWorkQueue,
   sameConsumerConfig,
 } from "../../../../../src/jetstream/consumer/config/consumer-config-check.ts";
 import {
   withConsumerDefaults,
   withLifetime,
 } from "../../../../../src/jetstream/consumer/config/consumer-defaults.ts";
+import { WorkQueueFilters } from "../../../../../src/jetstream/consumer/config/work-queue-filters.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { plainConfig } from "../../stream/stream-rig.ts";
 import { askedConfig, noConsumerLimits, seconds } from "../consumer-rig.ts";
@@ -214,7 +213,7 @@ test("configurations are equal regardless of the order of their metadata", () =>
 test("consumers of a work queue cannot overlap", () => {
   const a = { name: "A", config: filled({ filterSubject: "s.a" }) };
   const code = (changes: Changes, others = [a]): number =>
-    checkNewOnWorkQueue(filled(changes), others)?.errCode ?? 0;
+    new WorkQueueFilters(others).checkNew(filled(changes))?.errCode ?? 0;
   expect(code({ ackPolicy: "all" })).toBe(10098);
   expect(code({ deliverPolicy: "new" })).toBe(10101);
   expect(code({})).toBe(10099);
@@ -223,8 +222,8 @@ test("consumers of a work queue cannot overlap", () => {
   expect(code({}, [])).toBe(0);
   expect(code({ filterSubject: "s.a" }, [{ ...a, config: { ...a.config, direct: true } }])).toBe(0);
   const whole = { name: "B", config: filled({}) };
-  expect(checkChangedOnWorkQueue("A", filled({ filterSubject: "s.c" }), [a])).toBeNull();
-  expect(checkChangedOnWorkQueue("A", filled({ filterSubject: "s.c" }), [a, whole])?.errCode).toBe(
-    10100,
-  );
+  expect(new WorkQueueFilters([a]).checkChanged("A", filled({ filterSubject: "s.*" }))).toBeNull();
+  expect(
+    new WorkQueueFilters([a, whole]).checkChanged("A", filled({ filterSubject: "s.c" }))?.errCode,
+  ).toBe(10100);
 });

@@ -1,0 +1,81 @@
+// Indexes the filters of a work queue's consumers, and rejects a consumer that would share a
+// message with another one.
+
+import { PatternTrie } from "../../../subjects/pattern-trie.ts";
+import { anyTail } from "../../../subjects/tokens.ts";
+import { type ApiError, apiErrors } from "../../api-error.ts";
+import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
+
+interface NamedConfig {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+}
+
+export class WorkQueueFilters {
+  readonly #byName: Map<string, readonly string[]> = new Map();
+  readonly #names: PatternTrie<string> = new PatternTrie();
+
+  constructor(consumers: Iterable<NamedConfig>) {
+    for (const consumer of consumers) {
+      this.set(consumer);
+    }
+  }
+
+  /** Adds a consumer, or replaces its filters. */
+  set({ name, config }: NamedConfig): void {
+    this.delete(name);
+    if (countsOnWorkQueue(config)) {
+      const filters = filtersOf(config);
+      this.#add(name, filters.length === 0 ? [anyTail] : filters);
+    }
+  }
+
+  delete(name: string): void {
+    for (const filter of this.#byName.get(name) ?? []) {
+      this.#names.remove(filter, name);
+    }
+    this.#byName.delete(name);
+  }
+
+  checkNew(config: ConsumerConfig): ApiError | null {
+    if (!countsOnWorkQueue(config)) {
+      return null;
+    }
+    if (config.ackPolicy !== "explicit" && config.ackPolicy !== "flow_control") {
+      return apiErrors.consumerWqRequiresExplicitAck;
+    }
+    if (config.deliverPolicy !== "all") {
+      return apiErrors.consumerWqConsumerNotDeliverAll;
+    }
+    if (this.#byName.size > 0 && filtersOf(config).length === 0) {
+      return apiErrors.consumerWqMultipleUnfiltered;
+    }
+    return this.#checkOverlap(config);
+  }
+
+  /** Checks the new filters of the consumer `name` against those of the other consumers. */
+  checkChanged(name: string, config: ConsumerConfig): ApiError | null {
+    const own = this.#byName.get(name);
+    this.delete(name);
+    const refusal = this.#checkOverlap(config);
+    if (own !== undefined) {
+      this.#add(name, own);
+    }
+    return refusal;
+  }
+
+  #checkOverlap(config: ConsumerConfig): ApiError | null {
+    return this.#names.collides(filtersOf(config)) ? apiErrors.consumerWqConsumerNotUnique : null;
+  }
+
+  #add(name: string, filters: readonly string[]): void {
+    this.#byName.set(name, filters);
+    for (const filter of filters) {
+      this.#names.add(filter, name);
+    }
+  }
+}
+
+function countsOnWorkQueue(config: ConsumerConfig): boolean {
+  return !config.direct && !config.sourcing;
+}
