@@ -65,6 +65,8 @@ export class HeadPage implements Cached {
   end: number;
   /** The sequence from which the page has no gaps. */
   denseFrom: number;
+  /** The length of the records, less those that the owner has subtracted as removed. */
+  liveBytes = 0;
   /** The owner sets this to `memoryBytes` while the page is not in the cache. */
   cachedBytes = 0;
   wasUsed = true;
@@ -122,6 +124,7 @@ export class HeadPage implements Cached {
       this.#addRow(head, offset, time, parts);
     }
     this.end = head.sequence + 1;
+    this.liveBytes += head.length;
     return true;
   }
 

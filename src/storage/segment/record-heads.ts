@@ -17,6 +17,11 @@ import type { Segment } from "./segment.ts";
  * heads that it needs first.
  */
 const maxShortShare = 7 / 8;
+/**
+ * A page is dropped once its remaining records are smaller than this share of the page itself,
+ * because they are then cheap to read.
+ */
+const sparseShare = 1 / 16;
 
 const added: RecordHead = new RecordHead();
 const found: RecordHead = new RecordHead();
@@ -70,6 +75,11 @@ export class RecordHeads {
     this.preparedBelow = Math.max(this.preparedBelow, end);
   }
 
+  /** Called for a removed message that is not the log's first, such as an overwritten value. */
+  onRemoved(sequence: number): void {
+    this.#written?.onRemoved(sequence);
+  }
+
   forgetBelow(first: number): void {
     this.#written?.forgetBelow(first);
     this.#read?.forgetBelow(first);
@@ -81,6 +91,8 @@ class HeadPages {
   readonly #cache: BlockCache["heads"];
   readonly #pages: HeadPage[] = [];
   #bytes = 0;
+  /** The removals since the last search for sparse pages, which they pay for. */
+  #removals = 0;
   readonly #onEvict = (page: HeadPage): void => {
     this.#pages.splice(this.#pages.indexOf(page), 1);
     this.#bytes -= page.cachedBytes;
@@ -101,6 +113,7 @@ class HeadPages {
     }
     let page = beginsPage ? undefined : this.#pages.at(-1);
     while (page === undefined || !page.add(head)) {
+      this.#dropSparse();
       page = new HeadPage(head, this.#onEvict);
       this.#pages.push(page);
     }
@@ -110,6 +123,26 @@ class HeadPages {
       this.#bytes += memoryBytes - page.cachedBytes;
       page.cachedBytes = memoryBytes;
       this.#cache.add(page);
+    }
+  }
+
+  onRemoved(sequence: number): void {
+    const page = this.#pageOf(sequence);
+    if (page?.find(sequence, found) === true) {
+      page.liveBytes -= found.length;
+      this.#removals++;
+    }
+  }
+
+  /** `forgetBelow` frees nothing after an old message that stays, such as an unchanging key. */
+  #dropSparse(): void {
+    if (this.#removals < this.#pages.length) {
+      return;
+    }
+    this.#removals = 0;
+    for (const page of this.#pages.filter(isSparse)) {
+      this.#cache.remove(page);
+      page.evict();
     }
   }
 
@@ -172,4 +205,8 @@ class HeadPages {
     }
     return null;
   }
+}
+
+function isSparse({ liveBytes, memoryBytes }: HeadPage): boolean {
+  return liveBytes < memoryBytes * sparseShare;
 }

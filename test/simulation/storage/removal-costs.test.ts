@@ -1,9 +1,10 @@
 // Counts the reads and rewrites that the removal of messages causes.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { type MessageStore, runOfOne } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { HeadPage } from "../../../src/storage/segment/head-page.ts";
 import { newMessage } from "../../contract/message-store/message-store-contract.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -115,6 +116,32 @@ test.each([
   },
   120_000,
 );
+
+test("the heads of overwritten values are dropped although a few old messages stay", async () => {
+  const stage = await filled(0, 4000, 1 << 22);
+  const { store, time } = stage;
+  await turnOver(stage, 2000, 4000, 100);
+  await turnOver(stage, 2000, 4000, 100);
+  using added = spyOn(HeadPage.prototype, "add");
+  const first = store.state.lastSequence + 1;
+  for (let sequence = first; sequence < first + 40_000; sequence++) {
+    store.append(runOfOne(newMessage({ sequence, subject: `k.${sequence % 100}` })));
+    if (sequence - 100 >= first && sequence % 1000 !== 0) {
+      store.remove(sequence - 100, false);
+    }
+    if (sequence % 1000 === 0) {
+      await time.until(() => store.durable === store.written);
+    }
+  }
+  const pages = [...new Set(added.mock.contexts as HeadPage[])];
+  expect(pages.map(({ cacheSlot }) => cacheSlot >= 0).slice(0, 4)).toEqual([
+    true,
+    false,
+    false,
+    false,
+  ]);
+  expect(store.remove(19_900, false)).toBeTrue();
+}, 120_000);
 
 test("a stream whose heads exceed the cache reads the rest in bulk", async () => {
   const stage = await filled(0, 100, 1 << 20);

@@ -72,6 +72,7 @@ export class LocalRemoval {
     }
     if (!isFirst) {
       log.remove(sequence, this.#unindex(head));
+      log.list.reader.heads.onRemoved(sequence);
     } else if (below === sequence + 1) {
       log.uncount(sequence, this.#unindex(head));
     } else {
