@@ -54,6 +54,7 @@ export class BunProcess implements ProcessInfo {
   #atMillis: number = performance.now();
   #cpuPercent = 0;
   #residentBytes = 0;
+  #heapBytes = 0;
   #memoryUse: ReturnType<BunProcess["memoryUse"]> = null;
 
   /**
@@ -76,6 +77,17 @@ export class BunProcess implements ProcessInfo {
       // Keep the last known value.
     }
     return this.#residentBytes;
+  }
+
+  /** Falls back to the last known value, like `residentBytes`. */
+  heapBytes(): number {
+    try {
+      // `heapUsed` would include the address space of the WASM memories.
+      this.#heapBytes = process.memoryUsage().heapTotal;
+    } catch {
+      // Keep the last known value.
+    }
+    return this.#heapBytes;
   }
 
   /** Falls back to the last known value, like `residentBytes`. */

@@ -222,6 +222,7 @@ export interface ServerView extends SystemView {
    */
   openListeners(): readonly { readonly peer: string; readonly host: string }[];
   memory(): MemoryStatus;
+  runtimeMemory(): RuntimeMemory;
   /** The recent rejections of clients and leaf nodes. Those of JetStream are kept by account. */
   rejections(): readonly RejectionSeries[];
   throttling(): RateLimiterStatus;
@@ -242,4 +243,11 @@ export interface HttpGatewayStatus {
   readonly eventStreams: number;
   /** The number of responses by status. */
   readonly responses: ReadonlyMap<number, number>;
+}
+
+export interface RuntimeMemory {
+  readonly heapBytes: number;
+  /** The bytes that are allocated in the fabric's arena, and its high-water mark. */
+  readonly wasmBytes: number;
+  readonly wasmPeakBytes: number;
 }

@@ -78,6 +78,8 @@ export interface ProcessInfo {
   readonly memoryBytes: number;
   /** The current resident set size. */
   residentBytes(): number;
+  /** The memory of JavaScript objects, including garbage but not the contents of buffers. */
+  heapBytes?(): number;
   /**
    * The memory that counts towards the limit and that the system cannot take back: the resident
    * pages that belong to no file, and the socket buffers that the cgroup is charged for. Null or

@@ -35,6 +35,7 @@ import type {
   LeafnodeRecord,
   MqttStatus,
   RouteRecord,
+  RuntimeMemory,
   ServerView,
   TlsListener,
 } from "../monitor/server-view.ts";
@@ -432,6 +433,15 @@ export class ServerStatus implements ServerView {
 
   throttling(): RateLimiterStatus {
     return this.#from.broker.rates.status();
+  }
+
+  runtimeMemory(): RuntimeMemory {
+    const { host, broker } = this.#from;
+    return {
+      heapBytes: host.process.heapBytes?.() ?? 0,
+      wasmBytes: broker.fabric.bytesInUse(),
+      wasmPeakBytes: broker.fabric.memoryStatistics().arenaBytes,
+    };
   }
 
   memory(): MemoryStatus {

@@ -593,6 +593,8 @@ export interface Fabric {
   /** Pops a slot from the list of those that exceeded maxPending; noSlot if the list is empty. */
   takeOverflowed(): SlotIndex;
   memoryStatistics(): MemoryStatistics;
+  /** Bytes currently allocated in the arena, for detecting leaks. */
+  bytesInUse(): number;
   readonly outboxMemory: OutboxMemory;
   /** Slots that are links to other servers. */
   /**

@@ -643,7 +643,6 @@ export class WasmFabric implements Fabric {
     };
   }
 
-  /** Bytes currently allocated in the arena, for detecting leaks. */
   bytesInUse(): number {
     return unsigned(this.#exports.arenaInUse());
   }

@@ -684,6 +684,10 @@ export class PlainFabric implements Fabric {
     return takeFirst(this.#state.overflowed);
   }
 
+  bytesInUse(): number {
+    return 0;
+  }
+
   memoryStatistics(): MemoryStatistics {
     const slots = [...this.#state.slots.values()];
     const outboxBytes = slots.reduce((sum, slot) => sum + slot.outbox.pending, 0);

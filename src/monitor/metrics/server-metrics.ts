@@ -108,6 +108,10 @@ function* memoryMetrics(scrape: Scrape): Generator<string> {
     uses,
     ({ use }) => `${scrape.serverLabel},${labelled({ use })}`,
   );
+  const { heapBytes, wasmBytes, wasmPeakBytes } = scrape.view.runtimeMemory();
+  yield scrape.single("midge_heap_bytes", "JavaScript heap without buffers, in bytes", heapBytes);
+  yield scrape.single("midge_wasm_used_bytes", "Allocated WASM memory, in bytes", wasmBytes);
+  yield scrape.single("midge_wasm_peak_bytes", "WASM memory ever used, in bytes", wasmPeakBytes);
 }
 
 function* throttlingMetrics(scrape: Scrape): Generator<string> {

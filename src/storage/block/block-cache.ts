@@ -43,7 +43,7 @@ export class BlockCache {
   readonly limitBytes: number;
   readonly buffers: BlockBuffers;
   /** Caches the pages of `RecordHeads`, which blocks must not displace. */
-  readonly heads: Pick<Ring, "add" | "remove" | "limitBytes">;
+  readonly heads: Pick<Ring, "add" | "remove" | "bytes" | "limitBytes">;
   readonly #usual: Ring;
   readonly #transient: Ring;
   #single: SingleRecord | null = null;

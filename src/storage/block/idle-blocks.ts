@@ -15,7 +15,7 @@ export function releaseIdleBlocks(
   };
   const resources = new DisposableStack();
   resources.use(timers.every(intervalMillis, release, "shared"));
-  resources.use(budget.report("caches", () => cache.bytes));
+  resources.use(budget.report("caches", () => cache.bytes + cache.heads.bytes));
   budget.onTight.add(release);
   resources.defer(() => budget.onTight.delete(release));
   return resources;

@@ -19,6 +19,7 @@ describe("the process", () => {
     const own = new BunProcess("midge");
     expect(own.pid).toBe(process.pid);
     expect(own.residentBytes()).toBeGreaterThan(1_000_000);
+    expect(own.heapBytes()).toBeWithin(100_000, 2 ** 32);
     expect(own.cores).toBeGreaterThan(0);
     expect(own.hostName.length).toBeGreaterThan(0);
   });

@@ -17,6 +17,7 @@ import type {
   JetStreamView,
   LeafnodeRecord,
   RouteRecord,
+  RuntimeMemory,
   ServerView,
 } from "../../../src/monitor/server-view.ts";
 import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
@@ -128,6 +129,10 @@ export class FakeView implements ServerView {
 
   oidcIssuers(): [] {
     return [];
+  }
+
+  runtimeMemory(): RuntimeMemory {
+    return { heapBytes: 7000, wasmBytes: 300, wasmPeakBytes: 500 };
   }
 
   memory(): MemoryStatus {

@@ -65,6 +65,11 @@ describe("/metrics", () => {
     }
   });
 
+  test("shows the JavaScript heap and the WASM memory", () => {
+    const names = ["midge_heap_bytes", "midge_wasm_used_bytes", "midge_wasm_peak_bytes"];
+    expect(names.map((name) => value(read(), name))).toEqual([7000, 300, 500]);
+  });
+
   test("exposes the /varz values under the names that dashboards use", () => {
     const families = read();
     expect(samples(families, "gnatsd_varz_connections")).toEqual([
