@@ -4,6 +4,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { Origins } from "../../../../src/jetstream/stream/source/source-origins.ts";
 import type { Received } from "../../host/simulated-client.ts";
+import { untilHealthy } from "../support/server-health.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, storage: "file" };
@@ -88,6 +89,8 @@ test("a stream is restored in the client's cluster", async () => {
   const regions = ["east", "east", "west", "west"];
   const cluster = new StreamCluster(1, [0, 1, 2, 3], {}, regions);
   await cluster.play(async () => {
+    // The meta leader uses another cluster while the servers of the nearest one have not joined.
+    await untilHealthy(cluster);
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, num_replicas: 2 }, success);
     await cluster.ask(0, "s.a", "kept", success);
     const backup = await backUp(cluster, 0);
