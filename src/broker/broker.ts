@@ -64,6 +64,8 @@ export interface BrokerDeps extends ClientSessionsDeps {
   readonly authenticator: Authenticator;
   /** If omitted, memory is unlimited. */
   readonly memoryBudget?: MemoryBudget;
+  /** The size of the fabric's memory. */
+  readonly fabricBytes?: number;
 }
 
 /** Is notified when accounts are opened and closed in the fabric. */
@@ -515,6 +517,7 @@ export class Broker {
         log,
         router: this.router,
         memory: this.memory,
+        fabricBytes: this.#deps.fabricBytes ?? Number.POSITIVE_INFINITY,
         receiverAt: (slot) => this.connections.at(slot)?.connection,
         isSystemRoute: (slot) => this.#isSystemRoute(slot),
       },

@@ -21,8 +21,8 @@ const maxSparedBytes: number = 2 * 1024 * 1024;
  * backlogs is rare.
  */
 const relievedShare = 15 / 16;
-/** The total of all outboxes, however large the memory budget is. The fabric addresses 4 GiB. */
-const maxOutboxBytes: number = 3 * 1024 * 1024 * 1024;
+/** Outboxes leave this much of the fabric's memory, or two thirds of it, for its other uses. */
+const fabricReserveBytes: number = 512 * 1024 * 1024;
 
 export interface BlockedReceiver {
   readonly slot: SlotIndex;
@@ -35,8 +35,11 @@ export class OutboxBudget {
   isHalfUsed = false;
   readonly #fabric: Fabric;
   readonly #memory: MemoryBudget;
+  /** In a full fabric, any receiver that needs a block would be disconnected. */
+  readonly #maxBytes: number;
 
-  constructor(fabric: Fabric, memory: MemoryBudget) {
+  constructor(fabric: Fabric, memory: MemoryBudget, fabricBytes: number) {
+    this.#maxBytes = Math.max(fabricBytes / 3, fabricBytes - fabricReserveBytes);
     this.#fabric = fabric;
     this.#memory = memory;
   }
@@ -82,7 +85,7 @@ export class OutboxBudget {
     blocked: Iterable<Receiver>,
     disconnect: (receiver: Receiver) => void,
   ): void {
-    const share = Math.min(this.#memory.share("outboxes"), maxOutboxBytes);
+    const share = Math.min(this.#memory.share("outboxes"), this.#maxBytes);
     const { usedBytes } = this;
     this.isHalfUsed = usedBytes > share / 2;
     if (usedBytes <= share) {

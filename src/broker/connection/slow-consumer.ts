@@ -82,6 +82,7 @@ interface SlowConsumerDeps extends RecorderDeps {
   readonly timers: Timers;
   readonly log: Log;
   readonly memory: MemoryBudget;
+  readonly fabricBytes: number;
   readonly isSystemRoute: (slot: SlotIndex) => boolean;
 }
 
@@ -119,7 +120,7 @@ export class SlowConsumers {
     this.pacing = new PacingReport(clock, deps.log);
     this.#fabric = fabric;
     this.#isSystemRoute = isSystemRoute;
-    this.#budget = new OutboxBudget(fabric, memory);
+    this.#budget = new OutboxBudget(fabric, memory, deps.fabricBytes);
     memory.report("outboxes", () => this.#budget.usedBytes);
     this.#clock = clock;
     this.#timers = timers;

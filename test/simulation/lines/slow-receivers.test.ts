@@ -205,6 +205,15 @@ describe("a slow subscriber does not delay", () => {
   });
 });
 
+test("slow subscribers that would fill the fabric do not take a healthy one with them", async () => {
+  const scene = await started("");
+  for (let count = 0; count < 8; count++) {
+    await scene.connect(1);
+  }
+  const healthy = await scene.connect(fast);
+  expect(await scene.publishTo([healthy], { rate: 8, megabytes: 32 })).toBeLessThan(100);
+});
+
 test("slow leaf nodes together stay within the memory budget", async () => {
   const scene = await started(`${small}\n${hub}`);
   for (const index of [1, 2, 3]) {
