@@ -7,6 +7,7 @@ import { parseArgs } from "node:util";
 import { Dice, hashOf } from "../../fuzz/delivery-dice.ts";
 import { serverCommand } from "../../support/server-process.ts";
 import { hasReference, referenceCommand } from "../both-servers.ts";
+import { chosenSeeds, print } from "./command-line.ts";
 import { type Slot, startServers } from "./servers.ts";
 import { Trial } from "./trial.ts";
 
@@ -22,16 +23,6 @@ const { values: flags, positionals } = parseArgs({
     verbose: { type: "boolean", default: false },
   },
 });
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
-function seedsIn(range: string): number[] {
-  const [first = 0, last = first] = range.split("-").map(Number);
-  assert.ok(first <= last, `${range} is neither a seed nor a range`);
-  return Array.from({ length: last - first + 1 }, (_, index) => first + index);
-}
 
 /** Calls `count` for the result, and for everything that was moved or refused. */
 async function runSeed(
@@ -103,8 +94,6 @@ if (!hasReference) {
   print("skipped: MIDGE_REFERENCE names no nats-server to migrate from");
   process.exit(0);
 }
-const chosen: readonly number[] = (positionals.length > 0 ? positionals : ["1-100"]).flatMap(
-  seedsIn,
-);
+const chosen = chosenSeeds(positionals);
 await Promise.all(flags.to.map((target) => runDirection(target, chosen)));
 process.exit();
