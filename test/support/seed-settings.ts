@@ -28,3 +28,8 @@ const maxConstantSeed = 100_000;
 export function shiftedSeed(seed: number, first: number = firstSeed ?? 0): number {
   return seed >= 0 && seed < Math.min(first, maxConstantSeed) ? first + seed : seed;
 }
+
+/** Returns an equivalent seed that is never shifted. Generators use only the low 32 bits. */
+export function fixedSeed(seed: number): number {
+  return seed + 2 ** 32;
+}

@@ -2,7 +2,7 @@
 // MIDGE_FIRST_SEED shifts the seeds that are constants in tests, so it varies every simulation.
 
 import type { Random } from "../../../src/ports/random.ts";
-import { shiftedSeed } from "../../support/seed-settings.ts";
+import { fixedSeed, shiftedSeed } from "../../support/seed-settings.ts";
 
 export class SimulatedRandom implements Random {
   #state: number;
@@ -25,8 +25,7 @@ export class SimulatedRandom implements Random {
 
   /** Returns an independent generator. Drawing from it does not affect this one. */
   fork(): SimulatedRandom {
-    // Only the low 32 bits of a seed count. The higher bit prevents a shift.
-    return new SimulatedRandom(this.#next() + 2 ** 32);
+    return new SimulatedRandom(fixedSeed(this.#next()));
   }
 
   /** Returns true with a probability of 1 in `inCases`. */

@@ -5,6 +5,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fixedSeed } from "../../support/seed-settings.ts";
 import { ScenarioPlayer } from "./scenario-player.ts";
 import { StreamCluster } from "./support/stream-cluster.ts";
 
@@ -12,9 +13,9 @@ const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";
 /**
  * All scenarios share one cluster, because starting the servers takes longer than running a
- * scenario.
+ * scenario. The transcripts record the timing of one seed, such as the order of redeliveries.
  */
-const cluster: StreamCluster = new StreamCluster(1);
+const cluster: StreamCluster = new StreamCluster(fixedSeed(1));
 
 for (const [at, file] of readdirSync(directory).sort().entries()) {
   const path = join(directory, file);
