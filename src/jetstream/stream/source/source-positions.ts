@@ -62,6 +62,8 @@ export interface Position extends OriginRecord {
   start: string | null;
   /** The position belongs to no configured source. */
   isRemoved: boolean;
+  /** With `isRemoved`: a user removed the source without putting another in its place. */
+  isWithdrawn: boolean;
   /** The messages after `sequence` that were copied before an edit, in the order of `upTo`. */
   copied: readonly { readonly filter: SubjectFilter; readonly upTo: number }[];
 }
@@ -86,6 +88,7 @@ export function newPosition(sequence = 0, identity = "", details: unknown = null
     startMicros: 0,
     start,
     isRemoved,
+    isWithdrawn: fields.boolean("withdrawn", false),
     copied,
     ...recordIn(fields),
   };
@@ -101,6 +104,7 @@ export function detailsOf(position: Position, samples?: number): object {
     ...recordJson(position, samples),
     ...(position.start !== null && { start: position.start }),
     removed: omitEmpty(position.isRemoved),
+    withdrawn: omitEmpty(position.isRemoved && position.isWithdrawn),
     copied: omitEmpty(copied),
   };
 }

@@ -4,6 +4,7 @@
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import type { ApiError } from "../../api-error.ts";
 import { ReadRetry } from "../../store/read-waits.ts";
@@ -87,9 +88,12 @@ export class Sources {
   }
 
   #begin(added: readonly Source[]): void {
+    // A migration removes sources to close a stream, and puts them back if it is interrupted.
+    const isClosed = this.#core.config.metadata?.[extensionKeys.migration.closed] !== undefined;
+    const isWithdrawn = added.length === 0 && !isClosed;
     for (const [name, { isRemoved }] of [...this.#positions.all]) {
       if (!isRemoved && !this.#sources.has(name)) {
-        this.#positions.update(name, { isRemoved: true });
+        this.#positions.update(name, { isRemoved: true, isWithdrawn });
       }
     }
     const removed = new Map([...this.#positions.all].filter(([, { isRemoved }]) => isRemoved));
@@ -181,6 +185,13 @@ class Source implements OriginSink {
     const [name, start] = [this.#indexName, this.#start];
     const own = this.#positions.all.get(name);
     const isAdded = own === undefined || own.isRemoved;
+    const isEmpty = this.#core.store.state.messages === 0;
+    if (isAdded && own?.isWithdrawn && isEmpty && this.source.optStartSequence > 0n) {
+      // This is how users refill a stream on nats-server, so even the former start counts as new.
+      for (const [other] of inheritable(name, start, removed)) {
+        this.#positions.update(other, { start: null });
+      }
+    }
     this.isEdited =
       (own !== undefined && overrides(start, own)) ||
       (isAdded && inheritable(name, start, removed).some(([other]) => other !== name));

@@ -3,6 +3,7 @@
 // left.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { extensionKeys } from "../../../../src/formats/extension-keys.ts";
 import { ip } from "../../cluster/configured-servers.ts";
 import { CopySites, edge, range } from "../support/copy-sites.ts";
 
@@ -263,6 +264,16 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.edit("Q", { sources: [{ ...origin, opt_start_seq: 6 }] });
     await sites.write(3);
     await sites.expectJobs([1, 2, 3, 2, 3, 6]);
+  });
+
+  test("the same start refills an empty stream, unless a migration removed the source", async () => {
+    const sites = await queued(replicas, { ...origin, opt_start_seq: 2 });
+    await sites.write(3);
+    for (const metadata of [{}, { [extensionKeys.migration.closed]: "{}" }]) {
+      await sites.edit("Q", { sources: [], metadata });
+      await sites.edit("Q", {});
+      await sites.expectJobs([2, 3, 2, 3]);
+    }
   });
 
   test("declaring a running source with another start time does not move it", async () => {
