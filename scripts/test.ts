@@ -37,7 +37,7 @@ function inParallel(name: string, paths: readonly string[], flags: readonly stri
   const isEarly = (path: string): boolean =>
     /^test\/(?:contract\/fabric\/|fuzz\/delivery)/.test(path) ||
     // No long simulation may start last, when the other workers are about to become idle.
-    /^test\/simulation\/.*(?:-runs|-pulls|linked-restarts|balance|api-gate)\.test/.test(path);
+    /(?:-runs|-pulls|linked-restarts|turn-lengths|maintenance|balance|api-gate)\.test/.test(path);
   const files = Object.fromEntries(paths.map((path) => [path, isEarly(path) ? 2 : 1]));
   const directory = join(root, "build", "timings");
   const timings = join(directory, `${name}.json`);
