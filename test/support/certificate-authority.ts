@@ -14,6 +14,7 @@ export interface CertificateRequest {
   readonly names?: readonly string[];
   /** The default key is ECDSA with P-256. Only a certificate that issues no others may use RSA. */
   readonly hasRsaKey?: boolean;
+  readonly isSignedWithSha1?: boolean;
   readonly isCa?: boolean;
   readonly maxPathLength?: number;
   readonly usages?: readonly (keyof typeof usageIds)[];
@@ -75,20 +76,23 @@ export function issueCertificate(request: CertificateRequest): Issued {
     ? generateKeyPairSync("rsa", { modulusLength: 2048 })
     : generateKeyPairSync("ec", { namedCurve: "P-256" });
   const subject = subjectOf(request.subject);
-  const ecdsaWithSha256 = sequence(objectId("2a8648ce3d040302"));
+  const [hash, algorithmId] = request.isSignedWithSha1
+    ? ["sha1", "2a8648ce3d0401"]
+    : ["sha256", "2a8648ce3d040302"];
+  const algorithm = sequence(objectId(algorithmId));
   lastSerial += 1;
   const signed = sequence(
     der(0xa0, der(0x02, Uint8Array.of(2))),
     der(0x02, Uint8Array.of(1, lastSerial >> 16, lastSerial >> 8, lastSerial)),
-    ecdsaWithSha256,
+    algorithm,
     issuer?.subject ?? subject,
     sequence(timeOf(Date.now() - 2 * dayMillis), timeOf(Date.now() + validForMillis)),
     subject,
     publicKey.export({ type: "spki", format: "der" }),
     der(0xa3, sequence(...extensionsOf(request))),
   );
-  const signature = sign("sha256", signed, issuer?.privateKey ?? privateKey);
-  const whole = sequence(signed, ecdsaWithSha256, der(0x03, Uint8Array.of(0), signature));
+  const signature = sign(hash, signed, issuer?.privateKey ?? privateKey);
+  const whole = sequence(signed, algorithm, der(0x03, Uint8Array.of(0), signature));
   const lines = whole.toBase64().match(/.{1,64}/g) ?? [];
   const alone = `-----BEGIN CERTIFICATE-----\n${lines.join("\n")}\n-----END CERTIFICATE-----\n`;
   return {

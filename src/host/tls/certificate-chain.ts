@@ -10,7 +10,8 @@ import { trustedPem } from "./bun-tls-context.ts";
 const maxChainLength = 16;
 const pemStart = "-----BEGIN CERTIFICATE-----";
 
-interface CertificateExtensions {
+interface CertificateFields {
+  readonly signatureAlgorithm: string;
   readonly present: ReadonlySet<string>;
   readonly critical: ReadonlySet<string>;
   /** How many intermediate CAs may follow this one in a chain; Infinity without a limit. */
@@ -25,6 +26,7 @@ const oid = {
   basicConstraints: "2.5.29.19",
   nameConstraints: "2.5.29.30",
   certificatePolicies: "2.5.29.32",
+  policyConstraints: "2.5.29.36",
   extendedKeyUsage: "2.5.29.37",
   anyUsage: "2.5.29.37.0",
   serverAuth: "1.3.6.1.5.5.7.3.1",
@@ -37,6 +39,13 @@ const understoodWhenCritical: ReadonlySet<string> = new Set([
   oid.basicConstraints,
   oid.certificatePolicies,
   oid.extendedKeyUsage,
+]);
+
+/** RSA (two IDs) and ECDSA with SHA-1. BoringSSL verifies them, but nats-server rejects them. */
+const sha1Signatures: ReadonlySet<string> = new Set([
+  "1.2.840.113549.1.1.5",
+  "1.3.14.3.2.29",
+  "1.2.840.10045.4.1",
 ]);
 
 const trustedBySettings: WeakMap<TlsSettings, readonly X509Certificate[]> = new WeakMap();
@@ -83,19 +92,24 @@ export function chainToTrusted(
  * Whether a chain from `chainToTrusted` is valid, and of a kind that BoringSSL rejects although
  * nats-server accepts it. Either it has the extended key usage "any", or a certificate has its
  * issuer's subject, which BoringSSL takes for self-signed unless key identifiers tell them apart.
- * BoringSSL reports only one error, which may hide others. So
- * every rule is checked again here. A chain with name constraints fails, because they are not
- * evaluated.
+ * BoringSSL reports only one error, which may hide others, so every rule is checked again here.
+ * Constraints are not evaluated: name constraints fail either kind, policy constraints the second.
  */
 export function isWronglyRejected(
   chain: readonly X509Certificate[],
   usage: "serverAuth" | "clientAuth",
 ): boolean {
-  const links = chain.map((certificate) => ({ certificate, ...readExtensions(certificate.raw) }));
+  const links = chain.map((certificate) => ({ certificate, ...readFields(certificate.raw) }));
   const hasAnyUsage = links.some((link) => link.extendedKeyUsages?.includes(oid.anyUsage));
   const looksSelfSigned = chain.slice(0, -1).some(({ subject, issuer }) => subject === issuer);
+  const isWeakOrConstrained = links
+    .slice(0, -1)
+    .some(
+      (link) =>
+        sha1Signatures.has(link.signatureAlgorithm) || link.present.has(oid.policyConstraints),
+    );
   return (
-    (hasAnyUsage || looksSelfSigned) &&
+    (looksSelfSigned ? !isWeakOrConstrained : hasAnyUsage) &&
     links.every(
       ({ certificate, present, critical, maxPathLength, extendedKeyUsages }, depth) =>
         isCurrent(certificate) &&
@@ -142,10 +156,10 @@ function trustedCertificates(settings: TlsSettings): readonly X509Certificate[] 
 }
 
 /**
- * Reads what node:crypto does not expose of the X.509 extensions. Throws if one is malformed or
+ * Reads what node:crypto does not expose of a certificate. Throws if an extension is malformed or
  * repeated.
  */
-function readExtensions(certificate: Uint8Array): CertificateExtensions {
+function readFields(certificate: Uint8Array): CertificateFields {
   // Loading the parser takes tens of milliseconds and several megabytes, and few servers ever need
   // it.
   const { AsnConvert }: typeof import("@peculiar/asn1-schema") = require("@peculiar/asn1-schema");
@@ -161,6 +175,7 @@ function readExtensions(certificate: Uint8Array): CertificateExtensions {
     constraints && AsnConvert.parse(constraints, x509.BasicConstraints).pathLenConstraint;
   const usages = values.get(oid.extendedKeyUsage);
   return {
+    signatureAlgorithm: tbsCertificate.signature.algorithm,
     present: new Set(values.keys()),
     critical: new Set(extensions.filter((one) => one.critical).map((one) => one.extnID)),
     maxPathLength: limit ?? Number.POSITIVE_INFINITY,

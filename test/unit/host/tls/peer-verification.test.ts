@@ -185,6 +185,17 @@ const inexcusable: readonly (readonly [string, Issued])[] = [
     "the CA's subject does not excuse a self-signed certificate",
     issueCertificate({ subject: "root", names: localNames }),
   ],
+  ["the CA's subject does not excuse SHA-1", peer({ subject: "root", isSignedWithSha1: true })],
+  [
+    "the CA's subject does not excuse a missing policy",
+    peer({
+      subject: "strict",
+      issuer: ca({
+        subject: "strict",
+        extensions: [extension("551d24", der(0x30, der(0x80, Uint8Array.of(0))))],
+      }),
+    }),
+  ],
   [
     "the CA's subject does not excuse another usage",
     peer({ subject: "root", usages: ["codeSigning"] }),
