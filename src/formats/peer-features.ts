@@ -59,6 +59,8 @@ export const featureLevels = {
   listBatches: 13,
   /** Applies meta entries of kind `dissolved`. */
   dissolution: 14,
+  /** Fires schedules in the time zones `Local`, `posix/` and `right/`. */
+  zoneAliases: 14,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -35,6 +35,15 @@ export function isSupportedEverywhere(
   return older?.length === 0;
 }
 
+/** Returns why a schedule cannot use this alias of a time zone now, or null. */
+export function zoneAliasObstacle({ cluster }: ApiContext, alias: string): string | null {
+  const older = cluster ? cluster.status.serversWithout("zoneAliases") : [];
+  if (older === null) {
+    return `not all JetStream servers have reported whether they support ${alias}; try again`;
+  }
+  return older.length > 0 ? unsupportedBy(alias, older) : null;
+}
+
 /** The settings of a stream that need more than every release offers. */
 const streamSettings = [
   { key: cachingKey, name: cachingKey, feature: "caching", isUsedBy: requestsCaching },

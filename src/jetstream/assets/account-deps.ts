@@ -33,6 +33,7 @@ export interface AccountDeps
     | "batchTotals"
     | "tieredStorage"
     | "tierObstacle"
+    | "zoneAliasObstacle"
   > {
   readonly stores: Stores;
   readonly turns: JobQueue;

@@ -74,6 +74,7 @@ export class Stream implements StreamCore {
   readonly budget: StorageBudget;
   readonly isReplicated: boolean;
   readonly configOf: StreamCore["configOf"];
+  readonly zoneAliasObstacle: StreamCore["zoneAliasObstacle"];
   readonly assignments: StreamCore["assignments"];
   /** Replaced by the stream's replica, if it has a Raft group. */
   readGate: ReadGate = unreplicatedGate(this);
@@ -141,15 +142,15 @@ export class Stream implements StreamCore {
     this.budget = deps.budget;
     this.settings = deps.settings;
     this.configOf = deps.configOf ?? ((): null => null);
+    this.zoneAliasObstacle = deps.zoneAliasObstacle ?? ((): null => null);
     this.assignments = deps.assignments ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
     this.#tierDeps = { storage, obstacle: deps.tierObstacle, longWork: deps.longWork };
     this.ages = this.#makeAges();
     const view = new StoredView(deps, this.ages, recovered);
-    const visibility = new Visibility(store.state.lastSequence);
     this.#view = view;
-    this.#visibility = visibility;
+    this.#visibility = new Visibility(store.state.lastSequence);
     this.batches = new Batches(this, deps.batchTotals);
     this.origins = new Origins(this, deps);
     this.#removal = new Removal(store, this.#groups, view.gone, (entry) => this.#later.add(entry));
@@ -190,7 +191,7 @@ export class Stream implements StreamCore {
     this.publishing = new Publishing({
       stream: this,
       clock: this.ages.clock,
-      visibility,
+      visibility: this.#visibility,
       queue: this.#queue,
       expiry: this.#expiry,
     });

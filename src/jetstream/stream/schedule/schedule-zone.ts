@@ -11,6 +11,11 @@ const ianaName = /^[A-Za-z][A-Za-z0-9_+-]*(?:\/[A-Za-z0-9_+-]+)*$/;
 const variantDirectory = /^(?:posix|right)\//;
 const numbers = /\d+/g;
 
+/** Whether this is one of the names that Go accepts besides the IANA names. */
+export function isZoneAlias(name: string): boolean {
+  return name === "Local" || variantDirectory.test(name);
+}
+
 export interface LocalTime {
   readonly year: number;
   /** 1 to 12. */
