@@ -103,6 +103,8 @@ async function addSourceAgain(estate: CopiedEstate, hasStart: boolean): Promise<
   if (hasStart) {
     const others = estate.history.filter(({ sequence }) => sequence !== copy.start);
     copy.start = required(others[dice.below(others.length)], "no message").sequence;
+  } else {
+    copy.start = 0;
   }
   copy.expect(estate.history.slice(hasStart ? 0 : history.length));
   await estate.point(copy, estate.origin);
@@ -113,6 +115,8 @@ async function dropSubjectForAWhile(estate: CopiedEstate): Promise<void> {
     const { keys } = copy;
     const { length } = estate.history;
     copy.keys = keys.slice(1);
+    // With a start, a source that is added again would refill an empty queue.
+    copy.start = 0;
     await estate.point(copy, estate.origin);
     await estate.work();
     copy.keys = keys;
