@@ -5,10 +5,10 @@
 const minReusedBytes = 256;
 /**
  * Arrays in this range have space for a prefix, and become empty when they are returned. Larger
- * ones are rare.
+ * ones are rare, because `max_payload` should not exceed 8 MiB.
  */
 const minPooledBytes = 16 * 1024;
-const maxPooledBytes = 2 * 1024 * 1024;
+const maxPooledBytes = 9 * 1024 * 1024;
 /** The limit on the free buffers in a pool. It covers what one compaction of a busy log returns. */
 const maxKeptBytes = 12 * 1024 * 1024;
 /** The space before each pooled array, for `withPrefix`. */
@@ -26,6 +26,11 @@ export class BufferPool {
   #keptBytes = 0;
   /** The lengths that were needed since the last call of `releaseIdle`. */
   readonly #used: Set<number> = new Set();
+  readonly #maxKeptBytes: number;
+
+  constructor(limitBytes: number = maxKeptBytes) {
+    this.#maxKeptBytes = limitBytes;
+  }
 
   get keptBytes(): number {
     return this.#keptBytes;
@@ -46,6 +51,18 @@ export class BufferPool {
       : new Uint8Array(this.#bufferFor(length), 0, length);
     copy.set(bytes.subarray(start, end));
     return copy;
+  }
+
+  /** Returns a copy of the parts as one array. */
+  concat(parts: readonly Uint8Array[]): Uint8Array {
+    const length = parts.reduce((sum, part) => sum + part.length, 0);
+    const whole = this.take(length);
+    let at = 0;
+    for (const part of parts) {
+      whole.set(part, at);
+      at += part.length;
+    }
+    return isPooled(length) ? whole.subarray(0, length) : whole;
   }
 
   /** Returns an array of at least `length` bytes, which may contain old data. */
@@ -88,8 +105,15 @@ export class BufferPool {
     if (bytes.length < minPooledBytes && buffer.byteLength === roundedUp(bytes.length)) {
       bytes.fill(0);
       this.#keep(buffer);
-    } else if (bytes.length >= minPooledBytes && this.#lent.delete(buffer)) {
-      this.#keep(buffer.transfer());
+    } else {
+      this.giveLarge(bytes);
+    }
+  }
+
+  /** Like `give`, but ignores a small array, so `bytes` may be one that the caller does not own. */
+  giveLarge(bytes: Uint8Array): void {
+    if (bytes.length >= minPooledBytes && this.#lent.delete(bytes.buffer)) {
+      this.#keep((bytes.buffer as ArrayBuffer).transfer());
     }
   }
 
@@ -102,7 +126,7 @@ export class BufferPool {
   }
 
   #keep(buffer: ArrayBuffer): void {
-    if (this.#keptBytes + buffer.byteLength > maxKeptBytes) {
+    if (this.#keptBytes + buffer.byteLength > this.#maxKeptBytes) {
       buffer.transfer(0);
       return;
     }

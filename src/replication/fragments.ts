@@ -2,7 +2,7 @@
 // that a peer sends. Each lane keeps its order, and the lanes take turns, so that one group's
 // transfer does not delay another group.
 
-import { concatBytes } from "../base/bytes.ts";
+import { BufferPool } from "../base/buffer-pool.ts";
 import type { Fragment } from "./frame.ts";
 
 /** At most this many items are partly sent to one peer at a time. */
@@ -14,10 +14,17 @@ const maxItemBytes = 256 * 1024 * 1024;
  * wait for an empty lane instead.
  */
 const maxLaneBytes = 32 * 1024 * 1024;
+/** The limit on the free buffers for fragments. It fits two copies of a message of 8 MiB. */
+const maxFreeBytes = 24 * 1024 * 1024;
+
+/** The pool for queued, partly received and joined items. All servers in a process share it. */
+export const fragmentBuffers: BufferPool = new BufferPool(maxFreeBytes);
 
 interface Lane {
-  /** Frames of one item each. The first lacks the part that has been sent. */
+  /** Frames of one item each. */
   readonly items: Uint8Array[];
+  /** The part of the first item that has been sent. */
+  sentBytes: number;
   bytes: number;
   /** The serial number of the first item's first fragment, or 0 if none has been sent. */
   first: number;
@@ -29,6 +36,8 @@ export class FragmentQueue {
   readonly #onDrained: (lane: string) => void;
   #serial: number;
   #partialItems = 0;
+  /** The item that the latest fragment completed. */
+  #finished: Uint8Array | null = null;
 
   constructor(serial: number, onDrained: (lane: string) => void) {
     this.#serial = serial;
@@ -44,7 +53,7 @@ export class FragmentQueue {
   }
 
   add(name: string, item: Uint8Array): void {
-    const lane = this.#lanes.get(name) ?? { items: [], bytes: 0, first: 0 };
+    const lane = this.#lanes.get(name) ?? { items: [], sentBytes: 0, bytes: 0, first: 0 };
     if (lane.bytes < maxLaneBytes) {
       lane.items.push(item);
       lane.bytes += item.length;
@@ -67,15 +76,15 @@ export class FragmentQueue {
   #cut(name: string, lane: Lane, item: Uint8Array, maxBytes: number): Fragment {
     const serial = ++this.#serial;
     const first = lane.first || serial;
-    const bytes = item.subarray(0, maxBytes);
-    const isLast = bytes.length === item.length;
+    const bytes = item.subarray(lane.sentBytes, lane.sentBytes + maxBytes);
+    const isLast = lane.sentBytes + bytes.length === item.length;
     this.#partialItems += Number(first === serial) - Number(isLast);
     lane.first = isLast ? 0 : first;
     lane.bytes -= bytes.length;
+    lane.sentBytes = isLast ? 0 : lane.sentBytes + bytes.length;
     if (isLast) {
       lane.items.shift();
-    } else {
-      lane.items[0] = item.subarray(maxBytes);
+      this.#finished = item;
     }
     this.#lanes.delete(name);
     if (lane.items.length > 0) {
@@ -84,6 +93,14 @@ export class FragmentQueue {
       this.#onDrained(name);
     }
     return { kind: "fragment", serial, first, isLast, bytes };
+  }
+
+  /** Called when the fragments that were taken are no longer needed. */
+  release(): void {
+    if (this.#finished !== null) {
+      fragmentBuffers.giveLarge(this.#finished);
+      this.#finished = null;
+    }
   }
 
   clear(): void {
@@ -114,11 +131,18 @@ export class FragmentJoiner {
     if (item === undefined) {
       return null;
     }
-    item.parts.push(isLast ? bytes : new Uint8Array(bytes));
+    item.parts.push(isLast ? bytes : fragmentBuffers.concat([bytes]));
     item.bytes += bytes.length;
     if (isLast || item.bytes > maxItemBytes) {
       this.#partial.delete(first);
     }
-    return isLast ? concatBytes(item.parts) : null;
+    if (!isLast) {
+      return null;
+    }
+    const frame = fragmentBuffers.concat(item.parts);
+    for (const part of item.parts.slice(0, -1)) {
+      fragmentBuffers.giveLarge(part);
+    }
+    return frame;
   }
 }

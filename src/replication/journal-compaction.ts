@@ -4,6 +4,7 @@
 
 import { entryBuffers } from "../base/buffer-pool.ts";
 import type { RaftLog } from "../raft/log.ts";
+import { fragmentBuffers } from "./fragments.ts";
 import type { Journal } from "./journal/journal.ts";
 import type { LogMemory } from "./log-memory.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
@@ -43,6 +44,7 @@ export class JournalCompaction {
     const { journal, untrimmed, memory } = this.#deps;
     journal().rest();
     entryBuffers.releaseIdle();
+    fragmentBuffers.releaseIdle();
     const isRare = ticks % rareTicks === 0;
     let busy = 1;
     for (const group of untrimmed) {

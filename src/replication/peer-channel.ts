@@ -3,10 +3,9 @@
 // that take a fraction of a second each, which show that the sender is alive.
 
 import { assert } from "../base/assert.ts";
-import { concatBytes } from "../base/bytes.ts";
 import { type FlowMark, FlowWindow } from "../base/flow-window.ts";
 import { sizeOf } from "../raft/entry.ts";
-import { FragmentJoiner, FragmentQueue } from "./fragments.ts";
+import { FragmentJoiner, FragmentQueue, fragmentBuffers } from "./fragments.ts";
 import {
   type Fragment,
   FrameWriter,
@@ -176,7 +175,7 @@ export class PeerChannel implements PeerPath {
       this.#add(item, bytes);
     } else {
       this.#encoder.add(item);
-      this.#queue.add(lane, concatBytes(this.#encoder.parts));
+      this.#queue.add(lane, fragmentBuffers.concat(this.#encoder.parts));
       this.#encoder.clear(maxIdleBytes);
     }
   }
@@ -201,6 +200,7 @@ export class PeerChannel implements PeerPath {
       const fragment = this.#queue.take(this.#stepBytes);
       assert(fragment !== null, "no queued item can be sent");
       this.#add(fragment, fragment.bytes.length);
+      this.#queue.release();
     }
     this.#isFlushed = this.#queue.isEmpty;
     if (!this.#frame.isEmpty) {

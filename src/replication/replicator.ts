@@ -15,6 +15,7 @@ import type { LogDeps } from "../storage/log/log-deps.ts";
 import type { DiskBudget } from "../storage/space/disk-budget.ts";
 import { type Beginning, bootstrapState } from "./bootstrap-state.ts";
 import { ServerFitness } from "./fitness.ts";
+import { fragmentBuffers } from "./fragments.ts";
 import {
   type FrameItem,
   type GroupItem,
@@ -517,15 +518,25 @@ export class Replicator {
         this.#takeHeartbeat(from, item);
       } else {
         const frame = channel.receive(item);
-        const joined = frame === null ? undefined : this.#decode(frame)[0];
-        if (joined !== undefined && "group" in joined) {
-          this.#deliver(from, joined);
+        if (frame !== null) {
+          this.#deliverJoined(from, frame);
         }
       }
     }
     clearList(items);
     if (channel.hasPosts) {
       this.#flushLater();
+    }
+  }
+
+  #deliverJoined(from: PeerId, frame: Uint8Array): void {
+    const [item] = this.#decode(frame);
+    if (item?.kind === "message") {
+      // Decoding has copied the entries. Other items refer to the frame.
+      fragmentBuffers.giveLarge(frame);
+    }
+    if (item !== undefined && "group" in item) {
+      this.#deliver(from, item);
     }
   }
 

@@ -16,8 +16,8 @@ import { blockContentBytes, stamp, stampedLength, walBlockBytes } from "./wal-fo
 
 /** A larger direct write could fill the device's queue, and submitting it would then block. */
 const maxDirectBytes = 2 * 1024 * 1024;
-/** Limits the buffers that are kept for later writes. */
-const maxIdleBufferBytes = 8 * 1024 * 1024;
+/** Limits the buffers that are kept for later writes. It fits that of an 8 MiB message. */
+const maxIdleBufferBytes = 13 * 1024 * 1024;
 /** The latency of a write up to this size hardly depends on the bandwidth. */
 const smallBytes = 32 * 1024;
 /**

@@ -65,3 +65,10 @@ test("a small copy that will not be given back takes no buffer of the pool", () 
   expect(pool.copy(source, 1, 301)).toEqual(source.slice(1, 301));
   expect(pool.keptBytes).toBe(320);
 });
+
+test("the memory of an entry with a payload of 8 MiB is reused", () => {
+  const pool = new BufferPool();
+  const length = 8 * 1024 * 1024 + 1000;
+  pool.give(pool.take(length).fill(7, 0, 1));
+  expect(pool.take(length)[0]).toBe(7);
+});

@@ -4,6 +4,7 @@
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { utf8Text } from "../../../../src/base/bytes.ts";
 import { checksumModule } from "../../../../src/host/wasm-modules.ts";
+import { fragmentBuffers } from "../../../../src/replication/fragments.ts";
 import { Checksum } from "../../../../src/wasm/checksum.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { SimulatedDisk } from "../../host/simulated-disk.ts";
@@ -140,6 +141,21 @@ test("long and short runs of one turn are stored intact and in order", async () 
       expect(atob(JSON.parse(stored).message.data) === bodies[seq - 1]).toBeTrue();
     }
     expect((await untilReplicasAgree(cluster, "S")).length).toBe(9);
+  });
+});
+
+test("messages that travel in fragments arrive intact, and their buffers are given back", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const leader = await createBucket(cluster, { num_replicas: 3 });
+    const joined = spyOn(fragmentBuffers, "concat");
+    await Promise.all(
+      [..."abc"].map((letter) => cluster.ask(leader, "k.a", letter.repeat(900_000), success)),
+    );
+    expect((await untilReplicasAgree(cluster, "S")).length).toBe(3);
+    const lengths = joined.mock.results.map(({ value }) => (value as Uint8Array).length);
+    expect(lengths).toContain(0);
+    expect(lengths.filter((length) => length >= 16 * 1024)).toEqual([]);
   });
 });
 
