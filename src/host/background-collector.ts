@@ -1,6 +1,6 @@
 // Requests full garbage collections that run beside the program. The runtime has no call for that,
 // but WebKit starts one whenever a new WASM memory brings their number to half of its limit. This
-// class therefore keeps empty memories, which take only address space.
+// class therefore keeps empty memories, each of which takes address space and about 8 KiB.
 
 import { isAheadOfTime } from "./build-kind.ts";
 import { kernelText } from "./system/kernel-files.ts";
@@ -17,10 +17,19 @@ const maxNewMemoriesPerTurn = 64;
  * Thousands of memories are reserved only after a blocking collection has taken longer than this.
  */
 const maxBlockingMillis = 15;
+/**
+ * The live objects must also exceed this size. If a smaller heap took that long, the process was
+ * waiting for a CPU, and the memories would use more RAM than the heap.
+ */
+const smallHeapBytes = 12 * 1024 * 1024;
 
 export class BackgroundCollector {
   readonly #kept: WebAssembly.Memory[] = [];
-  #mode: "blocking" | "reserving" | "concurrent" = isAheadOfTime ? "blocking" : "concurrent";
+  #mode: "blocking" | "reserving" | "concurrent";
+
+  constructor(beginsBlocking: boolean = isAheadOfTime) {
+    this.#mode = beginsBlocking ? "blocking" : "concurrent";
+  }
 
   collect(): void {
     if (this.#mode === "blocking") {
@@ -33,7 +42,8 @@ export class BackgroundCollector {
   #collectBlocking(): void {
     const startMillis = performance.now();
     Bun.gc(true);
-    if (performance.now() - startMillis > maxBlockingMillis && isAddressSpaceFree()) {
+    const wasSlow = performance.now() - startMillis > maxBlockingMillis;
+    if (wasSlow && isHeapLarge() && isAddressSpaceFree()) {
       this.#mode = "concurrent";
     }
   }
@@ -61,6 +71,17 @@ export class BackgroundCollector {
 
 function emptyMemory(): WebAssembly.Memory {
   return new WebAssembly.Memory({ initial: 0, maximum: 1 });
+}
+
+/** Only accurate directly after a full collection. */
+function isHeapLarge(): boolean {
+  try {
+    const { heapUsed, external } = process.memoryUsage();
+    return heapUsed - external > smallHeapBytes;
+  } catch {
+    // The call needs a file descriptor. The next slow collection asks again.
+    return false;
+  }
 }
 
 /** Whether reserved address space counts towards no limit of the process or the system. */
