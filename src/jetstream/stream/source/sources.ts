@@ -151,7 +151,7 @@ export class Sources {
 
 class Source implements OriginSink {
   readonly kind = "source" as const;
-  readonly source: StreamSourceConfig;
+  source: StreamSourceConfig;
   readonly consumerName: string;
   readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
@@ -160,8 +160,6 @@ class Source implements OriginSink {
   readonly #indexName: string;
   readonly #positions: SourcePositions;
   readonly #draft: MessageDraft = new MessageDraft();
-  /** The start in the current configuration. */
-  #start: string;
 
   constructor(
     core: StreamCore,
@@ -172,7 +170,6 @@ class Source implements OriginSink {
   ) {
     this.#core = core;
     this.source = source;
-    this.#start = startOf(source);
     this.#indexName = indexName;
     this.consumerName = names.current;
     this.formerConsumerNames = names.former;
@@ -213,7 +210,7 @@ class Source implements OriginSink {
     if (this.isEdited || overrides(start, { ...this.record, start: this.#start })) {
       return true;
     }
-    this.#start = start;
+    this.source = config;
     this.#positions.update(this.#indexName, { start });
     return false;
   }
@@ -226,6 +223,10 @@ class Source implements OriginSink {
       this.#start === former.#start &&
       nameInHeaders(this.#indexName) === nameInHeaders(former.#indexName)
     );
+  }
+
+  get #start(): string {
+    return startOf(this.source);
   }
 
   get record(): Readonly<Position> {

@@ -276,6 +276,16 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     }
   });
 
+  test("a start that was removed does not apply to a new origin", async () => {
+    const sites = await queued(replicas, { ...origin, opt_start_seq: 3 });
+    await sites.write(3);
+    await sites.edit("Q", { sources: [origin] });
+    await sites.api("STREAM.DELETE.S");
+    await sites.create("S", { subjects });
+    await sites.write(3);
+    await sites.expectJobs(range(3, 6));
+  });
+
   test("declaring a running source with another start time does not move it", async () => {
     const sites = await queued(replicas, { ...origin, opt_start_time: "2001-01-01T00:00:00Z" });
     await sites.write(3);
