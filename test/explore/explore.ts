@@ -94,13 +94,15 @@ async function runPlan(plan: Plan): Promise<boolean> {
       }
     }
   };
-  const printTotal = (): void => print(`${runs} runs, ${commands.length} failed`);
   print(`first seed: ${plan.seed}`);
-  const timer = setInterval(printTotal, reportMillis);
+  const timer = setInterval(
+    () => print(`${runs} started, ${commands.length} failed`),
+    reportMillis,
+  );
   await Promise.all(Array.from({ length: plan.workers }, work));
   clearInterval(timer);
   print([...all.map(summaryOf), ...commands.map((command) => `repeat: ${command}`)].join("\n"));
-  printTotal();
+  print(`${runs} runs, ${commands.length} failed`);
   return commands.length === 0;
 }
 
