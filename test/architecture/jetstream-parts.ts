@@ -191,6 +191,7 @@ export const parts: readonly Part[] = [
       "config/consumer-defaults.ts",
       "config/dead-letter-config.ts",
       "config/key-order-config.ts",
+      "config/work-queue-filters.ts",
       "consumer-core.ts",
       "consumer-deps.ts",
       "consumer-status.ts",
