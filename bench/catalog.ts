@@ -133,7 +133,7 @@ export const benchmarks: readonly Benchmark[] = [
     name: "scale",
     path: "bench/scale/scale.ts",
     usage: "[OPTIONS] [--group NAME]",
-    summary: "JetStream at scale, and idle TLS connections",
+    summary: "JetStream at scale, thousands of imports or filters, and idle TLS connections",
   },
   {
     name: "growth",

@@ -1,6 +1,6 @@
 // Implements `bun run bench scale`, which measures JetStream at scale, and TLS. The groups are
-// filters, memory, curves, start and tls. Each measures one or two servers in turn, with a fresh
-// process and an empty store for each run, and prints a table.
+// filters, memory, curves, start, tls and width. Each measures one or two servers in turn, with a
+// fresh process and an empty store for each run, and prints a table.
 
 import { exitWith, readArguments } from "../support/arguments.ts";
 import { compare } from "../support/harness.ts";
@@ -10,6 +10,7 @@ import { memoryRows } from "./scale-memory.ts";
 import { type ScaleRow, withStore } from "./scale-rows.ts";
 import { startRows } from "./scale-start.ts";
 import { tlsRows } from "./scale-tls.ts";
+import { widthRows } from "./scale-width.ts";
 
 const groups: Readonly<Record<string, (scale: number) => readonly ScaleRow[]>> = {
   filters: filterRows,
@@ -17,6 +18,7 @@ const groups: Readonly<Record<string, (scale: number) => readonly ScaleRow[]>> =
   curves: curveRows,
   start: startRows,
   tls: tlsRows,
+  width: widthRows,
 };
 
 const { contestants, runs, group, scale, isSelected } = readArguments();

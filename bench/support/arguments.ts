@@ -33,7 +33,7 @@ export const usage = `options:
   --scale X          multiplies the sizes instead
   --quick            one run of a tenth of the length, to check that the benchmark works
   --micro            core: only the microbenchmarks; --no-micro omits them
-  --group NAME       scale: filters, memory, curves, start or tls`;
+  --group NAME       scale: filters, memory, curves, start, tls or width`;
 
 export const root: string = resolve(import.meta.dir, "..", "..");
 
