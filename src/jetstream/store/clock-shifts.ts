@@ -85,17 +85,27 @@ export class ClockShifts {
     return stepMicros - inheritedStep;
   }
 
+  /** Records the time in an empty period, from which `reopened` derives the ages of the others. */
+  reached(nowMicros: number): void {
+    this.#periods.splice(-1, 0, { below: this.openFrom, shiftMicros: 0, endMicros: nowMicros });
+    this.#limit();
+  }
+
   /**
    * Adapts the periods to the clock of a new process. If it is behind their end, the difference is
    * taken off their shifts, so that the step that sets the clock does not count as a correction of
-   * their timestamps.
+   * their timestamps. Whatever the new clock shows, each period is at least as old as it was when
+   * the last one ended.
    */
   reopened(below: number, lastMicros: number, nowMicros: number): void {
     [this.#inheritedBelow, this.#steppedMicros] = [below, 0];
+    const saved = new Set(this.#periods);
+    const reachedMicros = this.#periods.at(-2)?.endMicros ?? 0;
     this.close(below, lastMicros + this.openShiftMicros);
     for (const period of this.#periods.slice(0, -1)) {
       period.shiftMicros -= Math.max(0, period.endMicros - nowMicros);
-      period.endMicros = nowMicros;
+      const ageMicros = saved.has(period) ? Math.max(0, reachedMicros - period.endMicros) : 0;
+      period.endMicros = nowMicros - ageMicros;
     }
   }
 

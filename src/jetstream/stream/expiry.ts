@@ -116,6 +116,7 @@ export class Expiry {
 
   stop(): void {
     this.#isRunning = false;
+    this.#deps.ages.recordAges();
     this.#ttls.reset();
     this.#disarm();
     this.#caughtUp();

@@ -296,6 +296,15 @@ export class MessageAges {
     }
   }
 
+  /** Lets the next checkpoint keep the ages that timestamps in the future do not show. */
+  recordAges(): void {
+    const { state, index } = this.#deps.store;
+    const now = this.clock.nowMicros();
+    if (index.times.newestFrom(state.firstSequence) > now + maxSkewMicros) {
+      this.#shifts.reached(now);
+    }
+  }
+
   /** No message or ID below this sequence is left. */
   forgetBelow(sequence: number): void {
     this.#shifts.removeBelow(sequence);

@@ -155,6 +155,43 @@ test.each([day, -day])(
 );
 
 test.each([
+  [
+    [day, 0, 0],
+    [day, 0, 0],
+  ],
+  [[day, 0, 0], right],
+  [
+    [-day, 0, 0],
+    [-day, 0, 0],
+  ],
+  [[0, -day, -day], right],
+])("messages stored with the offsets %j keep their ages in restarts with %j", (before, after) => {
+  const cluster = new StreamCluster(1);
+  return cluster.play(async () => {
+    await restartWith(cluster, before);
+    await createStream(cluster, "S", { ...onFirst, max_age: 50e9 });
+    await put(cluster, "s.aged");
+    await put(cluster, "s.lease", "Nats-TTL: 48s");
+    await cluster.pause(15_000);
+    await put(cluster, "s.fresh");
+    for (let count = 0; count < 2; count++) {
+      await cluster.pause(9000);
+      await cluster.stop(0);
+      await restartWith(cluster, after);
+    }
+    const keys = ["aged", "lease", "fresh"];
+    for (const [millis, left] of [
+      [2000, keys],
+      [9000, ["fresh"]],
+      [15_000, []],
+    ] as const) {
+      await cluster.pause(millis);
+      expect(keys.filter((key) => has(cluster, 0, "S", `s.${key}`))).toEqual([...left]);
+    }
+  });
+});
+
+test.each([
   ["another is behind", [0, -day]],
   ["it is alone", [0]],
   ["it is the first to be corrected", [-day, -day, day]],
