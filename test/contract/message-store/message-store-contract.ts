@@ -2,7 +2,8 @@
 // simple model store, and individual tests for durability tickets and expiry.
 
 import { describe, expect, test } from "bun:test";
-import { utf8Length } from "../../../src/base/text.ts";
+import fc from "fast-check";
+import { utf8Bytes, utf8Length } from "../../../src/base/text.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
 import { messageCost } from "../../../src/jetstream/store/message-cost.ts";
 import {
@@ -14,6 +15,7 @@ import {
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
+import { anyText } from "../../support/any-text.ts";
 import { seeds } from "../../support/seeds.ts";
 import { type PlainMessage, PlainStore } from "./plain-store.ts";
 
@@ -311,6 +313,27 @@ export function messageStoreContract(name: string, open: OpenStore): void {
   describe(`a message store (${name})`, () => {
     test("agrees with a plain list after any calls", async () => {
       await compareWithPlainList(open);
+    });
+
+    test("keeps any text in subjects and headers, and finds it after a restart", async () => {
+      const opened = await open(1);
+      const texts = [...new Set(fc.sample(anyText, 100))];
+      for (const [at, subject] of texts.entries()) {
+        const headers = { headerBytes: utf8Bytes(subject), headerLength: utf8Length(subject) };
+        opened.store.append(runOfOne(newMessage({ sequence: at + 1, subject, ...headers })));
+      }
+      await opened.commit();
+      const store = (await opened.reopen?.()) ?? opened.store;
+      const view = new MessageView();
+      for (const [at, text] of texts.entries()) {
+        expect(store.next(new SubjectFilter([text]), 1, view), text).toBe(true);
+        expect([view.sequence, view.subject, view.headers]).toEqual([
+          at + 1,
+          text,
+          utf8Bytes(text),
+        ]);
+      }
+      await opened.dispose();
     });
 
     test("appending at a much higher sequence marks the gap as deleted", async () => {

@@ -7,12 +7,16 @@ import { utf8Text } from "../../../src/base/bytes.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../../src/base/latin1-text.ts";
 import { utf8Bytes } from "../../../src/base/text.ts";
 import { TextBytes } from "../../../src/base/text-bytes.ts";
+import { parseJsonObject } from "../../../src/formats/json-fields.ts";
 import { VarintReader } from "../../../src/formats/varint-reader.ts";
 import { VarintWriter } from "../../../src/formats/varint-writer.ts";
 import {
   decodeConsumerDescription,
   encodeConsumerDescription,
 } from "../../../src/jetstream/consumer/config/consumer-config-json.ts";
+import { ConsumerLedger } from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
+import type { LoggedConsumer } from "../../../src/jetstream/consumer/state/consumer-store.ts";
+import { AnnouncedConsumers } from "../../../src/jetstream/failover/pulls/copies/announced-consumers.ts";
 import { ChangesReader } from "../../../src/jetstream/replica/log/changes-reader.ts";
 import { ChangesWriter } from "../../../src/jetstream/replica/log/changes-writer.ts";
 import { beginConsumerEntry } from "../../../src/jetstream/replica/log/consumer-recorder.ts";
@@ -38,12 +42,27 @@ import {
 } from "../../../src/jetstream/stream/source/source-positions.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 import { nameOfSegment, streamPrefix } from "../../../src/jetstream/tier/tiered-storage.ts";
+import type { DiskFile } from "../../../src/ports/disk.ts";
 import { headerBlock } from "../../../src/protocol/headers.ts";
-import { directoryName, nameOfDirectory } from "../../../src/storage/asset-names.ts";
+import type { ReplicaMessage } from "../../../src/replication/frame.ts";
+import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
+import {
+  accountDirectoryName,
+  directoryName,
+  nameOfDirectory,
+} from "../../../src/storage/asset-names.ts";
+import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
+import {
+  identityOf,
+  type RedoRecord,
+  redoOverhead,
+  writeRedoHead,
+} from "../../../src/storage/redo/redo-format.ts";
 import { anyText, validText } from "../../support/any-text.ts";
 import { endFollowing } from "../../support/jetstream/replica-gate.ts";
 import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
 import { internalsOf } from "../../support/module-internals.ts";
+import { askedConfig } from "./consumer/consumer-rig.ts";
 import { ManualCommitRig } from "./replica/manual-commit-rig.ts";
 import { plainConfig, StreamRig } from "./stream/stream-rig.ts";
 
@@ -192,4 +211,71 @@ test("a name survives as a bucket key, and as a directory in the journal of smal
       expect(nameOfDirectory(entry?.path ?? "")).toBe(stream);
     },
   );
+});
+
+test("a redo record keeps the path of any stream", async () => {
+  const { recordAt } = await internalsOf<{
+    recordAt(stored: Uint8Array, view: DataView, start: number): RedoRecord;
+  }>("src/storage/redo/redo-format.ts");
+  const deps = { checksum: { of: () => 0n } } as unknown as LogDeps;
+  const file = { read: () => 0 } as unknown as DiskFile;
+  forAll(anyText, (account, stream) => {
+    const path = `${accountDirectoryName(account)}/streams/${directoryName(stream)}`;
+    const identity = identityOf(deps, file, path, 2);
+    const stored = new Uint8Array(redoOverhead + identity.length + bytes.length);
+    const view = new DataView(stored.buffer);
+    stored.set([...identity, ...bytes], writeRedoHead(view, 0, stored.length, 7));
+    expect(recordAt(stored, view, 0)).toEqual({ path, identity, offset: 7, bytes });
+  });
+});
+
+test("a forwarded API request keeps its text", async () => {
+  const { recoded } = await internalsOf<{
+    recoded(request: unknown, recode: (text: string) => string): unknown;
+  }>("src/jetstream/control/cluster-dispatch.ts");
+  forAll(anyText, (stream, text) => {
+    // The accepting server has already replaced the invalid bytes of the JSON body.
+    const valid = text.toWellFormed();
+    for (const operation of [
+      { kind: "api", subject: stream, headers: text, text: valid },
+      { kind: "list", streams: [stream, text] },
+    ]) {
+      const request = { account: valid, stream, operation };
+      const sent = utf8Bytes(JSON.stringify(recoded(request, bytesAsLatin1)));
+      const parsed = parseJsonObject(utf8Text(sent));
+      expect(parsed.ok && recoded(parsed.value, textOfLatin1)).toEqual(request);
+    }
+  });
+});
+
+test("an announced consumer keeps its text, and is withdrawn by its name", () => {
+  const state = {
+    createdNanos: 1n,
+    ledger: new ConsumerLedger(),
+    clock: { now: 0, wallMillis: 1e12 },
+    resume: 0,
+  };
+  forAll(validText, (name, text) => {
+    const adopted: unknown[] = [];
+    const group = {
+      commonLevel: Number.MAX_SAFE_INTEGER,
+      peers: ["follower"],
+      sendToReplica: (_kind: string, _peer: string, sent: Uint8Array) =>
+        replica.receive({ bytes: sent } as ReplicaMessage),
+    };
+    const replica: AnnouncedConsumers = new AnnouncedConsumers({
+      group: () => group as unknown as ReplicaGroup,
+      isLogged: () => false,
+      isLeading: () => false,
+      adopt: (description) => adopted.push(description),
+    });
+    const texts = { description: text, filterSubject: text, deliverSubject: text };
+    for (const one of [name, `${name}2`]) {
+      const config = { ...askedConfig, ...texts, name: one };
+      replica.announce({ ...state, name: one, config } as unknown as LoggedConsumer);
+    }
+    replica.withdraw(`${name}2`);
+    replica.lead();
+    expect(adopted).toMatchObject([{ name, config: { ...texts, name } }]);
+  });
 });

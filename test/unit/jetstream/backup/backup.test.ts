@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
 import { atOnce } from "../../../../src/base/gradual.ts";
 import { archiveHead, archiveMagic } from "../../../../src/formats/archive-head.ts";
 import { compressionModule } from "../../../../src/host/wasm-modules.ts";
@@ -16,8 +17,10 @@ import { MemoryStore } from "../../../../src/jetstream/store/memory/memory-store
 import { messageTag, runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
+import { headerBlock } from "../../../../src/protocol/headers.ts";
 import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
+import { anyText, validText } from "../../../support/any-text.ts";
 import { natsHashOf } from "../../../support/nats-hash.ts";
 import { askedConfig } from "../consumer/consumer-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
@@ -206,6 +209,23 @@ describe("a backup", () => {
     // Only the backup of a work queue differs from nats-server's.
     read(restored, written(streamOf(store, ["C"], { ...plainConfig, retention })));
     expect(new Set(restored.consumers[0]?.state.redelivered.keys())).toEqual(new Set(kept));
+  });
+
+  test("keeps any text in subjects, headers and consumer names", () => {
+    const names = validText.filter((name) => text(name).length <= 255);
+    fc.assert(
+      fc.property(anyText, anyText, names, (subject, id, name) => {
+        const store = emptyStore();
+        const headerBytes = headerBlock([["Nats-Msg-Id", id]]);
+        store.append(
+          runOfOne(newMessage({ subject, headerBytes, headerLength: headerBytes.length })),
+        );
+        const restored = new Restored();
+        read(restored, written(streamOf(store, [name])));
+        expect(contents(restored.store)).toEqual([...contents(store)]);
+        expect(restored.consumers).toMatchObject([{ name, config: { durable: name } }]);
+      }),
+    );
   });
 
   test("of an empty stream keeps its sequence numbers", () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import fc from "fast-check";
 import { concatBytes, utf8Text } from "../../../../../src/base/bytes.ts";
 import { recordLayout } from "../../../../../src/base/delivery-batch.ts";
 import { utf8Length } from "../../../../../src/base/text.ts";
@@ -18,6 +19,7 @@ import { ObjectIndex } from "../../../../../src/jetstream/tier/format/object-ind
 import { SealError } from "../../../../../src/storage/crypto/sealing.ts";
 import { fieldOffset, recordKind } from "../../../../../src/storage/log/record.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
+import { anyText } from "../../../../support/any-text.ts";
 import { seeds } from "../../../../support/seeds.ts";
 import {
   formatDeps,
@@ -107,6 +109,20 @@ describe("the index of an object", () => {
     expect(
       [...messages].map((count, id) => [count, costs[id], firstSequences[id], lastSequences[id]]),
     ).toEqual(totals);
+  });
+
+  test("keeps any text in subjects", () => {
+    const view = new MessageView();
+    fc.assert(
+      fc.property(fc.array(anyText, { minLength: 1 }), (subjects) => {
+        const samples = subjects.map((subject, at) => ({ ...plain(at + 1), subject }));
+        const index = decoded(objectOf(samples, null).index);
+        for (const [at, subject] of subjects.entries()) {
+          index.describe(at, view);
+          expect(view.subject).toBe(subject);
+        }
+      }),
+    );
   });
 
   test("takes less than a byte per message for a run of similar messages", () => {
