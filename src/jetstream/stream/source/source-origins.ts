@@ -181,9 +181,8 @@ export class Origins {
    * their positions.
    */
   abandon(): void {
-    for (const reader of this.#readers) {
-      reader.abandon();
-    }
+    this.#mirror?.reader.abandon();
+    this.#sources?.abandon();
   }
 
   configured(current: StreamConfig): void {

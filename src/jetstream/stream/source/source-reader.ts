@@ -33,6 +33,7 @@ import {
   type OriginStream,
   originStream,
   parseResponse,
+  placeholderName,
   resetRequest,
 } from "./source-request.ts";
 
@@ -105,6 +106,8 @@ export interface OriginSink extends CopyPosition {
    * are new.
    */
   opened(consumer: OriginConsumer, identity: string): number;
+  /** Called whenever the origin has a consumer for this sink, even before the position is known. */
+  consumerReady?(): void;
   /** Reports whether the origin has linearizable reads: before `opened`, and when that changes. */
   setLinearizable?(isLinearizable: boolean): void;
   /** `subject` is already transformed. If an error is returned, the message is requested again. */
@@ -174,6 +177,8 @@ export class SourceReader implements Subscriber {
   #requestedAt = Number.NEGATIVE_INFINITY;
   #isOpen = false;
   #hasDeletedFormer = false;
+  /** Whether a durable consumer may still have the start and the position from before an edit. */
+  #isStale = false;
 
   constructor(core: StreamCore, sink: OriginSink) {
     this.#core = core;
@@ -184,7 +189,8 @@ export class SourceReader implements Subscriber {
     this.#transforms = transformsOf(sink.source);
   }
 
-  start(): void {
+  start(isStale = false): void {
+    this.#isStale = isStale;
     if (!isRequestable(this.#sink.source)) {
       // The reader is not open, so this failure is not retried.
       this.#failed(
@@ -211,27 +217,15 @@ export class SourceReader implements Subscriber {
     // A consumer created before a restart may still exist under the requested name.
     const consumer = this.#consumer || consumerName;
     this.stop();
-    this.#deleteConsumer(consumer);
+    this.deleteConsumer(consumer);
   }
 
-  /**
-   * Stops permanently and leaves the durable consumer to an edited source, because an interest
-   * stream would delete its messages with it. It is rewound for the history of new subjects.
-   */
-  handOver(): void {
-    const { source, consumerName } = this.#sink;
-    const { subject, body } = resetRequest(source, consumerName, source.optStartSequence || 1n);
-    this.stop();
-    if (isRequestable(source)) {
-      this.#core.accountClient.request(subject, body, maxTimeoutMillis, (reply) => {
-        if (reply !== null && parseResponse(reply.body)?.kind !== "consumer") {
-          this.#deleteConsumer(consumerName);
-        }
-      });
-    }
+  /** Whether the origin's last response described a durable consumer. */
+  get isDurable(): boolean {
+    return this.#isDurable;
   }
 
-  #deleteConsumer(consumer: string): void {
+  deleteConsumer(consumer: string): void {
     const { source } = this.#sink;
     if (source.consumer === null && isRequestable(source)) {
       const { subject, body } = deleteRequest(source, consumer);
@@ -291,13 +285,19 @@ export class SourceReader implements Subscriber {
   // --- creating the consumer
 
   #requestConsumer(setsSourcing: boolean): void {
-    const { source, kind, consumerName } = this.#sink;
-    const core = this.#core;
-    this.#requestedAt = core.clock.monotonicMillis();
+    const { source, consumerName } = this.#sink;
+    this.#requestedAt = this.#core.clock.monotonicMillis();
     if (source.consumer !== null) {
       this.#send(resetRequest(source, source.consumer.name), resetTimeoutMillis, setsSourcing);
       return;
     }
+    const timeoutMillis = backoffMillis(firstTimeoutMillis, maxTimeoutMillis, this.#fails);
+    this.#send(this.#createRequest(consumerName, setsSourcing), timeoutMillis, setsSourcing);
+  }
+
+  #createRequest(consumerName: string, setsSourcing: boolean): OriginRequest {
+    const { source, kind } = this.#sink;
+    const core = this.#core;
     const random = newToken(core.random, inboxLength);
     const label = kind === "mirror" ? "mirror" : "src";
     const metadata: Record<string, string> = {
@@ -308,7 +308,7 @@ export class SourceReader implements Subscriber {
       metadata[`_nats.${label}.domain`] = core.settings.domain;
     }
     const startNanos = BigInt(this.#sink.startMicros ?? 0) * bigNanosPerMicro;
-    const request = createRequest({
+    return createRequest({
       source: startNanos > 0n ? { ...source, optStartTimeNanos: startNanos } : source,
       name: setsSourcing ? consumerName : `${consumerName}_${random}`,
       deliverSubject: deliverSubject(source, kind, random),
@@ -317,8 +317,32 @@ export class SourceReader implements Subscriber {
       extraMillis: this.#contact.extraMillis,
       setsSourcing,
     });
-    const timeoutMillis = backoffMillis(firstTimeoutMillis, maxTimeoutMillis, this.#fails);
-    this.#send(request, timeoutMillis, setsSourcing);
+  }
+
+  /**
+   * Recreates a durable consumer, whose start cannot be updated. A placeholder keeps the messages
+   * of an interest stream meanwhile. If the origin does not create that, the consumer is kept.
+   */
+  #replaceConsumer(): void {
+    const { source, consumerName } = this.#sink;
+    const timeoutMillis = resetTimeoutMillis + this.#contact.extraMillis;
+    const send = ({ subject, body }: OriginRequest, next: (isCreated: boolean) => void): void => {
+      this.#requests.push(
+        this.#core.accountClient.request(subject, body, Math.ceil(timeoutMillis), (reply) =>
+          next(reply !== null && parseResponse(reply.body)?.kind === "consumer"),
+        ),
+      );
+    };
+    this.#isStale = false;
+    this.#isDurable = true;
+    this.#cancel();
+    send(this.#createRequest(placeholderName(consumerName), true), (isCreated) => {
+      if (isCreated) {
+        send(deleteRequest(source, consumerName), () => this.#requestAtOnce());
+      } else {
+        this.#requestAtOnce();
+      }
+    });
   }
 
   #send(request: OriginRequest, timeoutMillis: number, setsSourcing: boolean): void {
@@ -371,7 +395,11 @@ export class SourceReader implements Subscriber {
       this.#follow("changed");
     } else if (response.kind === "consumer") {
       this.#contact.responded(reply, requestedAt);
-      this.#open(response.consumer, stream);
+      if (this.#isStale && response.consumer.ackPolicy === "flow_control") {
+        this.#replaceConsumer();
+      } else {
+        this.#open(response.consumer, stream);
+      }
     } else if (setsSourcing && refusedByOlder.has(response.error.errCode)) {
       this.#cancel();
       this.#requestConsumer(false);
@@ -449,6 +477,7 @@ export class SourceReader implements Subscriber {
     this.#delivered = 0;
     this.#deliveredAtHeartbeat = -1;
     this.#confirmed = [0, 0];
+    this.#sink.consumerReady?.();
     this.#sink.setLinearizable?.(stream.isLinearizable);
     const check = this.#check;
     const step = check.opened(consumer, stream);
@@ -468,7 +497,7 @@ export class SourceReader implements Subscriber {
       // removing a message.
       this.#hasDeletedFormer = true;
       for (const name of formerConsumerNames.filter((one) => one !== consumerName)) {
-        this.#deleteConsumer(name);
+        this.deleteConsumer(name);
       }
     }
   }

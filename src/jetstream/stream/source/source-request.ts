@@ -119,17 +119,14 @@ export function keepsPosition({ ackPolicy }: OriginConsumer, identity: string): 
   return ackPolicy === "flow_control" && identity !== "";
 }
 
-/**
- * Resets an existing consumer on the origin, so that it delivers from `sequence` on, or for 0
- * redelivers its unacknowledged messages.
- */
-export function resetRequest(
-  source: StreamSourceConfig,
-  consumer: string,
-  sequence = 0n,
-): OriginRequest {
-  const body = sequence === 0n ? "" : JSON.stringify({ seq: exactInteger(sequence) });
-  return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body };
+/** Resets an existing consumer on the origin, so that it redelivers its unacknowledged messages. */
+export function resetRequest(source: StreamSourceConfig, consumer: string): OriginRequest {
+  return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body: "" };
+}
+
+/** The name of the consumer that keeps an interest stream's messages while this one is replaced. */
+export function placeholderName(consumer: string): string {
+  return `${consumer}_EDIT`;
 }
 
 export function deleteRequest(source: StreamSourceConfig, consumer: string): OriginRequest {

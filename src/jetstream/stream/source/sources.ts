@@ -28,7 +28,7 @@ import {
 } from "./source-header.ts";
 import type { Position, SourcePositions } from "./source-positions.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
-import { keepsPosition, type OriginConsumer } from "./source-request.ts";
+import { keepsPosition, type OriginConsumer, placeholderName } from "./source-request.ts";
 
 const sourceHeaderName = "Nats-Stream-Source";
 
@@ -133,20 +133,86 @@ export class Sources {
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
         const names = consumerNames(this.#core, config, indexName, configs, this.#hashOf);
-        const source = new Source(this.#core, config, indexName, names, this.#positions);
+        const source: Source = new Source(
+          this.#core,
+          config,
+          indexName,
+          names,
+          this.#positions,
+          () => this.#deleteReplaced(source),
+        );
         this.#sources.set(indexName, source);
         added.push(source);
       }
     }
     for (const source of removed) {
-      if (source.record.isDurable && added.some((next) => next.canTakeOver(source))) {
-        source.reader.handOver();
-      } else {
-        source.reader.abandon();
-      }
+      this.#retire(source, added);
     }
     return added;
   }
+
+  /** An interest stream deletes messages with their last consumer, so an edit keeps it for now. */
+  #retire(source: Source, added: readonly Source[]): void {
+    const { reader, record, origin } = source;
+    const isDurable = record.isDurable || reader.isDurable || source.isSuccessor;
+    if (isDurable && added.some((next) => next.origin === origin)) {
+      reader.stop();
+      this.#positions.update(source.indexName, { isDurable });
+    } else {
+      reader.abandon();
+      this.#deleteReplaced(source);
+    }
+  }
+
+  /** Deletes all consumers on the origins, because the stream is being deleted. */
+  abandon(): void {
+    for (const [name, source] of this.#sources) {
+      this.#sources.delete(name);
+      this.#retire(source, []);
+    }
+  }
+
+  /**
+   * Deletes the durable consumers from before an edit, once all successors have their own. The
+   * names follow from the stored positions, so the next leader can finish an interrupted edit.
+   */
+  #deleteReplaced({ isSuccessor, origin, reader, indexName }: Source): void {
+    if (!isSuccessor) {
+      return;
+    }
+    const current = [...this.#sources.values()].filter((one) => one.origin === origin);
+    if (current.some((one) => one.isSuccessor && !one.hasConsumer)) {
+      return;
+    }
+    const replaced = durableIn(this.#positions.all, origin);
+    const id = this.#hashOf(readerId(this.#core));
+    const names = new Set(
+      ["", indexName, ...replaced, ...current.map((one) => one.indexName)]
+        .map((name) => consumerNameOf(id, bytesAsLatin1(name), this.#hashOf))
+        .flatMap((name) => [name, placeholderName(name)]),
+    );
+    for (const source of current) {
+      source.isSuccessor = false;
+      names.delete(source.consumerName);
+    }
+    for (const name of names) {
+      reader.deleteConsumer(name);
+    }
+    for (const name of replaced.filter((one) => !this.#sources.has(one))) {
+      this.#positions.update(name, { isDurable: false });
+    }
+  }
+}
+
+/** The index names of the removed sources that may have left a durable consumer on this origin. */
+function durableIn(positions: ReadonlyMap<string, Position>, origin: string): readonly string[] {
+  const names: string[] = [];
+  positions.forEach(({ isRemoved, isDurable }, name) => {
+    if (isRemoved && isDurable && nameInHeaders(name) === origin) {
+      names.push(name);
+    }
+  });
+  return names;
 }
 
 class Source implements OriginSink {
@@ -155,9 +221,15 @@ class Source implements OriginSink {
   readonly consumerName: string;
   readonly formerConsumerNames: readonly string[];
   readonly reader: SourceReader;
+  readonly indexName: string;
+  /** The part of the index name that does not depend on filters and transforms. */
+  readonly origin: string;
   isEdited = false;
+  /** The origin may still have a durable consumer from before an edit. */
+  isSuccessor = false;
+  hasConsumer = false;
   readonly #core: StreamCore;
-  readonly #indexName: string;
+  readonly #onConsumer: () => void;
   readonly #positions: SourcePositions;
   readonly #draft: MessageDraft = new MessageDraft();
 
@@ -167,10 +239,13 @@ class Source implements OriginSink {
     indexName: string,
     names: ConsumerNames,
     positions: SourcePositions,
+    onConsumer: () => void,
   ) {
+    this.#onConsumer = onConsumer;
+    this.origin = nameInHeaders(indexName);
     this.#core = core;
     this.source = source;
-    this.#indexName = indexName;
+    this.indexName = indexName;
     this.consumerName = names.current;
     this.formerConsumerNames = names.former;
     this.#positions = positions;
@@ -179,7 +254,7 @@ class Source implements OriginSink {
 
   /** `removed` has the positions of the removed sources. */
   start(removed: ReadonlyMap<string, Position>): void {
-    const [name, start] = [this.#indexName, this.#start];
+    const [name, start] = [this.indexName, this.#start];
     const own = this.#positions.all.get(name);
     const isAdded = own === undefined || own.isRemoved;
     const isEmpty = this.#core.store.state.messages === 0;
@@ -192,13 +267,16 @@ class Source implements OriginSink {
     this.isEdited =
       (own !== undefined && overrides(start, own)) ||
       (isAdded && inheritable(name, start, removed).some(([other]) => other !== name));
+    this.isSuccessor =
+      this.source.consumer === null &&
+      ((this.isEdited && this.record.isDurable) || durableIn(removed, this.origin).length > 0);
     if (own !== undefined) {
       this.#positions.update(
         name,
         this.isEdited ? { isRemoved: true } : { isRemoved: false, start },
       );
     }
-    this.reader.start();
+    this.reader.start(this.isSuccessor && (isAdded || this.isEdited));
   }
 
   /** Returns false, and notes the new start, if the source can continue as it is. */
@@ -211,18 +289,13 @@ class Source implements OriginSink {
       return true;
     }
     this.source = config;
-    this.#positions.update(this.#indexName, { start });
+    this.#positions.update(this.indexName, { start });
     return false;
   }
 
-  /** Whether this source requests the same consumer as a removed one, apart from the filters. */
-  canTakeOver(former: Source): boolean {
-    return (
-      this.source.consumer === null &&
-      this.consumerName === former.consumerName &&
-      this.#start === former.#start &&
-      nameInHeaders(this.#indexName) === nameInHeaders(former.#indexName)
-    );
+  consumerReady(): void {
+    this.hasConsumer = true;
+    this.#onConsumer();
   }
 
   get #start(): string {
@@ -230,7 +303,7 @@ class Source implements OriginSink {
   }
 
   get record(): Readonly<Position> {
-    return this.#positions.of(this.#indexName);
+    return this.#positions.of(this.indexName);
   }
 
   get position(): number {
@@ -246,22 +319,22 @@ class Source implements OriginSink {
   }
 
   current(): Candidate {
-    return candidateOf(this.#indexName, this.#indexName, this.record);
+    return candidateOf(this.indexName, this.indexName, this.record);
   }
 
   candidates(): readonly Candidate[] {
-    const removed = inheritable(this.#indexName, this.#start, this.#positions.all).map(
-      ([name, position]) => candidateOf(this.#indexName, name, position),
+    const removed = inheritable(this.indexName, this.#start, this.#positions.all).map(
+      ([name, position]) => candidateOf(this.indexName, name, position),
     );
     return this.isEdited ? removed : [...removed, this.current()];
   }
 
   verified(history: OriginHistory): void {
-    this.#positions.update(this.#indexName, { history });
+    this.#positions.update(this.indexName, { history });
   }
 
   resume(agreements: readonly Agreement[], origin: ResumedOrigin, onReady: () => void): void {
-    const name = this.#indexName;
+    const name = this.indexName;
     const { record, startMicros } = this;
     const inherited = inherit(name, agreements);
     if (!this.isEdited && inherited.sequence < record.sequence) {
@@ -286,7 +359,7 @@ class Source implements OriginSink {
 
   opened(consumer: OriginConsumer, identity: string): number {
     const isDurable = keepsPosition(consumer, identity);
-    this.#positions.update(this.#indexName, {
+    this.#positions.update(this.indexName, {
       identity,
       isDurable,
       start: this.#start,
@@ -301,7 +374,7 @@ class Source implements OriginSink {
       ? null
       : this.#copy(message, delivery, subject);
     if (refusal === null) {
-      this.#positions.moved(this.#indexName, streamSequence, timeMicros);
+      this.#positions.moved(this.indexName, streamSequence, timeMicros);
     }
     return refusal;
   }
@@ -319,7 +392,7 @@ class Source implements OriginSink {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
     const header = sourceHeader(
-      this.#indexName,
+      this.indexName,
       delivery.streamSequence,
       message.displaySubject,
       this.identity,
@@ -352,9 +425,14 @@ function consumerNames(
 ): ConsumerNames {
   const isOnly = all.filter(({ name }) => name === config.name).length === 1;
   const nameOf = (base: string, source: string): string =>
-    `JS_SRC_${hashOf(isOnly ? base : `${base} ${source}`)}`;
+    consumerNameOf(base, isOnly ? "" : source, hashOf);
   const [id, own] = [readerId(core), bytesAsLatin1(indexName)];
   const ofNatsServer = nameOf(hashOf(natsReaderId(core)), natsIndexName(config, hashOf));
   // Releases before 1.0 did not hash the id first.
   return { current: nameOf(hashOf(id), own), former: [nameOf(id, own), ofNatsServer] };
+}
+
+/** `indexName` is "" for the only source of an origin. */
+function consumerNameOf(id: string, indexName: string, hashOf: HashOf): string {
+  return `JS_SRC_${hashOf(indexName === "" ? id : `${id} ${indexName}`)}`;
 }

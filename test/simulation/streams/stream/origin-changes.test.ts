@@ -223,6 +223,37 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs(jobs);
   });
 
+  const timed = { opt_start_time: "2001-01-01T00:00:00Z" };
+  test.each([
+    ["split", [withKeys("ab")], [withKeys("a"), withKeys("b")], false],
+    ["merge", [withKeys("a"), withKeys("b")], [origin], false],
+    ["wider filter with a start time", [{ ...withKeys("ab"), ...timed }], [timed], false],
+    ["new start", [origin], [{ opt_start_seq: 3 }], false],
+    ["split during an outage", [origin], [withKeys("a"), withKeys("b")], true],
+  ])("an interest origin keeps its backlog through a %s", async (_, before, after, isDown) => {
+    const sites = await CopySites.of(replicas);
+    const atEdge = (source: object): object => ({ ...source, ...inDomain("edge") });
+    await sites.startEdge();
+    await sites.create("S", { subjects, retention: "interest" }, edge);
+    await sites.createWorked("Q", { retention: "workqueue", sources: before.map(atEdge) });
+    await sites.write(2, "ab", edge);
+    await sites.run(2000);
+    await sites.edit("Q", { max_bytes: 1, discard: "new" });
+    await sites.write(4, "ab", edge);
+    if (isDown) {
+      sites.kill(edge);
+    }
+    await sites.edit("Q", { sources: after.map(atEdge) });
+    if (isDown) {
+      await sites.restartHub();
+      await sites.startEdge();
+    }
+    await sites.settle();
+    expect(sites.jobsOf("Q").toSorted()).toEqual(range(1, 6));
+    const { state } = await sites.api("STREAM.INFO.S", null, edge);
+    expect(state).toMatchObject({ messages: 0, consumer_count: after.length });
+  });
+
   test("it follows a promoted mirror that lagged, and reads an unrelated stream whole", async () => {
     const sites = await queued(replicas, origin);
     await sites.create("STANDBY", { mirror: origin });
