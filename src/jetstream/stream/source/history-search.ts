@@ -43,6 +43,8 @@ export interface SearchedOrigin {
   readonly isDurable: boolean;
   /** Infinity if the origin does not report its time. */
   readonly nowMicros: number;
+  /** The previous search did not finish, so the link may be too poor for a long one. */
+  readonly wasInterrupted?: boolean;
 }
 
 /**
@@ -58,7 +60,7 @@ export interface SeenMessage extends MessageStamp {
 /** A range of this many sequences is read instead of being halved again. */
 const shortRange = 32;
 /**
- * If the last copied message is deleted from a trusted origin, this many earlier ones are tried.
+ * If the last copied message is deleted from a trusted origin, this many earlier ones are tried before the whole origin is searched.
  */
 const fallbackSamples = 8;
 const noMessage: MessageStamp = { sequence: 0, timeMicros: 0 };
@@ -246,13 +248,16 @@ class Comparison<C extends Candidate> {
     return this.#finish(hasMore && this.#kind === "unchanged" ? this.#candidate.sequence + 1 : 0);
   }
 
-  /** In a bucket, the last copied message is often deleted. That must not cause a long search. */
+  /** In a bucket, the last copied message is often deleted. A recent one saves a long search. */
   #passedPosition(message: MessageStamp): SearchStep {
     if (this.#kind !== "unchanged" || this.#origin.change !== "none" || this.#last > 0) {
       return this.#foundNew(message);
     }
     const earlier = this.#candidate.history.sequenceFromEnd(fallbackSamples);
-    return this.#from > earlier ? this.seek(earlier) : this.#finish(message.sequence);
+    if (this.#from > earlier) {
+      return this.seek(earlier);
+    }
+    return this.#origin.wasInterrupted ? this.#finish(message.sequence) : this.#foundNew(message);
   }
 
   #foundNew({ sequence, timeMicros }: MessageStamp): SearchStep {

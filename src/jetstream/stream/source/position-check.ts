@@ -127,7 +127,7 @@ export class PositionCheck {
     }
     // The reported message may have a subject that was never copied, so it proves nothing.
     const change = likeness === "different" ? "suspected" : "none";
-    this.search = new HistorySearch([current], { ...origin, change });
+    this.search = new HistorySearch([current], { ...origin, change, wasInterrupted });
     // Reading from the last sample completes the history, but a poor link may never get that far.
     return this.search.verify(
       wasInterrupted ? current.sequence : current.history.sequenceFromEnd(0),
@@ -136,8 +136,20 @@ export class PositionCheck {
 
   /** Ends a search that has confirmed the position. */
   confirm(): void {
-    this.#copy.verified(required(this.search?.agreements[0], "a finished search").history);
+    const { candidate, common, history } = required(this.search?.agreements[0], "a finished search");
+    if (common > 0 && candidate.compare(common, history.lastMicros) === "unknown") {
+      this.#core.log.notice(
+        `${this.#description} continues after sequence ${candidate.sequence}; its messages after sequence ${candidate.history.sequenceFromEnd(0)} cannot be compared, and are assumed to be the copied ones`,
+      );
+    }
+    this.#copy.verified(history);
     this.search = null;
+  }
+
+  get #description(): string {
+    const { kind, source } = this.#copy;
+    const { account, name } = this.#core;
+    return `JetStream: the ${kind} ${source.name} of stream ${name} of account ${account}`;
   }
 
   /** Ends a search for the position, and calls back when its result is durable. */
@@ -158,9 +170,9 @@ export class PositionCheck {
   }
 
   #report({ candidate, common, settled, mayRepeat }: Agreement): void {
-    const { kind, source, isEdited } = this.#copy;
-    const { account, name, log } = this.#core;
-    const subject = `JetStream: the ${kind} ${source.name} of stream ${name} of account ${account}`;
+    const { isEdited } = this.#copy;
+    const { log } = this.#core;
+    const subject = this.#description;
     if (mayRepeat) {
       log.warn(
         `${subject} has changed, and there is no evidence which of its messages after sequence ${settled} were copied before; copying all of them, which may repeat some`,

@@ -141,6 +141,24 @@ test("a position is verified by reading, also if its message was deleted", () =>
   expect(search(copied, reset, {}, history)).toMatchObject({ settled: 500, mayRepeat: false });
 });
 
+test("a reset is noticed although the messages before the position were all replaced", () => {
+  const trusted = { identity: "old", change: "none" } as const;
+  const copied = stamps(1, 1000, start);
+  const [old, newest] = [copied.slice(0, 500), stamps(1100, 1, later + step)];
+  expect(search(copied, [...old, ...stamps(501, 1, later), ...newest], trusted).result).toBe("changed");
+  // A bucket, a short retention, a work queue and a poor link, none of which was reset.
+  for (const [messages, settings, maxSteps] of [
+    [[...old, ...newest], {}, 60],
+    [newest, {}, 6],
+    [newest, { isDurable: true }, 1],
+    [[...old, ...newest], { wasInterrupted: true }, 4],
+  ] as const) {
+    const found = search(copied, messages, { ...trusted, ...settings });
+    expect(found).toMatchObject({ result: "done", settled: 1099, mayRepeat: false });
+    expect(found.steps).toBeLessThanOrEqual(maxSteps);
+  }
+});
+
 test("no new message is skipped, and none is repeated without a report", () => {
   for (const seed of seeds(300)) {
     const random = new SimulatedRandom(seed);
