@@ -160,8 +160,8 @@ export class TextRecovery {
       return acknowledged;
     }
     const { missing, surplus, unsendable } = differences;
-    const onServer = (number: number): number =>
-      number - missing.countBelow(number, server) + surplus.countBelow(number + 1, server);
+    const onServer = (own: number): number =>
+      own - missing.countBelow(own, server) + surplus.countBelow(own + 1, server);
     const number = firstWhere(session.queue.end, (one) => onServer(one) > acknowledged) - 1;
     const isUnsent = missing.has(number, server) || unsendable.has(number, server);
     return onServer(number) === acknowledged && !isUnsent ? number : -1;
