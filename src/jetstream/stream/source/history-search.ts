@@ -60,7 +60,8 @@ export interface SeenMessage extends MessageStamp {
 /** A range of this many sequences is read instead of being halved again. */
 const shortRange = 32;
 /**
- * If the last copied message is deleted from a trusted origin, this many earlier ones are tried before the whole origin is searched.
+ * If the last copied message is deleted from a trusted origin, this many earlier ones are tried
+ * before the whole origin is searched.
  */
 const fallbackSamples = 8;
 const noMessage: MessageStamp = { sequence: 0, timeMicros: 0 };

@@ -136,7 +136,10 @@ export class PositionCheck {
 
   /** Ends a search that has confirmed the position. */
   confirm(): void {
-    const { candidate, common, history } = required(this.search?.agreements[0], "a finished search");
+    const { candidate, common, history } = required(
+      this.search?.agreements[0],
+      "a finished search",
+    );
     if (common > 0 && candidate.compare(common, history.lastMicros) === "unknown") {
       this.#core.log.notice(
         `${this.#description} continues after sequence ${candidate.sequence}; its messages after sequence ${candidate.history.sequenceFromEnd(0)} cannot be compared, and are assumed to be the copied ones`,

@@ -325,24 +325,31 @@ export class SourceReader implements Subscriber {
    */
   #replaceConsumer(): void {
     const { source, consumerName } = this.#sink;
-    const timeoutMillis = resetTimeoutMillis + this.#contact.extraMillis;
-    const send = ({ subject, body }: OriginRequest, next: (isCreated: boolean) => void): void => {
-      this.#requests.push(
-        this.#core.accountClient.request(subject, body, Math.ceil(timeoutMillis), (reply) =>
-          next(reply !== null && parseResponse(reply.body)?.kind === "consumer"),
-        ),
-      );
+    const timeoutMillis = resetTimeoutMillis + Math.ceil(this.#contact.extraMillis);
+    const placeholder = placeholderName(consumerName);
+    const send = (request: OriginRequest, next: (reply: PassingMessage) => void): void => {
+      const onReply = (reply: PassingMessage | null): void => {
+        if (reply === null || reply.bodyLength === 0) {
+          this.#requestAtOnce();
+        } else {
+          next(reply);
+        }
+      };
+      const { subject, body } = request;
+      this.#requests.push(this.#core.accountClient.request(subject, body, timeoutMillis, onReply));
     };
     this.#isStale = false;
-    this.#isDurable = true;
     this.#cancel();
-    send(this.#createRequest(placeholderName(consumerName), true), (isCreated) => {
-      if (isCreated) {
-        send(deleteRequest(source, consumerName), () => this.#requestAtOnce());
-      } else {
-        this.#requestAtOnce();
-      }
-    });
+    // A response shows that deletions are permitted. Otherwise the placeholder would stay forever.
+    send(deleteRequest(source, placeholder), () =>
+      send(this.#createRequest(placeholder, true), ({ body }) => {
+        if (parseResponse(body)?.kind === "consumer") {
+          send(deleteRequest(source, consumerName), () => this.#requestAtOnce());
+        } else {
+          this.#requestAtOnce();
+        }
+      }),
+    );
   }
 
   #send(request: OriginRequest, timeoutMillis: number, setsSourcing: boolean): void {

@@ -254,6 +254,19 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     expect(state).toMatchObject({ messages: 0, consumer_count: after.length });
   });
 
+  test("an origin that permits no deletions is left with one consumer", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.startEdge("edge", true, 'deny_imports: "$JS.*.API.CONSUMER.DELETE.>"');
+    await sites.create("S", { subjects, retention: "interest" }, edge);
+    await sites.createWorked("Q", { retention: "workqueue", sources: [inDomain("edge")] });
+    await sites.write(2, "a", edge);
+    await sites.edit("Q", { sources: [{ ...inDomain("edge"), filter_subject: "s.a" }] });
+    await sites.write(2, "a", edge);
+    await sites.expectJobs();
+    const { state } = await sites.api("STREAM.INFO.S", null, edge);
+    expect(state).toMatchObject({ messages: 0, consumer_count: 1 });
+  });
+
   test("it follows a promoted mirror that lagged, and reads an unrelated stream whole", async () => {
     const sites = await queued(replicas, origin);
     await sites.create("STANDBY", { mirror: origin });

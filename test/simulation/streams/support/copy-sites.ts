@@ -44,8 +44,8 @@ export class CopySites extends DiagnosedCluster {
     return sites;
   }
 
-  async startEdge(domain = "edge", isLinked = true): Promise<void> {
-    const remotes = `remotes: [{ url: "nats://a:a@${ip(0)}:7422", account: A }]`;
+  async startEdge(domain = "edge", isLinked = true, remoteSettings = ""): Promise<void> {
+    const remotes = `remotes: [{ url: "nats://a:a@${ip(0)}:7422", account: A, ${remoteSettings} }]`;
     this.start(edge, siteConfig(domain, false, isLinked ? remotes : ""));
     await this.run(1000);
   }

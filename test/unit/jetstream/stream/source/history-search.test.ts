@@ -145,7 +145,9 @@ test("a reset is noticed although the messages before the position were all repl
   const trusted = { identity: "old", change: "none" } as const;
   const copied = stamps(1, 1000, start);
   const [old, newest] = [copied.slice(0, 500), stamps(1100, 1, later + step)];
-  expect(search(copied, [...old, ...stamps(501, 1, later), ...newest], trusted).result).toBe("changed");
+  expect(search(copied, [...old, ...stamps(501, 1, later), ...newest], trusted).result).toBe(
+    "changed",
+  );
   // A bucket, a short retention, a work queue and a poor link, none of which was reset.
   for (const [messages, settings, maxSteps] of [
     [[...old, ...newest], {}, 60],
