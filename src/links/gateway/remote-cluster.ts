@@ -16,6 +16,7 @@ import {
   dialError,
   shuffled,
   slowRetryMillis,
+  stableMillis,
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
@@ -62,6 +63,8 @@ export class RemoteCluster implements Disposable {
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
   #wasConnected = false;
+  /** When the last outbound gateway was registered, which precedes its authentication. */
+  #connectedMillis = Number.NEGATIVE_INFINITY;
   /** When the cluster was last known to be up. */
   #aliveMillis: number;
 
@@ -128,12 +131,17 @@ export class RemoteCluster implements Disposable {
   /** The cluster is known to be up: if there is no gateway to it, it is dialled now. */
   dialNow(): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
-    this.#dialler.dialNow();
+    // Servers announce each gateway to each other. If the cluster then rejects it, they would
+    // otherwise make each other dial without a pause.
+    if (this.#aliveMillis - this.#connectedMillis >= stableMillis) {
+      this.#dialler.dialNow();
+    }
   }
 
   connected(gateway: GatewaySession): void {
     this.#move.onJoined(gateway);
     this.#wasConnected = true;
+    this.#connectedMillis = this.#deps.clock.monotonicMillis();
   }
 
   /** Adds advertised addresses. With `isAll`, they replace those learned earlier. */
