@@ -13,6 +13,7 @@ import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { areRivalGroups } from "../store-conflict.ts";
+import { deniedToUser } from "./jetstream-subjects.ts";
 import {
   allowsIncoming,
   allowsOutgoing,
@@ -281,11 +282,21 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       ...(this.#hidesCallout ? calloutSubjects : []),
     ]);
     const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
-    const isOfServers = info.isSystemAccount && carriesServers(permissions);
-    if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
+    this.#linksSystemAccounts = info.isSystemAccount && this.own.isSystemAccount(account);
+    const mayGiveWay =
+      this.#linksSystemAccounts && !["", this.#hubGroup].includes(this.#context.ownGroup());
+    const isOfServers =
+      info.isSystemAccount &&
+      carriesServers(mayGiveWay ? permissionsIfExtended(permissions, info, remote) : permissions);
+    if ((isExtending || mayGiveWay) && this.own.isSystemAccount(account) && !isOfServers) {
       const wanted = "a system account user that may publish and subscribe to all subjects";
       this.log("warn", `The hub's JetStream cannot be extended without ${wanted}`);
       this.#context.barred();
+      if (mayGiveWay) {
+        // CONNECT has announced this server's meta group, which the hub would report as a conflict.
+        this.#reconnect("does not extend");
+        return;
+      }
     }
     if (this.endIfOutdated()) {
       return;
@@ -296,7 +307,6 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
-    this.#linksSystemAccounts = info.isSystemAccount && this.own.isSystemAccount(account);
     this.#context.joined(this);
   }
 
@@ -331,12 +341,15 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       this.reportStreams(this.#context.account);
     }
     if (isOutdated) {
-      this.#isOutdated = true;
-      const what = wanted === "" ? "does not extend" : "extends";
-      this.log("notice", `JetStream ${what} the hub's JetStream: reconnecting the leaf node`);
-      this.connection.closeFor(closedReason.clientClosed);
+      this.#reconnect(wanted === "" ? "does not extend" : "extends");
     }
     return isOutdated;
+  }
+
+  #reconnect(change: "extends" | "does not extend"): void {
+    this.#isOutdated = true;
+    this.log("notice", `JetStream ${change} the hub's JetStream: reconnecting the leaf node`);
+    this.connection.closeFor(closedReason.clientClosed);
   }
 
   protected override onLate(): void {
@@ -382,6 +395,16 @@ function carriesServers(permissions: LeafnodePermissions): boolean {
   return ofServers.every(
     (subject) => allowsOutgoing(permissions, subject) && allowsIncoming(permissions, subject),
   );
+}
+
+/** The permissions that a link between separate meta groups would have if they were one. */
+function permissionsIfExtended(
+  current: LeafnodePermissions,
+  info: LinkInfo,
+  { denyExports }: LeafnodeRemote,
+): LeafnodePermissions {
+  const { allow, deny } = parseSubjectLists(info.export);
+  return { ...current, outgoing: { allow, deny: [...deniedToUser(deny), ...denyExports] } };
 }
 
 function advertisedPermissions(

@@ -8,7 +8,7 @@ import type { Extension } from "./stream-extension.ts";
 /** JetStream API requests, and the subjects of key-value and object stores. */
 const ofAccounts: readonly string[] = ["$JS.API.>", "$KV.>", "$OBJ.>"];
 /** The subjects on which the servers of a JetStream cluster coordinate. */
-const ofClusters: readonly string[] = ["$JSC.>", "$NRG.>", "$MIDGE.>"];
+const ofClusters: readonly [string, ...string[]] = ["$JSC.>", "$NRG.>", "$MIDGE.>"];
 /**
  * The same without `$MIDGE.IMPORT.>`, on which the servers of a nats-server cluster must agree
  * before they form a meta group.
@@ -79,6 +79,15 @@ export function deniedBothWays(own: StreamsLinked, remote: RemoteStreams): reado
     return isShared ? ofShared : [...ofServers, ...ofAccounts];
   }
   return own.areThere ? [] : isShared ? own.relayed : ofAccounts;
+}
+
+/**
+ * A hub with a separate JetStream advertises the denials of the system user, followed by
+ * `deniedBothWays`. Returns those of the user.
+ */
+export function deniedToUser(advertised: readonly string[]): readonly string[] {
+  const end = advertised.lastIndexOf(ofClusters[0]);
+  return end < 0 ? advertised : advertised.slice(0, end);
 }
 
 /** The subjects that only this side may not send, because its own domain is served nowhere else. */

@@ -112,6 +112,28 @@ describe("a meta group without streams", () => {
   });
 });
 
+test.each([
+  [
+    "the hub",
+    "password: s }",
+    'password: s, permissions: { publish: { deny: ["$JSC.>", "$JS.API.>"] } } }',
+  ],
+  ["the leaf node", 'account: "$SYS"', 'account: "$SYS", deny_exports: ["$MIDGE.>"]'],
+])("a leaf cluster keeps its group if %s restricts the system link", async (_, from, to) => {
+  const world = await new TwoSites("leaf nodes", 2, 2).form();
+  await world.run(1000);
+  const group = world.groupOf(2);
+  for (const index of world.all) {
+    world.kill(index);
+    world.start(index, world.configOf(index).replace(from, to));
+  }
+  await world.run(4000);
+  expect(world.groupOf(2)).toBe(group);
+  for (const index of world.all) {
+    expect(await world.checks(index)).not.toContain("wrong_store");
+  }
+});
+
 test.each(["gateways", "leaf nodes"] as const)(
   "two groups with streams stay separate over %s until the doctor's advice is followed",
   async (link) => {
