@@ -94,6 +94,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
   busyUntil = 0;
+  readSpeed = 0;
   recentReceivers: RecentReceivers | null = null;
   /** Set for a link, which has its own write limits. */
   writeLimits: WriteLimits | null = null;

@@ -17,6 +17,14 @@ const burstBytesPerMilli: number = 32 * 1024;
 const nearLimitBytesPerMilli: number = 8 * 1024;
 /** The longest time that a receiver counts as busy after it has caught up. */
 const maxBusyMillis = 2000;
+/** What the socket buffers at both ends may hold before the server sees that a receiver is busy. */
+const socketBufferBytes: number = 8 * 1024 * 1024;
+/** The server is assumed to see at least this fraction of the time for which a receiver is busy. */
+const minVisibleShare = 1 / 16;
+/** Receivers have a similar speed if they differ by at most this factor. */
+const similarSpeedFactor = 1.5;
+/** A receiver may exceed its lag by this much to finish writing its backlog. */
+const briefDrainMillis = 200;
 
 /** Accounts for the last `millis`, during which the receiver's socket was full. */
 export function noteFull(
@@ -30,8 +38,14 @@ export function noteFull(
   receiver.busyUntil = now + Math.min(earlierMillis + millis, maxBusyMillis);
 }
 
-export function noteAccepted(state: BlockedState, bytes: number): void {
+export function noteAccepted(
+  receiver: Receiver,
+  state: BlockedState,
+  bytes: number,
+  now: number,
+): void {
   state.acceptedBytes += bytes;
+  receiver.readSpeed = Math.round(state.acceptedBytes / Math.max(1, now - state.blockedAt));
   state.lagMillis = Math.max(0, state.lagMillis - bytes / fastBytesPerMilli);
 }
 
@@ -46,6 +60,41 @@ export function isLagging(
 }
 
 /**
+ * The least time for which publishers wait for a receiver that does not lag yet. A backlog that
+ * stayed close to max_pending would overflow later, when they refill the others' socket buffers.
+ */
+export function drainMillis(receiver: Receiver, pendingBytes: number, freeBytes: number): number {
+  const neededMillis = pendingBytes / receiver.readSpeed;
+  return freeBytes < socketBufferBytes && neededMillis <= briefDrainMillis ? neededMillis : 0;
+}
+
+/**
+ * How long the publisher's other receivers, which are busy for `busyMillis`, wait for this one.
+ * Their socket buffers hide most of a small backlog, so they are busy for longer than it seems.
+ * That time counts if their speed is similar, and it lets this receiver write its whole backlog.
+ */
+export function catchUpMillis(
+  { recentReceivers: recent }: Publisher,
+  { readSpeed }: Receiver,
+  pendingBytes: number,
+  busyMillis: number,
+): number {
+  const neededMillis = pendingBytes / readSpeed;
+  const visibleShare = Math.max(minVisibleShare, 1 - socketBufferBytes / pendingBytes);
+  const isEnough = neededMillis <= Math.min(busyMillis / visibleShare, maxBusyMillis);
+  const isFaster = (other: Receiver): boolean =>
+    !other.isClosed && other.readSpeed > readSpeed * similarSpeedFactor;
+  return isEnough && !recent?.connections.keys().some(isFaster)
+    ? Math.max(busyMillis, neededMillis)
+    : busyMillis;
+}
+
+/** Whether the others still wait for this receiver. One that has not been busy lately does not. */
+export function isCatchingUp(state: BlockedState, busyUntil: number, now: number): boolean {
+  return state.catchUpUntil > now && busyUntil > now - maxBusyMillis;
+}
+
+/**
  * Considers the publisher's other receivers that have space, and returns the earliest time at which
  * one of them is no longer busy, or infinity if there is none. A stream is never busy. Such a
  * receiver is also assumed until the real ones are known, and always for a route or gateway, whose
@@ -57,7 +106,7 @@ export function othersBusyUntil(
   hasSpace: (other: Receiver) => boolean,
 ): number {
   if (linkKind === "mesh" || !recent?.isKnown || now - recent.storedAt < recentMillis) {
-    return now;
+    return now - maxBusyMillis;
   }
   let earliest = Number.POSITIVE_INFINITY;
   for (const [other, at] of recent.connections) {

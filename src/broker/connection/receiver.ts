@@ -4,6 +4,7 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 /** The state of a receiver that could not write all its pending bytes. */
 export interface BlockedState {
+  readonly blockedAt: number;
   /** When the socket last accepted a byte. */
   progressAt: number;
   /** When the server at the other end of a link last showed that it is reading. */
@@ -24,6 +25,8 @@ export interface BlockedState {
   isOvertaken: boolean;
   /** Until this time, receivers of similar speed wait for this one to reduce its backlog. */
   catchUpUntil: number;
+  /** Until this time, no publisher overtakes this receiver. See `drainMillis`. */
+  drainUntil: number;
   /**
    * The receiver is stuck or paused. The fabric does not report it as full, and only the periodic
    * probe writes to it.
@@ -100,6 +103,8 @@ export interface Receiver {
   readonly linkKind: LinkKind | null;
   /** Until this time, the receiver's socket has lately been full for longer than it has not. */
   busyUntil: number;
+  /** The bytes per millisecond that the socket accepted when it was last blocked. */
+  readSpeed: number;
   /** How often publishers had to wait for this receiver. */
   stalls: number;
   /** If null, the server's limits apply. */

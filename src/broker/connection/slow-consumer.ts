@@ -15,7 +15,15 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Backlog } from "../subscriber.ts";
 import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
 import { OutboxBudget } from "./outbox-budget.ts";
-import { isLagging, noteAccepted, noteFull, othersBusyUntil } from "./overtaking.ts";
+import {
+  catchUpMillis,
+  drainMillis,
+  isCatchingUp,
+  isLagging,
+  noteAccepted,
+  noteFull,
+  othersBusyUntil,
+} from "./overtaking.ts";
 import { PacingReport } from "./pacing-report.ts";
 import {
   type BlockedState,
@@ -212,6 +220,7 @@ export class SlowConsumers {
     }
     const now = this.#clock.monotonicMillis();
     receiver.blockedState = {
+      blockedAt: now,
       progressAt: now,
       peerReadAt: now,
       meshStalledAt: null,
@@ -221,6 +230,7 @@ export class SlowConsumers {
       isStuck: false,
       isOvertaken: false,
       catchUpUntil: 0,
+      drainUntil: 0,
       isSkipped: false,
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
@@ -243,7 +253,7 @@ export class SlowConsumers {
       return;
     }
     const now = this.#clock.monotonicMillis();
-    noteAccepted(blockedState, bytes);
+    noteAccepted(receiver, blockedState, bytes, now);
     blockedState.progressAt = now;
     blockedState.isFull = false;
     blockedState.isStuck &&= this.#limits.noFastProducerStall;
@@ -384,16 +394,34 @@ export class SlowConsumers {
     if (publisher.linkKind === "mesh" && this.#hasStalledMeshTooLong(receiver, blockedState)) {
       return true;
     }
-    if (!this.#mayBeOvertaken(receiver, blockedState)) {
+    if (now < blockedState.drainUntil) {
       return false;
     }
-    const busyUntil = othersBusyUntil(publisher, now, ({ slot }) => this.#hasSpace(slot));
+    const pendingBytes = this.#fabric.pendingBytes(receiver.slot);
+    const freeBytes =
+      receiver.linkKind === null
+        ? this.#limits.maxPending - pendingBytes
+        : Number.POSITIVE_INFINITY;
+    if (!this.#mayBeOvertaken(receiver, blockedState)) {
+      blockedState.drainUntil = now + drainMillis(receiver, pendingBytes, freeBytes);
+      return false;
+    }
+    // A client is not disconnected for the sake of a receiver whose socket is full too.
+    const hasSpace = (other: Receiver): boolean =>
+      this.#hasSpace(other.slot) &&
+      !(other.blockedState?.isFull && this.#fabric.pendingBytes(other.slot) > freeBytes);
+    const busyUntil = othersBusyUntil(publisher, now, hasSpace);
     if (!Number.isFinite(busyUntil)) {
       return false;
     }
     // A busy receiver is hardly faster, so it waits for one that would otherwise be disconnected.
     if (busyUntil > now && (blockedState.catchUpUntil > now || this.#isNearLimit(receiver))) {
-      blockedState.catchUpUntil = busyUntil;
+      blockedState.catchUpUntil = Math.max(
+        blockedState.catchUpUntil,
+        now + catchUpMillis(publisher, receiver, pendingBytes, busyUntil - now),
+      );
+    }
+    if (isCatchingUp(blockedState, busyUntil, now)) {
       return false;
     }
     if (publisher.recentReceivers?.isKnown) {
@@ -464,9 +492,10 @@ export class SlowConsumers {
 
   /** Whether the receiver buffers the messages of this kind of publisher instead of stalling it. */
   #mayContinue(receiver: Receiver, blockedState: BlockedState, kind: PublisherKind): boolean {
-    const { isFull, progressAt, catchUpUntil } = blockedState;
+    const { isFull, progressAt, catchUpUntil, drainUntil } = blockedState;
     const now = this.#clock.monotonicMillis();
-    const hasPaused = isFull && now - progressAt >= pauseMillis && now >= catchUpUntil;
+    const hasPaused =
+      isFull && now - progressAt >= pauseMillis && now >= Math.max(catchUpUntil, drainUntil);
     if (!hasPaused && kind !== "forwarded") {
       return false;
     }

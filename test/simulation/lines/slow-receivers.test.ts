@@ -114,6 +114,14 @@ describe("a slow subscriber does not delay", () => {
     },
   );
 
+  test("a much faster one whose socket fills after each wait", async () => {
+    const scene = await started("max_pending: 8MB");
+    await scene.connect(35);
+    const healthy = await scene.connect(125);
+    expect(await scene.publishTo([healthy], { rate: 50, megabytes: 150 })).toBeLessThan(1000);
+    expect(scene.slowConsumers()).toBe(1);
+  });
+
   test("a burst for more than a second", async () => {
     const scene = await started("");
     await scene.connect(1);
@@ -228,10 +236,13 @@ test("slow leaf nodes together stay within the memory budget", async () => {
 describe("no message is lost", () => {
   test.each([
     ["4, 4.5 and 5", "max_pending: 8MB", 1, [4, 4.5, 5], 80],
-    ["16 and 20", "max_pending: 16MB", 4, [16, 20], 160],
+    ["4 and 5, with a limit of 2 MB", small, 1, [4, 5], 30],
+    ["40 and 50, with a limit of 2 MB", small, 1, [40, 50], 60],
+    ["16 and 20", "max_pending: 8MB", 6, [16, 20], 100],
+    ["40 and 50", "max_pending: 8MB", 4, [40, 50], 100],
     ["45 and 60", "", 6, [45, 60], 400],
     ["100 and 1000", "", 6, [100, 1000], 200],
-    ["8 to 10, with little memory", "memory_budget: 128MB", 1, [8, 8.5, 9, 9.5, 10], 80],
+    ["8 to 10, with little memory", "memory_budget: 64MB", 1, [8, 8.5, 9, 9.5, 10], 80],
   ])("in a burst to subscribers that read %s", async (_name, config, window, rates, megabytes) => {
     const scene = await started(config);
     scene.windowBytes = window * megabyte;

@@ -98,6 +98,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       label: "",
       isClosed: false,
       busyUntil: 0,
+      readSpeed: 0,
       stalls: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
@@ -126,6 +127,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         label: "",
         isClosed: false,
         busyUntil: 0,
+        readSpeed: 0,
         stalls: 0,
         writeLimits: null,
         flush: () => {
