@@ -29,6 +29,8 @@ type Transfer = (
   position: number,
 ) => number;
 
+export type VolumeStats = Pick<fs.StatsFs, "type" | "bsize" | "blocks" | "bfree" | "bavail">;
+
 interface Calls {
   open: (path: string, flags: string) => number;
   close: (descriptor: number) => void;
@@ -36,7 +38,8 @@ interface Calls {
   write: Transfer;
   fsync: (descriptor: number) => void;
   fdatasync: (descriptor: number) => void;
-  stat: (path: string) => Pick<fs.Stats, "size" | "mode">;
+  stat: (path: string) => Pick<fs.Stats, "size" | "mode" | "dev" | "blocks">;
+  statfs: (path: string) => VolumeStats;
   readdir: (path: string, options: { readonly recursive: true }) => readonly string[];
   rm: (path: string, options: fs.RmOptions) => void;
 }
@@ -56,6 +59,7 @@ const threadSource = `
   import { dlopen, read, toArrayBuffer } from "bun:ffi";
   const fs = require("node:fs");
   const decode = (value) => value?.address ? new Uint8Array(toArrayBuffer(value.address, 0, value.length)) : value;
+  const fields = { stat: ["size", "mode", "dev", "blocks"], statfs: ["type", "bsize", "frsize", "blocks", "bfree", "bavail"] };
   let library, errnoAddress;
   const tryFullSync = (descriptor, command) => {
     library ??= dlopen("${libraryName}", {
@@ -76,7 +80,7 @@ const threadSource = `
         return postMessage([null]);
       }
       const result = fs[name + "Sync"](...values.map(decode));
-      postMessage([null, name === "stat" ? { size: result.size, mode: result.mode } : result]);
+      postMessage([null, name in fields ? Object.fromEntries(fields[name].map((key) => [key, result[key]])) : result]);
     } catch ({ code = "EIO" }) {
       postMessage([code]);
     }

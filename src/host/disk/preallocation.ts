@@ -2,13 +2,14 @@
 // falls back to writing zeros.
 
 import { FFIType } from "bun:ffi";
-import { closeSync, constants, openSync, type Stats, stat, statSync, truncateSync } from "node:fs";
+import { closeSync, constants, openSync, statSync, truncateSync } from "node:fs";
 import type { Preallocation } from "../../ports/disk.ts";
 import { cFunctions } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { system } from "../system/system.ts";
 import { fileMode } from "./bun-disk-file.ts";
 import { attempt } from "./disk-failure.ts";
+import { startFileCall } from "./disk-threads.ts";
 
 /** The unit of `st_blocks`. */
 const blockBytes = 512;
@@ -24,7 +25,7 @@ class LinuxPreallocation implements Preallocation {
   }
 
   measure(path: string, onDone: (allocatedBytes: number) => void): void {
-    stat(path, (_, found) => exitingOnError(() => onDone(allocatedIn(found))));
+    startFileCall("stat", [path], (_, found) => exitingOnError(() => onDone(allocatedIn(found))));
   }
 
   grow(path: string, length: number): void {
@@ -44,7 +45,9 @@ class LinuxPreallocation implements Preallocation {
   }
 }
 
-function allocatedIn(found: Stats | undefined): number {
+function allocatedIn(
+  found: { readonly size: number; readonly blocks: number } | undefined,
+): number {
   return found ? Math.min(found.size, found.blocks * blockBytes) : 0;
 }
 

@@ -1,10 +1,11 @@
 // Measures the space of a volume that this process may use, and remembers each volume's type.
 
-import { type StatsFs, stat, statfs, statfsSync, statSync } from "node:fs";
+import { statfsSync, statSync } from "node:fs";
 import type { DiskSpace } from "../../ports/disk.ts";
 import { exitingOnError } from "../fatal-errors.ts";
 import { kernelText } from "../system/kernel-files.ts";
 import { failureOf } from "./disk-failure.ts";
+import { startFileCall, type VolumeStats } from "./disk-threads.ts";
 
 export const ext4Type = 0xef53;
 /** A container's overlay reports the blocks of the volume below it, which is usually ext4. */
@@ -19,14 +20,14 @@ const ext4InternalBlocks = 4096;
  */
 const unknownSpace: DiskSpace = { free: 2 ** 40, total: 2 ** 40 };
 
-interface VolumeTraits extends Pick<StatsFs, "type" | "bsize"> {
+interface VolumeTraits extends Pick<VolumeStats, "type" | "bsize"> {
   readonly isPrivileged: boolean;
 }
 
 const traitsByDevice: Map<number, VolumeTraits> = new Map();
 
 /** Calls `statfs` only for a volume that has never been measured. */
-export function volumeTraits(device: number, read: () => StatsFs): VolumeTraits {
+export function volumeTraits(device: number, read: () => VolumeStats): VolumeTraits {
   let traits = traitsByDevice.get(device);
   if (traits === undefined) {
     const { type, bsize } = read();
@@ -73,7 +74,7 @@ export function mayUseReservedBlocks(
 
 /** Blocks are counted in units of `frsize`. On virtiofs, `bsize` is up to 256 times as large. */
 export function spaceOf(
-  volume: Pick<StatsFs, "bavail" | "bfree" | "blocks" | "bsize"> & { readonly frsize?: number },
+  volume: Pick<VolumeStats, "bavail" | "bfree" | "blocks" | "bsize"> & { readonly frsize?: number },
   isPrivileged: boolean,
 ): DiskSpace {
   const { bavail, bfree, blocks } = volume;
@@ -83,7 +84,7 @@ export function spaceOf(
   return blocks === 0 ? unknownSpace : { free: usable * unit, total: blocks * unit };
 }
 
-function spaceOnDevice(device: number, volume: StatsFs): DiskSpace {
+function spaceOnDevice(device: number, volume: VolumeStats): DiskSpace {
   return spaceOf(volume, volumeTraits(device, () => volume).isPrivileged);
 }
 
@@ -99,13 +100,12 @@ export function spaceNow(path: string): DiskSpace {
   }
 }
 
-/** Uses the runtime's pool even if that is small, so that an idle server starts no disk thread. */
 export function measureSpace(path: string, onDone: (space: DiskSpace | null) => void): void {
-  stat(path, (missing, found) =>
-    statfs(path, (cause, volume) =>
+  startFileCall("stat", [path], (missing, found) =>
+    startFileCall("statfs", [path], (cause, volume) =>
       exitingOnError(() => {
         if (missing || cause) {
-          onDone(cause?.code === "ENOSYS" ? unknownSpace : null);
+          onDone(cause && failureOf("statfs", path, cause).code === "ENOSYS" ? unknownSpace : null);
         } else {
           onDone(spaceOnDevice(found.dev, volume));
         }
