@@ -63,7 +63,7 @@ test("the changelog has a section for the current version", () => {
 
 test("the time limit that the CI steps share is below the 90 minutes at which CI is stopped", () => {
   const script = read(".ci", "run");
-  const steps = script.match(/^(?:midge|tests) \d+/gm) ?? [];
+  const steps = script.match(/^ *step [a-z-]+ \d+/gm) ?? [];
   const seconds = Number(script.match(/(?<=^max_seconds=)\d+/m)?.[0]);
   expect(steps.length).toBeGreaterThan(0);
   // A step that is over the limit is killed 10 seconds later, and each later one gets a second.
