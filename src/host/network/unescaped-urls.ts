@@ -7,8 +7,8 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
 /**
- * Bun closes a connection whose first request it has not parsed after 8 to 12 seconds, whatever the
- * server's timeouts are. Beginning the tunnel again restarts that timer.
+ * Bun closes a connection whose first request it has not parsed after 8 to 12 seconds, whatever
+ * the server's timeouts are. In Bun 1.4, beginning the tunnel again restarts that timer.
  */
 const tunnelRenewalMillis = 2000;
 const lineFeed = 0x0a;
@@ -36,15 +36,39 @@ export function serveWithEscapedUrl(packet: Buffer, socket: Socket, server: Serv
   return true;
 }
 
+/** Finds a private member of the runtime's object by the description of its symbol. */
+function keyOf(owner: object, name: string): symbol | string {
+  const symbols = [owner, Object.getPrototypeOf(owner)].flatMap(Object.getOwnPropertySymbols);
+  return symbols.find(({ description }) => description === name) ?? name;
+}
+
 /**
- * Takes the socket away from Bun's parser, as Bun does for a CONNECT request. No public API does
- * that after a parse error, so the result is false if another version of Bun lacks these members.
+ * Takes the socket away from Bun's parser and its timer, as Bun does for a CONNECT request. No
+ * public API does that after a parse error, so the result is false if another version of Bun lacks
+ * these members.
  */
 function beginTunnel(socket: Socket): boolean {
-  const symbols = [socket, Object.getPrototypeOf(socket)].flatMap(Object.getOwnPropertySymbols);
-  const [handle, enableStreaming] = ["handle", "kEnableStreaming"].map((name) =>
-    Reflect.get(socket, symbols.find(({ description }) => description === name) ?? name),
-  );
+  return leaveHttp(socket) || upgradeToTunnel(socket);
+}
+
+/** This is for Bun 1.5, on which the Linux executable runs. */
+function leaveHttp(socket: Socket): boolean {
+  const handleKey = keyOf(socket, "handle");
+  if (!Reflect.get(socket, handleKey)?.leaveHttp?.(true)) {
+    return false;
+  }
+  Reflect.set(socket, handleKey, undefined);
+  Reflect.set(socket, keyOf(socket, "kSharesWrites"), false);
+  // The handle reports no close any more, so the server would keep the socket forever.
+  const server = Reflect.get(socket, "server");
+  server[keyOf(server, "http.server.trackedConnections")]?.delete(socket);
+  return true;
+}
+
+/** This is for Bun 1.4. */
+function upgradeToTunnel(socket: Socket): boolean {
+  const handle = Reflect.get(socket, keyOf(socket, "handle"));
+  const enableStreaming = Reflect.get(socket, keyOf(socket, "kEnableStreaming"));
   const methods = [enableStreaming, handle?.upgradeToTunnel, handle?.readStart, handle?.readStop];
   if (methods.some((method) => typeof method !== "function")) {
     return false;

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { once } from "node:events";
-import { connect } from "node:net";
+import { createServer } from "node:http";
+import { type AddressInfo, connect } from "node:net";
 import { NodeWebListener } from "../../../../src/host/network/web-listener.ts";
 import type { WebHandler } from "../../../../src/ports/http.ts";
 import { patterned, rawExchange } from "../../../support/http-gateway.ts";
@@ -101,11 +102,13 @@ test("a large upload to an unescaped URL can follow a rejected request on its co
 
 test("a quiet response to an unescaped URL outlasts the runtime's timeout for a first request", async () => {
   const cancelled = Promise.withResolvers<void>();
+  await using plain = createServer().on("clientError", () => undefined);
+  await once(plain.listen(0, "127.0.0.1"), "listening");
   using listener = new NodeWebListener(anyPort, async () => {
-    // This connection sends nothing, so that timeout closes it.
-    const timedOut = connect(listener.port, "127.0.0.1")
-      .toArray()
-      .catch(() => undefined);
+    // The plain server ignores the same request, so that timeout closes this connection.
+    const ignored = connect((plain.address() as AddressInfo).port, "127.0.0.1");
+    ignored.write("GET /é HTTP/1.1\r\nHost: a\r\n\r\n");
+    const timedOut = ignored.toArray().catch(() => undefined);
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => timedOut.then(() => controller.enqueue(Buffer.from("late"))),
       cancel: () => cancelled.resolve(),
