@@ -95,6 +95,7 @@ export class MirrorPosition implements StoredPosition {
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
   readonly #timer = new Timer();
+  #flushedAt = Number.NEGATIVE_INFINITY;
 
   constructor(core: StreamCore, journal: OriginJournal) {
     this.#core = core;
@@ -136,11 +137,24 @@ export class MirrorPosition implements StoredPosition {
     this.#write(onDone);
   }
 
+  /** With an offset, only the stored messages after a sample are evidence, so one is saved now. */
+  copied(sequence: number, timeMicros: number): void {
+    const isFirst = this.offset > 0 && this.history.lastMicros === 0;
+    this.history.add(sequence, timeMicros);
+    if (isFirst) {
+      this.#timer.start(this.#core.timers, 0, this.#flush);
+    } else {
+      this.writeLater();
+    }
+  }
+
   /** Call it when the history has changed. */
   writeLater(): void {
     if (!this.#timer.isRunning) {
-      const { timers, config } = this.#core;
-      const millis = config.retention === "limits" ? relaxedWriteAfterMillis : writeAfterMillis;
+      const { timers, clock, config } = this.#core;
+      const dueMillis = Math.ceil(this.#flushedAt + writeAfterMillis - clock.monotonicMillis());
+      const millis =
+        config.retention === "limits" ? relaxedWriteAfterMillis : Math.max(0, dueMillis);
       this.#timer.start(timers, millis, this.#flush);
     }
   }
@@ -154,7 +168,8 @@ export class MirrorPosition implements StoredPosition {
 
   /** The entry would replace the source positions of a promoted mirror or a migration's copy. */
   readonly #flush = (): void => {
-    const { config, committer, isMigrationCopy } = this.#core;
+    const { config, clock, committer, isMigrationCopy } = this.#core;
+    this.#flushedAt = clock.monotonicMillis();
     if (config.mirror !== null && !isMigrationCopy && (committer.refusal ?? "full") === "full") {
       this.#write();
     }

@@ -134,8 +134,13 @@ export class Mirror implements OriginSink {
     if (isStored && this.#view.timeMicros === timeMicros) {
       return "same";
     }
-    // With an offset, the stored message may be from before that offset applied.
-    return isStored && offset === 0 ? "different" : history.compare(sequence, timeMicros);
+    // With an offset, the stored message may be from before that offset applied. It is not if it
+    // follows a sample. Without samples, a message that was copied before it would be older.
+    const likeness = history.compare(sequence, timeMicros);
+    const isCounterpart =
+      offset === 0 ||
+      (likeness === "unknown" && (history.lastMicros > 0 || timeMicros > this.#view.timeMicros));
+    return isStored && isCounterpart ? "different" : likeness;
   }
 
   verified(history: OriginHistory): void {
@@ -207,8 +212,7 @@ export class Mirror implements OriginSink {
     draft.restNanos = delivery.restNanos;
     const refusal = this.#core.publishing.storeCopy(draft);
     if (refusal === null) {
-      this.#position.history.add(delivery.streamSequence, delivery.timeMicros);
-      this.#position.writeLater();
+      this.#position.copied(delivery.streamSequence, delivery.timeMicros);
       this.#serveDirect(delivery.pending);
     }
     return refusal;

@@ -136,6 +136,7 @@ export class SourcePositions {
   #isFollowed: boolean;
   #search: HeaderSearch | null = null;
   readonly #timer = new Timer();
+  #proposedAt = Number.NEGATIVE_INFINITY;
   /** `#ahead` has changed since it was last proposed. */
   #isDirty = false;
   /** `#positions` has changed since the last entry. */
@@ -301,9 +302,11 @@ export class SourcePositions {
     return position;
   }
 
+  /** The first message after a pause is saved at once. It reveals a reset to an image from then. */
   get #delayMillis(): number {
+    const sinceMillis = Math.floor(this.#core.clock.monotonicMillis() - this.#proposedAt);
     return this.#core.config.retention === "limits"
-      ? writeAfterMillis
+      ? Math.max(0, writeAfterMillis - sinceMillis)
       : Math.min(Math.floor(this.#positions.size / positionsPerMilli), writeAfterMillis);
   }
 
@@ -321,6 +324,7 @@ export class SourcePositions {
 
   #propose(onCommitted: () => void = (): void => {}): void {
     this.#isDirty = false;
+    this.#proposedAt = this.#core.clock.monotonicMillis();
     const state = positionsState(this.#ahead ?? this.#positions, this.#core.view.lastSequence);
     this.#core.propose({ kind: "origins", state }, onCommitted);
   }

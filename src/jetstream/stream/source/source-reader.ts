@@ -284,6 +284,18 @@ export class SourceReader implements Subscriber {
 
   // --- creating the consumer
 
+  /**
+   * A request would give a stale consumer the new filters with its old position. A work queue that
+   * restarts then deletes the new subjects' jobs as acknowledged, so the replacement comes first.
+   */
+  #connect(): void {
+    if (this.#isStale) {
+      this.#replaceConsumer();
+    } else {
+      this.#requestConsumer(true);
+    }
+  }
+
   #requestConsumer(setsSourcing: boolean): void {
     const { source, consumerName } = this.#sink;
     this.#requestedAt = this.#core.clock.monotonicMillis();
@@ -338,13 +350,16 @@ export class SourceReader implements Subscriber {
       const { subject, body } = request;
       this.#requests.push(this.#core.accountClient.request(subject, body, timeoutMillis, onReply));
     };
-    this.#isStale = false;
-    this.#cancel();
+    this.#dropRequests(this.#requests.length);
     // A response shows that deletions are permitted. Otherwise the placeholder would stay forever.
-    send(deleteRequest(source, placeholder), () =>
+    // The name is unused, because an interrupted attempt may have left only the placeholder.
+    send(deleteRequest(source, placeholderName(placeholder)), () =>
       send(this.#createRequest(placeholder, true), ({ body }) => {
         if (parseResponse(body)?.kind === "consumer") {
-          send(deleteRequest(source, consumerName), () => this.#requestAtOnce());
+          send(deleteRequest(source, consumerName), () => {
+            this.#isStale = false;
+            this.#requestAtOnce();
+          });
         } else {
           this.#requestAtOnce();
         }
@@ -403,6 +418,9 @@ export class SourceReader implements Subscriber {
     } else if (response.kind === "consumer") {
       this.#contact.responded(reply, requestedAt);
       if (this.#isStale && response.consumer.ackPolicy === "flow_control") {
+        // The origin is reachable now, so another failure means that it permits no replacement.
+        this.#isStale = false;
+        this.#cancel();
         this.#replaceConsumer();
       } else {
         this.#open(response.consumer, stream);
@@ -476,6 +494,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     this.#isDurable = consumer.ackPolicy === "flow_control";
+    this.#isStale = false;
     this.#stopSeeking();
     this.#firstFlowRequest = "";
     this.#isAnnounced = false;
@@ -579,7 +598,7 @@ export class SourceReader implements Subscriber {
   #retryIn(millis: number): void {
     if (this.#isOpen) {
       const wait = Math.ceil(millis) + this.#core.random.below(jitterMillis);
-      this.#setRetry(wait, () => this.#requestConsumer(true));
+      this.#setRetry(wait, () => this.#connect());
     }
   }
 

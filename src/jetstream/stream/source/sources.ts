@@ -276,7 +276,7 @@ class Source implements OriginSink {
         this.isEdited ? { isRemoved: true } : { isRemoved: false, start },
       );
     }
-    this.reader.start(this.isSuccessor && (isAdded || this.isEdited));
+    this.reader.start(this.isSuccessor);
   }
 
   /** Returns false, and notes the new start, if the source can continue as it is. */

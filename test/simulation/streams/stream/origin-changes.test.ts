@@ -337,3 +337,97 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs();
   });
 });
+
+describe("a crash", () => {
+  test.each([
+    ["shifted mirror", 0, false],
+    ["shifted mirror", -3_600_000, false],
+    ["restored and shifted mirror", -3_600_000, true],
+  ])("does not hide a reset from a %s (clock %d ms)", async (_, skew, isRestored) => {
+    const sites = await CopySites.of(1);
+    await sites.startEdge();
+    await sites.create("S", { subjects }, edge);
+    await sites.createWorked("M", { mirror: inDomain("edge") });
+    await sites.write(2, "a", edge);
+    await sites.api("STREAM.DELETE.S", null, edge);
+    await sites.create("S", { subjects }, edge);
+    await sites.write(2, "a", edge);
+    await sites.expectJobs();
+    await sites.settle();
+    if (isRestored) {
+      await sites.restore(await sites.backUp("M"), "M");
+    }
+    await resetAfterCrash(sites, skew);
+    await sites.expectJobs();
+  });
+
+  test("does not hide a reset from copies that were idle when the image was taken", async () => {
+    const sites = await CopySites.of(1);
+    await sites.startEdge();
+    await sites.create("S", { subjects }, edge);
+    await sites.createWorked("ALL", { sources: [inDomain("edge")] });
+    await sites.createWorked("MQ", { mirror: inDomain("edge"), retention: "workqueue" });
+    await sites.write(2, "a", edge);
+    await sites.settle();
+    await resetAfterCrash(sites, 0);
+    await sites.expectJobs();
+  });
+
+  test.each([2, 3, 4, 5])(
+    "of a work queue after request %d of an edit loses no job of the new subject",
+    async (count) => {
+      const sites = await queuedFromEdge();
+      let requests = 0;
+      sites.client(edge, "a").subscribe("$JS.EVENT.ADVISORY.API", () => {
+        if (++requests === count) {
+          sites.kill(edge);
+        }
+      });
+      await sites.edit("Q", { sources: [inDomain("edge")] });
+      await sites.millisUntil(() => requests >= count);
+      await sites.startEdge();
+      await sites.expectJobs([2, 4, 1, 3, 5]);
+      const { state } = await sites.api("STREAM.INFO.S", null, edge);
+      expect(state).toMatchObject({ messages: 0, consumer_count: 1 });
+    },
+  );
+
+  test("does not keep a source that returns to a former subject from its jobs", async () => {
+    const sites = await queuedFromEdge();
+    await sites.edit("Q", { sources: [{ ...inDomain("edge"), filter_subject: "s.b" }] });
+    await sites.write(2, "ab", edge);
+    await sites.settle();
+    sites.kill(edge);
+    await sites.edit("Q", {});
+    await sites.run(500);
+    await sites.restartHub();
+    await sites.startEdge();
+    await sites.expectJobs([2, 4, 1, 3, 5, 7, 6]);
+  });
+});
+
+/** The hub crashes just after it has copied messages that the edge then loses and replaces. */
+async function resetAfterCrash(sites: CopySites, skewMillis: number): Promise<void> {
+  const machine = sites.simulation.machine(ip(edge));
+  const image = structuredClone(machine.disk.files());
+  await sites.write(3, "a", edge, 300);
+  sites.attach(edge, image);
+  await sites.restartHub();
+  machine.wallOffsetMillis = skewMillis;
+  await sites.startEdge("edge", false);
+  await sites.write(5, "a", edge);
+  sites.kill(edge);
+  machine.wallOffsetMillis = 0;
+  await sites.startEdge();
+}
+
+/** The edge's work queue is left with the jobs 1, 3 and 5, which the source's filter excludes. */
+async function queuedFromEdge(): Promise<CopySites> {
+  const sites = await CopySites.of(1);
+  await sites.startEdge();
+  await sites.create("S", { subjects, retention: "workqueue" }, edge);
+  const sources = [{ ...inDomain("edge"), filter_subject: "s.a" }];
+  await sites.createWorked("Q", { retention: "workqueue", sources });
+  await sites.write(5, "ba", edge, 3000);
+  return sites;
+}

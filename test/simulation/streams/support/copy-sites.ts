@@ -119,7 +119,7 @@ export class CopySites extends DiagnosedCluster {
   }
 
   /** Publishes `count` messages to the subjects `s.<key>` in turn. */
-  async write(count: number, keys = "a", at = 0): Promise<void> {
+  async write(count: number, keys = "a", at = 0, pauseMillis = 1500): Promise<void> {
     const client = await this.#connect(at);
     const replies = range(0, count - 1).map((index) =>
       client.request(
@@ -131,7 +131,7 @@ export class CopySites extends DiagnosedCluster {
     );
     expect((await this.finish(Promise.all(replies))).at(-1)?.body).toMatch(/"seq":\s*[1-9]/);
     client.close();
-    await this.run(1500);
+    await this.run(pauseMillis);
   }
 
   async backUp(name = "S"): Promise<Backup> {
