@@ -18,9 +18,14 @@ const replyTimeoutMillis = 5000;
 const retryMillis = 100;
 /**
  * How often a restore retries while it waits for the name to be free, or for the meta group to
- * learn of the stream.
+ * learn of the stream and update it.
  */
 const maxAttempts = 50;
+/** An update without a reply may have been applied, but repeating it changes nothing. */
+const temporaryErrors: ReadonlySet<number> = new Set([
+  apiErrors.streamNotFound.errCode,
+  apiErrors.clusterNotAvail.errCode,
+]);
 
 export interface ClusterRestoresDeps extends ControlDeps {
   /** Chooses the cluster for a stream with this configuration, preferring the `near` clusters. */
@@ -131,7 +136,7 @@ export class ClusterRestores {
     this.#request(account, `UPDATE.${config.name}`, goJson(streamConfigJson(config)), (error) => {
       if (error === null) {
         this.#update(account, rest, maxAttempts, onDone);
-      } else if (triesLeft > 0 && error.errCode === apiErrors.streamNotFound.errCode) {
+      } else if (triesLeft > 0 && temporaryErrors.has(error.errCode)) {
         this.#deps.timers.after(retryMillis, () =>
           this.#update(account, configs, triesLeft - 1, onDone),
         );

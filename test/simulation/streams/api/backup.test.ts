@@ -85,6 +85,34 @@ test("a stream is restored with its replicas and consumers, and survives the los
   });
 }, 60_000);
 
+test("a restore completes although the cluster is unavailable when the backup ends", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
+    await cluster.ask(0, "s.a", "kept", success);
+    const { request, chunks } = await backUp(cluster, 0);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+    const answer = await cluster.ask(0, "$JS.API.STREAM.RESTORE.S", request, success);
+    const { deliver_subject: to } = JSON.parse(answer);
+    const clients = cluster.alive.map((at) => cluster.client(at));
+    for (const chunk of chunks) {
+      await cluster.client(0).request(to, chunk);
+    }
+    const { network } = cluster.simulation;
+    for (const at of [1, 2, 3]) {
+      network.cut(`10.0.0.${at}`, `10.0.0.${(at % 3) + 1}`);
+    }
+    // Only the request at the server that has received the backup arrives.
+    const replies = clients.map((client) => client.request(to, "", "", 30_000));
+    await cluster.pause(8000);
+    network.healAll();
+    const bodies = (await Promise.all(replies)).map((reply) => reply?.body).join("");
+    expect(bodies).toMatch(/"messages":\s*1,/);
+    const info = JSON.parse(await cluster.ask(1, "$JS.API.STREAM.INFO.S", "", success));
+    expect(info).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 1 } });
+  });
+}, 60_000);
+
 test("a stream is restored in the client's cluster", async () => {
   const regions = ["east", "east", "west", "west"];
   const cluster = new StreamCluster(1, [0, 1, 2, 3], {}, regions);
