@@ -179,6 +179,8 @@ export class SourceReader implements Subscriber {
   #hasDeletedFormer = false;
   /** Whether a durable consumer may still have the start and the position from before an edit. */
   #isStale = false;
+  /** The origin has not confirmed the deletion of the placeholder, so it is requested again. */
+  #hasPlaceholder = false;
 
   constructor(core: StreamCore, sink: OriginSink) {
     this.#core = core;
@@ -229,7 +231,11 @@ export class SourceReader implements Subscriber {
     const { source } = this.#sink;
     if (source.consumer === null && isRequestable(source)) {
       const { subject, body } = deleteRequest(source, consumer);
-      this.#core.accountClient.request(subject, body, maxTimeoutMillis, () => {});
+      this.#core.accountClient.request(subject, body, maxTimeoutMillis, (reply) => {
+        if (reply?.bodyLength && consumer === placeholderName(this.#sink.consumerName)) {
+          this.#hasPlaceholder = false;
+        }
+      });
     }
   }
 
@@ -356,6 +362,7 @@ export class SourceReader implements Subscriber {
     send(deleteRequest(source, placeholderName(placeholder)), () =>
       send(this.#createRequest(placeholder, true), ({ body }) => {
         if (parseResponse(body)?.kind === "consumer") {
+          this.#hasPlaceholder = true;
           send(deleteRequest(source, consumerName), () => {
             this.#isStale = false;
             this.#requestAtOnce();
@@ -518,6 +525,9 @@ export class SourceReader implements Subscriber {
     );
     this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());
     const { consumerName, formerConsumerNames } = this.#sink;
+    if (this.#hasPlaceholder) {
+      this.deleteConsumer(placeholderName(consumerName));
+    }
     if (this.#isDurable && !this.#hasDeletedFormer) {
       // Such a consumer is durable. Left behind, it would keep an interest stream from ever
       // removing a message.
