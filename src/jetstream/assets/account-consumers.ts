@@ -87,6 +87,8 @@ export class AccountConsumers implements ConsumerChanges {
   readonly #changes: KeyedQueue = new KeyedQueue();
   /** The error for all further create requests, once the stream is deleted, stopped or offline. */
   closedError: ApiError | null = null;
+  /** A consumer that is created now could conflict with one of the backup, and fail the restore. */
+  isRestoring = false;
   /** Where a memory stream keeps the configurations of its consumers, if it does. */
   memoryStreamFiles: StreamLocation | null = null;
   #directCount = 0;
@@ -422,8 +424,8 @@ export class AccountConsumers implements ConsumerChanges {
     onDone: OnConsumer,
   ): void {
     const { action, isPedantic, isRetry } = how;
-    if (this.closedError !== null) {
-      onDone(this.closedError, null);
+    if (this.closedError !== null || this.isRestoring) {
+      onDone(this.closedError ?? apiErrors.streamNotFound, null);
       return;
     }
     const { config: stream } = this.#deps.stream;

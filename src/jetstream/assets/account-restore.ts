@@ -141,6 +141,7 @@ export class AccountRestore implements StreamRestore {
       return apiErrors.streamStoreFailed(messageOf(failure));
     }
     this.#isOpened = true;
+    local.consumerSet.isRestoring = true;
     if (this.origins.length > 0) {
       local.stream?.origins.applied(decodeOrigins(this.origins));
     } else if (this.sourcesStartMicros > 0) {
@@ -206,6 +207,7 @@ export class AccountRestore implements StreamRestore {
   }
 
   #start(local: AccountStream, onDone: OnStream): void {
+    local.consumerSet.isRestoring = false;
     local.stream?.reconcile();
     if (this.store.state.lastSequence === 0) {
       // This sets its first sequence to 1.

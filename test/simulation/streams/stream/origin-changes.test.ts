@@ -338,6 +338,26 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
   });
 });
 
+test("a reader that keeps requesting its consumer does not fail the origin's restore", async () => {
+  const sites = await CopySites.of(1);
+  await sites.create("S", { subjects });
+  const request = { stream_name: "S", config: { durable_name: "D", ack_policy: "explicit" } };
+  await sites.api("CONSUMER.CREATE.S.D", request);
+  await sites.write(3);
+  await sites.api("CONSUMER.RESET.S.D", { seq: 3 });
+  const backup = await sites.backUp();
+  const client = sites.client(0, "a");
+  let left = 200;
+  using _requests = sites.host(0).timers.every(1, () => {
+    if (left-- > 0) {
+      void client.request("$JS.API.CONSUMER.CREATE.S.D", JSON.stringify(request));
+    }
+  });
+  await sites.restore(backup);
+  expect(await sites.api("CONSUMER.INFO.S.D")).toMatchObject({ num_pending: 1 });
+  await sites.api("CONSUMER.CREATE.S.D", request);
+});
+
 describe("a crash", () => {
   test.each([
     ["shifted mirror", 0, false],
