@@ -60,7 +60,7 @@ function leaveHttp(socket: Socket): boolean {
   Reflect.set(socket, handleKey, undefined);
   Reflect.set(socket, keyOf(socket, "kSharesWrites"), false);
   // The handle reports no close any more, so the server would keep the socket forever.
-  const server = Reflect.get(socket, "server");
+  const server = Object(Reflect.get(socket, "server"));
   server[keyOf(server, "http.server.trackedConnections")]?.delete(socket);
   return true;
 }
