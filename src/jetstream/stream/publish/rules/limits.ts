@@ -101,14 +101,13 @@ export function budgetRule(
   if (draft.cost(storage) <= room - view.addedBytesInFlight) {
     return draft.total;
   }
-  const { bytesInFlight } = view;
+  const frees = spaceFreeingOf(draft, config);
+  // Dead letters arrive in bursts, and are all written to the reserve even if they evict each
+  // other.
+  const bytesInFlight = frees === "deadLetter" ? view.addedBytesInFlight : view.bytesInFlight;
   return (
-    budget.mayStore(
-      draft.firstCost(storage),
-      bytesInFlight,
-      overdraftOf(draft, config),
-      spaceFreeingOf(draft, config),
-    ) ?? draft.countWithin(storage, room - bytesInFlight)
+    budget.mayStore(draft.firstCost(storage), bytesInFlight, overdraftOf(draft, config), frees) ??
+    draft.countWithin(storage, room - bytesInFlight)
   );
 }
 
