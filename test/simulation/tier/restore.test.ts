@@ -325,7 +325,7 @@ test("a position that is not recorded is found in more remote messages than the 
     await cluster.pause(100);
     await world.until("the positions are known", () => world.leader[1].origins.encoded() !== null);
     expect(world.leader[1].origins.state()?.[1]).toMatchObject([
-      [expect.any(String), 1, expect.any(String)],
+      [expect.any(String), 1, expect.any(String), 0, 0, { history: undefined }],
     ]);
     expect(world.downloads).toBeGreaterThan(10);
   });

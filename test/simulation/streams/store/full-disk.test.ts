@@ -61,8 +61,8 @@ function fill(cluster: StreamCluster, at: number, leftBytes: number): void {
 }
 
 /** The volume still reports some room, as Btrfs can, so the disk budget rejects no publish. */
-function fillUnnoticed(cluster: StreamCluster): void {
-  fill(cluster, 0, 0);
+function fillUnnoticed(cluster: StreamCluster, leftBytes = 0): void {
+  fill(cluster, 0, leftBytes);
   cluster.machine(0).disk.space = () => ({ free: 2 ** 25, total: 2 ** 26 });
 }
 
@@ -90,8 +90,9 @@ async function standalone(
 test("a standalone server resumes each time that its disk has space again", () =>
   standalone(1, async (cluster, ledger) => {
     for (const outages of [1, 2]) {
-      fill(cluster, 0, 4000);
+      fillUnnoticed(cluster, 4000);
       expect(await ledger.publish(3)).toBe(false);
+      Reflect.deleteProperty(cluster.machine(0).disk, "space");
       fill(cluster, 0, 0);
       await cluster.pause(20_000);
       expect(outagesOf(cluster, 0)).toBe(outages);
