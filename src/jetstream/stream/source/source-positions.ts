@@ -270,6 +270,11 @@ export class SourcePositions {
     const position = this.#touch(indexName);
     position.sequence = sequence;
     position.startMicros = 0;
+    if (position.history.lastMicros === 0 && this.#positions.size < positionsPerMilli) {
+      // The first sample is saved at once. Without any, a restart searches the whole origin.
+      this.#proposedAt = Number.NEGATIVE_INFINITY;
+      this.#timer.stop();
+    }
     position.history.add(sequence, timeMicros);
     if (sequence >= (position.copied[0]?.upTo ?? Number.POSITIVE_INFINITY)) {
       position.copied = position.copied.slice(1);
