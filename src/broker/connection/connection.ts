@@ -39,6 +39,7 @@ import type { InputPauses } from "./input-pauses.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
+  Congestion,
   LinkKind,
   Publisher,
   PublisherKind,
@@ -94,7 +95,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
   busyUntil = 0;
-  readSpeed = 0;
+  congestion: Congestion | null = null;
   recentReceivers: RecentReceivers | null = null;
   /** Set for a link, which has its own write limits. */
   writeLimits: WriteLimits | null = null;

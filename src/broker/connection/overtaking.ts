@@ -1,7 +1,7 @@
 // Decides when a publisher overtakes a full receiver, which means that it continues without waiting
 // because another of its receivers keeps up. Decision 0009 explains the rule and its values.
 
-import type { BlockedState, Publisher, Receiver } from "./receiver.ts";
+import type { BlockedState, Congestion, Publisher, Receiver } from "./receiver.ts";
 import { recentMillis } from "./receiver-recorder.ts";
 
 /** A receiver that reads this fast does not lag, so it may pace a burst of any length. */
@@ -17,76 +17,113 @@ const burstBytesPerMilli: number = 32 * 1024;
 const nearLimitBytesPerMilli: number = 8 * 1024;
 /** The longest time that a receiver counts as busy after it has caught up. */
 const maxBusyMillis = 2000;
-/** What the socket buffers at both ends may hold before the server sees that a receiver is busy. */
-const socketBufferBytes: number = 8 * 1024 * 1024;
-/** The server is assumed to see at least this fraction of the time for which a receiver is busy. */
-const minVisibleShare = 1 / 16;
+/**
+ * What the socket buffers at both ends may hold. Under a limit of up to this size, a receiver can
+ * overflow while a slightly faster one still seems idle.
+ */
+export const socketBufferBytes: number = 32 * 1024 * 1024;
+/**
+ * Replaces `fastBytesPerMilli` in a burst under such a limit. nats-server slows a publisher to
+ * about this speed, so it keeps these receivers too.
+ */
+const pacingBytesPerMilli: number = 6 * 1024;
+/**
+ * A burst enlarges a backlog by more than this between two probes of the socket. Unlike time, a
+ * count of probes omits the server's own pauses.
+ */
+const burstBytesPerProbe: number = 128 * 1024;
 /** Receivers have a similar speed if they differ by at most this factor. */
 const similarSpeedFactor = 1.5;
-/** A receiver may exceed its lag by this much to finish writing its backlog. */
-const briefDrainMillis = 200;
+/** Sockets accept bytes in large steps, so a shorter sample does not show a receiver's speed. */
+const minSampleMillis = 50;
+/** A longer sample is halved, so that it follows a change of speed. */
+const maxSampleMillis = 2000;
 
-/** Accounts for the last `millis`, during which the receiver's socket was full. */
+/** Returns the receiver's current congestion, which a quiet period ends. */
+function congestionOf(receiver: Receiver, now: number): Congestion {
+  if (receiver.congestion === null || now - receiver.congestion.fullAt > maxBusyMillis) {
+    receiver.congestion = {
+      startedAt: now,
+      fullAt: now,
+      fullProbes: 0,
+      isBurst: null,
+      sampleBytes: 0,
+      sampleMillis: 0,
+    };
+  }
+  receiver.congestion.fullAt = now;
+  return receiver.congestion;
+}
+
+/** Called by each probe that finds the receiver's socket full, `millis` after the last probe. */
 export function noteFull(
   receiver: Receiver,
   state: BlockedState,
   millis: number,
   now: number,
 ): void {
+  congestionOf(receiver, now).fullProbes += 1;
   state.lagMillis = Math.min(state.lagMillis + millis, 2 * maxLagMillis);
   const earlierMillis = Math.max(0, receiver.busyUntil - (now - millis));
   receiver.busyUntil = now + Math.min(earlierMillis + millis, maxBusyMillis);
 }
 
+/** Call this before updating `progressAt`. */
 export function noteAccepted(
-  receiver: Receiver,
+  { congestion }: Receiver,
   state: BlockedState,
   bytes: number,
   now: number,
 ): void {
-  state.acceptedBytes += bytes;
-  receiver.readSpeed = Math.round(state.acceptedBytes / Math.max(1, now - state.blockedAt));
-  state.lagMillis = Math.max(0, state.lagMillis - bytes / fastBytesPerMilli);
+  const bytesPerMilli = congestion?.isBurst ? pacingBytesPerMilli : fastBytesPerMilli;
+  state.lagMillis = Math.max(0, state.lagMillis - bytes / bytesPerMilli);
+  // The time before the first bytes may be a pause of a fast receiver.
+  if (congestion !== null && state.hasAccepted) {
+    const kept = congestion.sampleMillis > maxSampleMillis ? 0.5 : 1;
+    congestion.sampleBytes = congestion.sampleBytes * kept + bytes;
+    congestion.sampleMillis = congestion.sampleMillis * kept + now - state.progressAt;
+  }
+  state.hasAccepted = true;
+}
+
+/**
+ * Called when a publisher meets a full receiver that has a small limit. Only the first call of a
+ * congestion can recognize a burst, because a feed that has waited looks like one too.
+ */
+export function detectBurst(
+  publisher: Publisher,
+  receiver: Receiver,
+  pendingBytes: number,
+  now: number,
+): void {
+  const congestion = congestionOf(receiver, now);
+  congestion.isBurst ??= congestion.fullProbes * burstBytesPerProbe < pendingBytes;
+  congestion.isBurst &&= !hasIdleReceiver(publisher, now);
 }
 
 /** Whether the receiver has used up the time for which it may delay other receivers. */
 export function isLagging(
-  state: BlockedState,
+  { congestion }: Receiver,
+  { lagMillis }: BlockedState,
   pendingBytes: number,
   isNearLimit: boolean,
 ): boolean {
   const bytesPerMilli = isNearLimit ? nearLimitBytesPerMilli : burstBytesPerMilli;
-  return state.lagMillis >= Math.min(maxLagMillis, pendingBytes / bytesPerMilli);
+  const isShortened = !(isNearLimit && congestion?.isBurst);
+  return lagMillis >= maxLagMillis || (isShortened && lagMillis >= pendingBytes / bytesPerMilli);
 }
 
-/**
- * The least time for which publishers wait for a receiver that does not lag yet. A backlog that
- * stayed close to max_pending would overflow later, when they refill the others' socket buffers.
- */
-export function drainMillis(receiver: Receiver, pendingBytes: number, freeBytes: number): number {
-  const neededMillis = pendingBytes / receiver.readSpeed;
-  return freeBytes < socketBufferBytes && neededMillis <= briefDrainMillis ? neededMillis : 0;
-}
-
-/**
- * How long the publisher's other receivers, which are busy for `busyMillis`, wait for this one.
- * Their socket buffers hide most of a small backlog, so they are busy for longer than it seems.
- * That time counts if their speed is similar, and it lets this receiver write its whole backlog.
- */
-export function catchUpMillis(
-  { recentReceivers: recent }: Publisher,
-  { readSpeed }: Receiver,
-  pendingBytes: number,
-  busyMillis: number,
-): number {
-  const neededMillis = pendingBytes / readSpeed;
-  const visibleShare = Math.max(minVisibleShare, 1 - socketBufferBytes / pendingBytes);
-  const isEnough = neededMillis <= Math.min(busyMillis / visibleShare, maxBusyMillis);
-  const isFaster = (other: Receiver): boolean =>
-    !other.isClosed && other.readSpeed > readSpeed * similarSpeedFactor;
-  return isEnough && !recent?.connections.keys().some(isFaster)
-    ? Math.max(busyMillis, neededMillis)
-    : busyMillis;
+/** Whether the other receiver has been full during this one's congestion, and was hardly faster. */
+export function hasSimilarSpeed({ congestion: own }: Receiver, other: Receiver): boolean {
+  const theirs = other.congestion;
+  if (own === null || theirs === null || theirs.fullAt < own.startedAt) {
+    return false;
+  }
+  const ratio = theirs.sampleBytes / theirs.sampleMillis / (own.sampleBytes / own.sampleMillis);
+  return (
+    Math.min(own.sampleMillis, theirs.sampleMillis) >= minSampleMillis &&
+    Math.max(ratio, 1 / ratio) <= similarSpeedFactor
+  );
 }
 
 /** Whether the others still wait for this receiver. One that has not been busy lately does not. */
@@ -95,17 +132,25 @@ export function isCatchingUp(state: BlockedState, busyUntil: number, now: number
 }
 
 /**
- * Considers the publisher's other receivers that have space, and returns the earliest time at which
- * one of them is no longer busy, or infinity if there is none. A stream is never busy. Such a
- * receiver is also assumed until the real ones are known, and always for a route or gateway, whose
- * publishers can have receivers on other servers.
+ * A stream is never busy. Such a receiver is also assumed for a route or gateway, whose publishers
+ * can have receivers on other servers.
+ */
+function hasIdleReceiver({ linkKind, recentReceivers: recent }: Publisher, now: number): boolean {
+  return linkKind === "mesh" || (recent !== null && now - recent.storedAt < recentMillis);
+}
+
+/**
+ * Considers the publisher's other receivers that keep up, and returns the earliest time at which
+ * one of them is no longer busy, or infinity if there is none. An idle receiver is assumed until
+ * the real ones are known.
  */
 export function othersBusyUntil(
-  { linkKind, recentReceivers: recent }: Publisher,
+  publisher: Publisher,
   now: number,
-  hasSpace: (other: Receiver) => boolean,
+  keepsUp: (other: Receiver) => boolean,
 ): number {
-  if (linkKind === "mesh" || !recent?.isKnown || now - recent.storedAt < recentMillis) {
+  const recent = publisher.recentReceivers;
+  if (!recent?.isKnown || hasIdleReceiver(publisher, now)) {
     return now - maxBusyMillis;
   }
   let earliest = Number.POSITIVE_INFINITY;
@@ -114,7 +159,7 @@ export function othersBusyUntil(
       other.busyUntil < earliest &&
       !other.isClosed &&
       now - at < recentMillis &&
-      hasSpace(other)
+      keepsUp(other)
     ) {
       earliest = other.busyUntil;
     }

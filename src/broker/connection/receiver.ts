@@ -4,15 +4,14 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 /** The state of a receiver that could not write all its pending bytes. */
 export interface BlockedState {
-  readonly blockedAt: number;
   /** When the socket last accepted a byte. */
   progressAt: number;
   /** When the server at the other end of a link last showed that it is reading. */
   peerReadAt: number;
   /** When a route or gateway was first stalled by this leaf node link. */
   meshStalledAt: number | null;
-  /** The bytes that the socket has accepted since it blocked. */
-  acceptedBytes: number;
+  /** Whether the socket has accepted any bytes since it blocked. */
+  hasAccepted: boolean;
   /** How much longer the socket has needed for those bytes than a fast receiver would have. */
   lagMillis: number;
   /**
@@ -25,8 +24,6 @@ export interface BlockedState {
   isOvertaken: boolean;
   /** Until this time, receivers of similar speed wait for this one to reduce its backlog. */
   catchUpUntil: number;
-  /** Until this time, no publisher overtakes this receiver. See `drainMillis`. */
-  drainUntil: number;
   /**
    * The receiver is stuck or paused. The fabric does not report it as full, and only the periodic
    * probe writes to it.
@@ -44,6 +41,20 @@ export interface BlockedState {
   waits: Wait[];
   /** The backlog when the last of them was stalled. */
   stalledAtBytes: number;
+}
+
+/** A period in which a receiver's socket is full again and again. It spans many blocked states. */
+export interface Congestion {
+  readonly startedAt: number;
+  /** When the socket was last full. */
+  fullAt: number;
+  /** How many probes have found it full. */
+  fullProbes: number;
+  /** Whether a burst caused it under a small limit. Null until `detectBurst` decides. */
+  isBurst: boolean | null;
+  /** The bytes that the blocked socket has lately accepted, and the time that they took. */
+  sampleBytes: number;
+  sampleMillis: number;
 }
 
 export interface Wait {
@@ -103,8 +114,8 @@ export interface Receiver {
   readonly linkKind: LinkKind | null;
   /** Until this time, the receiver's socket has lately been full for longer than it has not. */
   busyUntil: number;
-  /** The bytes per millisecond that the socket accepted when it was last blocked. */
-  readSpeed: number;
+  /** The current or last congestion. */
+  congestion: Congestion | null;
   /** How often publishers had to wait for this receiver. */
   stalls: number;
   /** If null, the server's limits apply. */

@@ -16,13 +16,14 @@ import type { Backlog } from "../subscriber.ts";
 import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
 import { OutboxBudget } from "./outbox-budget.ts";
 import {
-  catchUpMillis,
-  drainMillis,
+  detectBurst,
+  hasSimilarSpeed,
   isCatchingUp,
   isLagging,
   noteAccepted,
   noteFull,
   othersBusyUntil,
+  socketBufferBytes,
 } from "./overtaking.ts";
 import { PacingReport } from "./pacing-report.ts";
 import {
@@ -220,17 +221,15 @@ export class SlowConsumers {
     }
     const now = this.#clock.monotonicMillis();
     receiver.blockedState = {
-      blockedAt: now,
       progressAt: now,
       peerReadAt: now,
       meshStalledAt: null,
-      acceptedBytes: 0,
+      hasAccepted: false,
       lagMillis: 0,
       isFull: false,
       isStuck: false,
       isOvertaken: false,
       catchUpUntil: 0,
-      drainUntil: 0,
       isSkipped: false,
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
@@ -304,10 +303,15 @@ export class SlowConsumers {
       return false;
     }
     const blocked = this.recorder.onFullReceiver(publisher);
+    for (const one of [receiver, ...blocked]) {
+      if (this.#hasSmallLimit(one) && this.#isFull(one)) {
+        const pendingBytes = this.#fabric.pendingBytes(one.slot);
+        detectBurst(publisher, one, pendingBytes, this.#clock.monotonicMillis());
+      }
+    }
     // The receiver that is being overtaken must not hide another one, such as a route.
     const mayHide = receiver.blockedState.isOvertaken && publisher.linkKind === null;
-    const isFull = (other: Receiver): boolean =>
-      other !== receiver && this.#fabric.pendingBytes(other.slot) > this.#stallBytes;
+    const isFull = (other: Receiver): boolean => other !== receiver && this.#isFull(other);
     const cause = [receiver, ...(mayHide ? blocked.filter(isFull) : [])].find((one) =>
       this.mustWait(one, kind, publisher),
     );
@@ -370,6 +374,17 @@ export class SlowConsumers {
     return true;
   }
 
+  #isFull({ slot }: Receiver): boolean {
+    return this.#fabric.pendingBytes(slot) > this.#stallBytes;
+  }
+
+  #hasSmallLimit({ linkKind }: Receiver): boolean {
+    return (
+      this.#budget.maxLinkBytes <= socketBufferBytes ||
+      (linkKind === null && this.#limits.maxPending <= socketBufferBytes)
+    );
+  }
+
   #isNearLimit({ slot }: Receiver): boolean {
     return this.#budget.isHalfUsed || this.#fabric.pendingBytes(slot) >= this.#pauseBytes;
   }
@@ -378,7 +393,12 @@ export class SlowConsumers {
     return (
       receiver.linkKind !== "mesh" &&
       this.#writeLimits(receiver).writeTimeout !== "retry" &&
-      isLagging(blockedState, this.#fabric.pendingBytes(receiver.slot), this.#isNearLimit(receiver))
+      isLagging(
+        receiver,
+        blockedState,
+        this.#fabric.pendingBytes(receiver.slot),
+        this.#isNearLimit(receiver),
+      )
     );
   }
 
@@ -394,7 +414,7 @@ export class SlowConsumers {
     if (publisher.linkKind === "mesh" && this.#hasStalledMeshTooLong(receiver, blockedState)) {
       return true;
     }
-    if (now < blockedState.drainUntil) {
+    if (!this.#mayBeOvertaken(receiver, blockedState)) {
       return false;
     }
     const pendingBytes = this.#fabric.pendingBytes(receiver.slot);
@@ -402,24 +422,19 @@ export class SlowConsumers {
       receiver.linkKind === null
         ? this.#limits.maxPending - pendingBytes
         : Number.POSITIVE_INFINITY;
-    if (!this.#mayBeOvertaken(receiver, blockedState)) {
-      blockedState.drainUntil = now + drainMillis(receiver, pendingBytes, freeBytes);
-      return false;
-    }
+    const hasSmallLimit = this.#hasSmallLimit(receiver);
     // A client is not disconnected for the sake of a receiver whose socket is full too.
-    const hasSpace = (other: Receiver): boolean =>
+    const keepsUp = (other: Receiver): boolean =>
       this.#hasSpace(other.slot) &&
-      !(other.blockedState?.isFull && this.#fabric.pendingBytes(other.slot) > freeBytes);
-    const busyUntil = othersBusyUntil(publisher, now, hasSpace);
+      !(other.blockedState?.isFull && this.#fabric.pendingBytes(other.slot) > freeBytes) &&
+      !(hasSmallLimit && this.#isNearLimit(receiver) && hasSimilarSpeed(receiver, other));
+    const busyUntil = othersBusyUntil(publisher, now, keepsUp);
     if (!Number.isFinite(busyUntil)) {
       return false;
     }
     // A busy receiver is hardly faster, so it waits for one that would otherwise be disconnected.
     if (busyUntil > now && (blockedState.catchUpUntil > now || this.#isNearLimit(receiver))) {
-      blockedState.catchUpUntil = Math.max(
-        blockedState.catchUpUntil,
-        now + catchUpMillis(publisher, receiver, pendingBytes, busyUntil - now),
-      );
+      blockedState.catchUpUntil = Math.max(blockedState.catchUpUntil, busyUntil);
     }
     if (isCatchingUp(blockedState, busyUntil, now)) {
       return false;
@@ -492,10 +507,9 @@ export class SlowConsumers {
 
   /** Whether the receiver buffers the messages of this kind of publisher instead of stalling it. */
   #mayContinue(receiver: Receiver, blockedState: BlockedState, kind: PublisherKind): boolean {
-    const { isFull, progressAt, catchUpUntil, drainUntil } = blockedState;
+    const { isFull, progressAt, catchUpUntil } = blockedState;
     const now = this.#clock.monotonicMillis();
-    const hasPaused =
-      isFull && now - progressAt >= pauseMillis && now >= Math.max(catchUpUntil, drainUntil);
+    const hasPaused = isFull && now - progressAt >= pauseMillis && now >= catchUpUntil;
     if (!hasPaused && kind !== "forwarded") {
       return false;
     }

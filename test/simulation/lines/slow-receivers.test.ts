@@ -122,8 +122,24 @@ describe("a slow subscriber does not delay", () => {
     expect(scene.slowConsumers()).toBe(1);
   });
 
-  test("a burst for more than a second", async () => {
-    const scene = await started("");
+  test.each([5, 25, 45])("a fast feed under a small limit, if it reads %d MB/s", async (rate) => {
+    const scene = await started(small);
+    await scene.connect(rate);
+    const healthy = await scene.connect(fast);
+    expect(await scene.publishTo([healthy], { rate: 50, megabytes: 100 })).toBeLessThan(300);
+    expect(scene.slowConsumers()).toBe(1);
+  });
+
+  test("a burst into a stream under a small limit", async () => {
+    const scene = await started(`${small}\n${jetStream}`);
+    await scene.connect(8);
+    await request(scene, "STREAM.CREATE.S", { name: "S", subjects: ["other"] });
+    const bulk = { rate: burst, megabytes: 20, extra: "PUB other 0\r\n\r\n" };
+    expect(await scene.publishTo([await scene.connect(fast)], bulk)).toBeLessThan(1000);
+  });
+
+  test.each(["", small])("a burst for more than a second, with %j", async (config) => {
+    const scene = await started(config);
     await scene.connect(1);
     expect(
       await scene.publishTo([await scene.connect(fast)], { rate: burst, megabytes: 80 }),
@@ -254,6 +270,29 @@ describe("no message is lost", () => {
     expect(scene.slowConsumers()).toBe(0);
     expect(millis).toBeLessThan((1100 * megabytes) / Math.min(...rates));
   });
+
+  test.each([
+    [small, 8, burst, [4, 12]],
+    [small, 40, burst, [4, 12]],
+    [small, 2, burst, [4, 4]],
+    ["max_pending: 8MB", 16, burst, [4, 20]],
+    ["max_pending: 8MB", 16, 30, [10, 10]],
+    ["memory_budget: 64MB", 16, burst, [4, 24]],
+  ])(
+    "with %s at %d MB/s beside a slightly faster subscriber, at a rate of %p and with socket buffers of %j",
+    async (config, speed, rate, windows) => {
+      const scene = await started(config);
+      const peers: Peer[] = [];
+      for (const window of windows) {
+        scene.windowBytes = window * megabyte;
+        peers.push(await scene.connect(speed * 1.25 ** peers.length));
+      }
+      const megabytes = Math.min(20 * speed, 160);
+      const millis = await scene.publishTo(peers, { rate, megabytes });
+      expect(scene.slowConsumers()).toBe(0);
+      expect(millis).toBeLessThan((1100 * megabytes) / speed);
+    },
+  );
 
   test("by a subscriber that pauses for half a second of a burst", async () => {
     const scene = await started("");

@@ -98,7 +98,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       label: "",
       isClosed: false,
       busyUntil: 0,
-      readSpeed: 0,
+      congestion: null,
       stalls: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
@@ -127,7 +127,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         label: "",
         isClosed: false,
         busyUntil: 0,
-        readSpeed: 0,
+        congestion: null,
         stalls: 0,
         writeLimits: null,
         flush: () => {
