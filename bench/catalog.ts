@@ -198,7 +198,7 @@ export const benchmarks: readonly Benchmark[] = [
   {
     name: "report",
     path: "bench/report.ts",
-    usage: "--reference PATH [OPTIONS]",
+    usage: "--reference PATH [OPTIONS] [--resume | --render]",
     summary: "Rewrites the published figures; needs root and libfuse3-dev",
   },
 ];

@@ -1,35 +1,28 @@
 // Measures one build beside nats-server, and rewrites the chart, the tables in docs/BENCHMARKS.md
-// and the headline figures in README.md.
-//
-//   bun run bench report --server MIDGE --reference NATS_SERVER [--only ROW,...] [--quick]
-//
-// `--only` measures those rows again and keeps the others. `--quick` writes to a preview directory
-// instead of the documents.
+// and the headline figures in README.md. bench/README.md describes the options.
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { cpus, totalmem } from "node:os";
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { cpus, tmpdir, totalmem } from "node:os";
 import { join } from "node:path";
-import { type Results, writeDocuments } from "./report/documents.ts";
-import { type PlannedRow, plannedRows } from "./report/rows.ts";
+import { writeDocuments } from "./report/documents.ts";
+import { measureMissing, minPairs, missingRuns, type Results } from "./report/results.ts";
+import { plannedRows } from "./report/rows.ts";
 import { exitWith, readArguments, root } from "./support/arguments.ts";
 import { executableOf, generator, outputDirectory, outputOf } from "./support/generators.ts";
-import { type Contestant, runOnce } from "./support/harness.ts";
+import type { Contestant } from "./support/harness.ts";
 
-/** No row starts unless it is expected to end within this time. */
-const maxSeconds = 810;
-const idleSampleMillis = 150;
+const idleSampleMillis = 100;
 
-const { contestants, reference, runs, scale, only, isQuick, isSelected } = readArguments();
-if (reference === null || process.getuid?.() !== 0) {
-  exitWith(
-    "the report needs --reference with the path of nats-server, and root for the simulated volumes",
-  );
-}
-if (scale !== 1 && !isQuick) {
-  exitWith("the documents describe runs of the usual length, so another length needs --quick");
-}
-const directory: string = isQuick ? join(outputDirectory, "preview") : outputDirectory;
-const resultsPath: string = join(directory, "results.json");
+const words = process.argv.slice(2);
+const { contestants, reference, runs, scale, only, isQuick, isSelected } = readArguments([
+  ...(words.includes("--quick") ? [] : [`--runs=${minPairs}`]),
+  ...words.filter((word) => word !== "--resume" && word !== "--render"),
+]);
+const isResumed = words.includes("--resume");
+const isPreview = isQuick || runs < minPairs;
+const directory = isPreview ? join(outputDirectory, "preview") : outputDirectory;
+const resultsPath = join(directory, "results.json");
+const rows = plannedRows(contestants, scale);
 
 function buildOf(server: Contestant): string {
   const path = executableOf(server);
@@ -39,26 +32,27 @@ function buildOf(server: Contestant): string {
   return `${server.name} ${version}`;
 }
 
+function savedResults(): Results {
+  const saved = existsSync(resultsPath) ? JSON.parse(readFileSync(resultsPath, "utf8")) : {};
+  return "pairs" in saved ? saved : exitWith(`${resultsPath} has no results of an earlier run`);
+}
+
 function openResults(): Results {
-  const checksums = contestants.map((one) => Bun.hash(readFileSync(executableOf(one)))).join();
-  if (only === "") {
-    const machine = `${cpus().length} cores (${cpus()[0]?.model}) and ${Math.round(totalmem() / 2 ** 30)} GiB of memory`;
-    const date = new Date().toISOString().slice(0, 10);
-    return {
-      checksums,
-      builds: contestants.map(buildOf).join(" and "),
-      machine,
-      date,
-      busyCores: [],
-      rows: {},
-    };
+  const checksums = contestants.map((one) =>
+    Bun.SHA256.hash(readFileSync(executableOf(one)), "hex"),
+  );
+  const machine = `${cpus().length} cores (${cpus()[0]?.model}) and ${Math.round(totalmem() / 2 ** 30)} GiB of memory`;
+  if (isResumed || only !== "") {
+    const saved = savedResults();
+    return Bun.deepEquals([saved.checksums, saved.machine], [checksums, machine])
+      ? saved
+      : exitWith(
+          `the saved results need the same executables of ${saved.builds}, and ${saved.machine}`,
+        );
   }
-  const saved: Results | null = existsSync(resultsPath)
-    ? JSON.parse(readFileSync(resultsPath, "utf8"))
-    : null;
-  return saved?.checksums === checksums
-    ? saved
-    : exitWith("--only needs the results of an earlier run with the same executables");
+  const builds = contestants.map(buildOf).join(" and ");
+  const date = new Date().toISOString().slice(0, 10);
+  return { checksums, builds, machine, date, pairs: runs, busyCores: [], failures: [], rows: {} };
 }
 
 /** Returns how many cores other processes use. */
@@ -70,37 +64,58 @@ async function busyCores(): Promise<number> {
   return (busyMillis() - before) / idleSampleMillis;
 }
 
-const results: Results = openResults();
-const rows: readonly PlannedRow[] = plannedRows(contestants, scale);
-const lastSeconds = new Map<PlannedRow, number>();
-mkdirSync(directory, { recursive: true });
-for (const name of ["go-client", "maintenance", "natsload"] as const) {
-  generator(name);
-}
-for (let pass = 0; pass < runs; pass++) {
-  for (const row of rows.filter(
-    ({ name, isRepeated }) => isSelected(name) && (pass === 0 || isRepeated),
-  )) {
-    const began = process.uptime();
-    if (began + (lastSeconds.get(row) ?? 0) < maxSeconds) {
-      results.busyCores.push(await busyCores());
-      const earlier = pass === 0 ? [] : (results.rows[row.name] ?? []);
-      results.rows[row.name] = [...earlier, await runOnce(row, row.contestants)];
-      writeFileSync(resultsPath, JSON.stringify(results));
-      lastSeconds.set(row, process.uptime() - began);
-    }
+function prepare(): void {
+  if (reference === null || process.getuid?.() !== 0) {
+    exitWith(
+      "the report needs --reference with the path of nats-server, and root for the simulated volumes",
+    );
   }
+  if (scale !== 1 && !isQuick) {
+    exitWith("the documents describe runs of the usual length, so another length needs --quick");
+  }
+  for (const name of ["go-client", "maintenance", "natsload"] as const) {
+    generator(name);
+  }
+  // The first run should not wait for the disk writes of a build.
+  outputOf(["sync", "-f", tmpdir()]);
+  mkdirSync(directory, { recursive: true });
 }
 
-const incomplete: readonly string[] = rows
-  .map(({ name }) => name)
-  .filter(
-    (name) =>
-      results.rows[name]?.some((run) => Object.values(run).some((figures) => figures["failed"])) ??
-      true,
+async function measure(): Promise<Results> {
+  prepare();
+  const modified = (): string =>
+    contestants.map((one) => statSync(executableOf(one)).mtimeMs).join();
+  const modifiedAtStart = modified();
+  const measured = openResults();
+  const selected = rows.filter(({ name }) => isSelected(name));
+  for (const { name } of isResumed ? [] : selected) {
+    measured.rows[name] = [];
+  }
+  if (existsSync(resultsPath)) {
+    writeFileSync(join(directory, "previous-results.json"), readFileSync(resultsPath));
+  }
+  const save = async (): Promise<void> => {
+    if (modified() !== modifiedAtStart) {
+      exitWith("an executable changed during the measurement, so the last run was not saved");
+    }
+    measured.busyCores.push(await busyCores());
+    writeFileSync(`${resultsPath}.new`, JSON.stringify(measured));
+    renameSync(`${resultsPath}.new`, resultsPath);
+  };
+  await measureMissing(measured, selected, save);
+  // A single failure gets a second attempt. The documents still mention it.
+  await measureMissing(
+    measured,
+    selected.filter((row) => missingRuns(measured, row) === 1),
+    save,
   );
-process.stdout.write(`${writeDocuments(results, incomplete, isQuick ? directory : root)}\n`);
+  return measured;
+}
+
+const results = words.includes("--render") ? savedResults() : await measure();
+const incomplete = rows.filter((row) => missingRuns(results, row) > 0).map(({ name }) => name);
+process.stdout.write(`${writeDocuments(results, incomplete, isPreview ? directory : root)}\n`);
 if (incomplete.length > 0) {
-  process.stdout.write(`To measure these rows again, add --only "${incomplete}"\n`);
+  process.stdout.write("To measure the missing runs, repeat the command with --resume.\n");
   process.exitCode = 1;
 }

@@ -16,7 +16,6 @@ const deliveredBytes = `MSG feed 1 ${payload.length}\r\n${payload}\r\n`.length;
 const missedBytes = 78e6;
 /** A run ends early at this delay. */
 const maxDelayMillis = 5000;
-const { contestants, runs, scale, isSelected } = readArguments();
 
 /** Subscribes, and reads `bytesPerMilli` from the first message on. */
 async function readSlowly(port: number, bytesPerMilli: number): Promise<Socket> {
@@ -42,10 +41,11 @@ async function readSlowly(port: number, bytesPerMilli: number): Promise<Socket> 
   return socket;
 }
 
-async function measure(
+export async function besideSlowSubscriber(
   { command }: Contestant,
   megabytes: number,
   percent: number,
+  scale: number,
 ): Promise<Figures> {
   const bytesPerMilli = megabytes * 1000;
   const millis = (scale * missedBytes) / (bytesPerMilli * (1 - percent / 100));
@@ -92,15 +92,19 @@ const feeds = [
   [1, 10],
 ] as const;
 
-const rows = feeds.flatMap(([megabytes, percent]): Row[] => {
-  const name = `feed of ${megabytes} MB/s, ${percent}% read`;
-  if (!isSelected(name)) {
-    return [];
-  }
-  const run = (one: Contestant): Promise<Figures> => measure(one, megabytes, percent);
-  const begun = contestants.map((one) =>
-    Array.from({ length: megabytes === 1 ? runs : 0 }, () => run(one)),
-  );
-  return [{ name, measure: (one) => begun[contestants.indexOf(one)]?.pop() ?? run(one) }];
-});
-await compare(rows, contestants, runs);
+if (import.meta.main) {
+  const { contestants, runs, scale, isSelected } = readArguments();
+  const rows = feeds.flatMap(([megabytes, percent]): Row[] => {
+    const name = `feed of ${megabytes} MB/s, ${percent}% read`;
+    if (!isSelected(name)) {
+      return [];
+    }
+    const run = (one: Contestant): Promise<Figures> =>
+      besideSlowSubscriber(one, megabytes, percent, scale);
+    const begun = contestants.map((one) =>
+      Array.from({ length: megabytes === 1 ? runs : 0 }, () => run(one)),
+    );
+    return [{ name, measure: (one) => begun[contestants.indexOf(one)]?.pop() ?? run(one) }];
+  });
+  await compare(rows, contestants, runs);
+}

@@ -83,6 +83,22 @@ func boot(binary string) {
 	for _, s := range servers {
 		until("the start", time.Minute, s.IsHealthy)
 	}
+	awaitRoutes()
+}
+
+// awaitRoutes waits until requests pass between all servers. nats-server is healthy as soon as it
+// reaches the meta leader.
+func awaitRoutes() {
+	var earlier []*nats.Conn
+	for i, s := range servers {
+		nc, subject := client(i).Conn(), "ready."+s.Name
+		defer nc.Close()
+		must(nc.Subscribe(subject, func(m *nats.Msg) { m.Respond(nil) }))
+		for _, other := range earlier {
+			until("a route", time.Minute, func() bool { _, err := other.Request(subject, nil, 100*time.Millisecond); return err == nil })
+		}
+		earlier = append(earlier, nc)
+	}
 }
 func client(i int) jetstream.JetStream {
 	nc := must(nats.Connect(servers[i%replicas].Address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ReconnectWait(50*time.Millisecond)))

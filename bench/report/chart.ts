@@ -1,66 +1,56 @@
-// Draws ratios as an SVG chart, with one line for each workload and one column of bars for each
-// comparison. The scale is logarithmic, so that half the rate and twice the rate have bars of the
-// same length.
+// Draws ratios as an SVG chart, with a bar for each median and a whisker for its range. The scale
+// is logarithmic, so that half the rate and twice the rate have bars of the same length.
 
-export interface ChartLine {
+import { type Outcome, outcomeOf, ratioText, type Spread } from "./statistics.ts";
+
+export interface ChartSection {
   readonly title: string;
-  /** One for each column; NaN leaves a gap. A line without ratios is a heading. */
-  readonly ratios?: readonly number[];
+  /** A ratio is null if it was not measured. */
+  readonly lines: readonly { readonly title: string; readonly ratio: Spread | null }[];
 }
 
 const margin = 14;
-const firstAxis = 345;
-const columnWidth = 135;
-const top = 102;
-const lineHeight = 20;
-const maxPixelsPerDecade = 60;
-const maxBarPixels = 66;
+const width = 900;
+const plotLeft = 310;
+const plotWidth = 380;
+const textLeft = plotLeft + plotWidth + margin;
+const top = 78;
+const lineHeight = 18;
+const baseline = 13;
+const colors: Record<Outcome, string> = { faster: "#56b4e9", level: "#bbb", slower: "#e69f00" };
+
+type Scale = (ratio: number) => number;
 
 function label(x: number, y: number, text: string, attributes = ""): string {
   return `<text x="${x}" y="${y}" ${attributes}>${Bun.escapeHTML(text)}</text>`;
 }
 
-function box(x: number, y: number, width: number, height: number, fill: string): string {
-  return `<rect x="${x}" y="${y}" width="${width}" height="${height}" fill="${fill}"/>`;
+function box(x: number, y: number, length: number, height: number, fill: string): string {
+  return `<rect x="${x}" y="${y}" width="${length}" height="${height}" fill="${fill}"/>`;
 }
 
-function bar(axis: number, y: number, ratio: number, pixelsPerDecade: number): string {
-  const length = Math.round(Math.abs(Math.log10(ratio)) * pixelsPerDecade);
-  const text = `${ratio >= 10 ? ratio.toFixed(0) : ratio.toPrecision(2)}x`;
-  return ratio >= 1
-    ? box(axis, y + 3, length, 14, "#0072b2") + label(axis - 5, y + 14, text, 'text-anchor="end"')
-    : box(axis - length, y + 3, length, 14, "#d55e00") + label(axis + 5, y + 14, text);
+function bar(y: number, ratio: Spread | null, xOf: Scale): string[] {
+  if (ratio === null) {
+    return [label(textLeft, y + baseline, "not measured")];
+  }
+  const [axis, end, outcome] = [xOf(1), xOf(ratio.median), outcomeOf(ratio)];
+  return [
+    box(Math.min(axis, end), y + 3, Math.abs(end - axis), 12, colors[outcome]),
+    `<path d="M${xOf(ratio.min)} ${y + 6}v6m0 -3H${xOf(ratio.max)}m0 -3v6" stroke="#222" fill="none"/>`,
+    label(textLeft, y + baseline, ratioText(ratio)),
+    label(width - margin, y + baseline, outcome, 'text-anchor="end"'),
+  ];
 }
 
-/** Each column has a heading of two lines. */
-export function chart(
-  caption: string,
-  columns: readonly (readonly string[])[],
-  lines: readonly ChartLine[],
-): string {
-  const axisOf = (column: number): number => firstAxis + column * columnWidth;
-  const width = axisOf(columns.length - 1) + maxBarPixels + margin;
+export function chart(caption: string, sections: readonly ChartSection[]): string {
+  const lines = sections.flatMap((section) => [section, ...section.lines]);
+  const ratios = sections.flatMap((section) => section.lines.flatMap(({ ratio }) => ratio ?? []));
+  const lowest = Math.floor(Math.log2(Math.min(0.5, ...ratios.map(({ min }) => min))));
+  const highest = Math.ceil(Math.log2(Math.max(2, ...ratios.map(({ max }) => max))));
+  const xOf: Scale = (ratio) =>
+    Math.round(plotLeft + (plotWidth * (Math.log2(ratio) - lowest)) / (highest - lowest));
+  const ticks = Array.from({ length: highest - lowest + 1 }, (_, at) => 2 ** (lowest + at));
   const bottom = top + lines.length * lineHeight;
-  const decades = lines.flatMap(({ ratios = [] }) =>
-    ratios.map((one) => Math.abs(Math.log10(one))),
-  );
-  const scale = Math.min(
-    maxPixelsPerDecade,
-    maxBarPixels / Math.max(0, ...decades.filter(Number.isFinite)),
-  );
-  const body = lines.flatMap(({ title, ratios }, at) => {
-    const y = top + at * lineHeight;
-    if (ratios === undefined) {
-      return [
-        box(0, y, width, lineHeight, "#eee"),
-        label(margin, y + 14, title, 'font-weight="bold"'),
-      ];
-    }
-    const bars = ratios.flatMap((ratio, column) =>
-      ratio > 0 ? bar(axisOf(column), y, ratio, scale) : [],
-    );
-    return [label(margin, y + 14, title), ...bars];
-  });
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${bottom + 34}" font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#222">`,
     box(0, 0, width, bottom + 34, "#fff"),
@@ -73,15 +63,21 @@ export function chart(
     label(
       margin,
       46,
-      "Midge is faster where a bar points right, and slower where it points left. The scale is logarithmic. Gaps were not measured.",
+      "Bars show the median, and whiskers the range. The scale is logarithmic. R1 is one server, and R3 is three servers with three replicas.",
     ),
-    ...columns.flatMap((heading, column) => [
-      box(axisOf(column) - 0.5, top, 1, bottom - top, "#aaa"),
-      ...heading.map((text, at) =>
-        label(axisOf(column), 76 + 17 * at, text, 'text-anchor="middle"'),
-      ),
+    ...ticks.flatMap((tick) => [
+      box(xOf(tick) - 0.5, top, 1, bottom - top, tick === 1 ? "#666" : "#e4e4e4"),
+      label(xOf(tick), top - 6, tick < 1 ? `1/${1 / tick}` : `${tick}`, 'text-anchor="middle"'),
     ]),
-    ...body,
+    ...lines.flatMap((line, at) => {
+      const y = top + at * lineHeight;
+      return "ratio" in line
+        ? [label(margin, y + baseline, line.title), ...bar(y, line.ratio, xOf)]
+        : [
+            box(0, y, width, lineHeight, "#eee"),
+            label(margin, y + baseline, line.title, 'font-weight="bold"'),
+          ];
+    }),
     label(margin, bottom + 22, caption, 'fill="#666" font-size="11"'),
     "</svg>\n",
   ].join("\n");

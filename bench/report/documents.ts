@@ -6,237 +6,234 @@ import { join } from "node:path";
 import { required } from "../../src/base/assert.ts";
 import { root } from "../support/arguments.ts";
 import { type Run, samplesOf } from "../support/harness.ts";
-import { amount, median, ratio, table } from "../support/table.ts";
-import { type ChartLine, chart } from "./chart.ts";
+import { amount, median, table } from "../support/table.ts";
+import { idleCpu } from "../workloads/idle.ts";
+import { chart } from "./chart.ts";
+import { minPairs, type Results } from "./results.ts";
 import {
   applications,
-  cloudWrites,
+  bothSynced,
+  type Comparison,
+  comparisons,
   connectionMemory,
-  coreBursts,
+  defaults,
+  everyday,
   idleMemory,
-  reads,
-  streamBursts,
-  type Titles,
-  writes,
+  type Line,
+  restSeconds,
+  runSeconds,
+  warmUpSeconds,
 } from "./rows.ts";
+import { outcomeOf, type Pair, ratiosOf, ratioText, type Spread, spreadOf } from "./statistics.ts";
 
-export interface Results {
-  /** Identifies the executables, so that the results of two builds are never mixed. */
-  readonly checksums: string;
-  readonly builds: string;
-  readonly machine: string;
-  readonly date: string;
-  /** The load of other processes before each row. */
-  readonly busyCores: number[];
-  readonly rows: Record<string, readonly Run[]>;
-}
-
-/** One line of a table. The names of its figures begin with `prefix`. */
-interface Line {
-  readonly title: string;
+interface MeasuredLine extends Line {
   readonly runs: readonly Run[];
-  readonly prefix: string;
 }
 
-type Pair = readonly [mine: string, theirs: string];
-type Column = readonly [heading: string, cell: (line: Line) => string];
+type Column = readonly [heading: string, cell: (line: MeasuredLine) => string];
+type Format = (values: number[]) => string;
 
-const defaults: Pair = ["Midge", "nats-server"];
-const bothSynced: Pair = ["Midge", "nats-server synced"];
-const neitherSynced: Pair = ["Midge unsynced", "nats-server"];
 const rate = "rate, /s";
 const kill = "failover by kill";
+const slow = "slow subscriber";
+const longestDelay = "longest delay, ms";
 
-function samples({ runs, prefix }: Line, server: string, figure: string): number[] {
-  return samplesOf(runs, server, prefix + figure);
+const middle: Format = (values) => amount(median(values));
+const millis: Format = (micros) => amount(median(micros) / 1000);
+const millions: Format = (values) => amount(median(values) / 1e6);
+const longest: Format = (values) => Math.max(...values).toFixed(2);
+const total: Format = (values) => `${values.reduce((sum, one) => sum + one)}`;
+const whole: Format = (values) => median(values).toFixed(0);
+const withRange: Format = (values) =>
+  `${whole(values)} (${Math.min(...values).toFixed(0)}–${Math.max(...values).toFixed(0)})`;
+
+function lineOf({ rows }: Results, row: string, prefix = "", title = prefix): MeasuredLine {
+  return { title, row, prefix, runs: rows[row] ?? [] };
 }
 
-function medians(line: Line, [mine, theirs]: Pair, figure: string): [number, number] {
-  return [median(samples(line, mine, figure)), median(samples(line, theirs, figure))];
+/** Omits the runs of a rate that has too few pairs. Only a preview plans fewer than `minPairs`. */
+function rateLine({ rows, pairs }: Results, line: Line, pair: Pair): MeasuredLine {
+  const runs = rows[line.row] ?? [];
+  const hasEnough = ratiosOf(runs, pair, line.prefix + rate).length >= Math.min(pairs, minPairs);
+  return { ...line, runs: hasEnough ? runs : [] };
 }
 
-function both(
-  heading: string,
+function rateLines(results: Results, { lines, pair }: Comparison): MeasuredLine[] {
+  return lines.map((line) => rateLine(results, line, pair));
+}
+
+function ratioOf({ runs, prefix }: MeasuredLine, pair: Pair, figure = rate): Spread | null {
+  const ratios = ratiosOf(runs, pair, prefix + figure);
+  return ratios.length === 0 ? null : spreadOf(ratios);
+}
+
+function cellOf(
+  { runs, prefix }: MeasuredLine,
+  server: string,
   figure: string,
-  format: (values: number[]) => string,
-  pair = defaults,
-): Column[] {
+  format: Format,
+): string {
+  const values = samplesOf(runs, server, prefix + figure);
+  return values.length === 0 ? "-" : format(values);
+}
+
+function both(heading: string, figure: string, format: Format, pair = defaults): Column[] {
   return pair.map((server, at) => [
     `${defaults[at]}${heading}`,
-    (line) => {
-      const values = samples(line, server, figure);
-      return values.length === 0 ? "-" : format(values);
-    },
+    (line) => cellOf(line, server, figure, format),
   ]);
 }
 
-const middle = (values: number[]): string => amount(median(values));
-const millis = (micros: number[]): string => amount(median(micros) / 1000);
-const millions = (values: number[]): string => amount(median(values) / 1e6);
-const longest = (values: number[]): string => Math.max(...values).toFixed(2);
-const total = (values: number[]): string => `${values.reduce((sum, one) => sum + one)}`;
-
-function ratioOf(heading: string, figure: string, pair = defaults): Column {
-  return [heading, (line) => ratio(...medians(line, pair, figure))];
-}
-
-function countOf(heading: string, figure: string, servers: readonly string[] = defaults): Column {
+function ratioColumn(heading: string, figure: string, pair: Pair, format = ratioText): Column {
   return [
     heading,
-    (line) => `${Math.min(...servers.map((one) => samples(line, one, figure).length))}`,
+    (line) => {
+      const ratio = ratioOf(line, pair, figure);
+      return ratio === null ? "-" : format(ratio);
+    },
   ];
 }
 
-function rateColumns(pair: Pair, ...more: Column[]): Column[] {
-  return [
-    ...both(", per second", rate, middle, pair),
-    ratioOf("Rate ratio", rate, pair),
-    ratioOf("CPU ratio", "cpu, µs", pair),
-    ...more,
-    countOf("Runs", rate, pair),
-  ];
-}
-
-function tableOf(heading: string, lines: readonly Line[], columns: readonly Column[]): string {
+function tableOf(
+  heading: string,
+  lines: readonly MeasuredLine[],
+  columns: readonly Column[],
+): string {
   const cells = lines.map((line) => [line.title, ...columns.map(([, cell]) => cell(line))]);
   return table([heading, ...columns.map(([name]) => name)], cells);
 }
 
-/** Returns the lines of a row that measures several workloads. */
-function linesIn({ rows }: Results, row: string, titles: Titles): Line[] {
-  return Object.entries(titles)
-    .filter(([name]) => row !== "R3 reads" || name !== "object-8MiB")
-    .map(([name, title]) => ({ title, runs: rows[row] ?? [], prefix: `${name} ` }));
+function rateTable(results: Results, comparison: Comparison): string {
+  const { pair } = comparison;
+  return tableOf("Workload", rateLines(results, comparison), [
+    ...both(", per second", rate, middle, pair),
+    ratioColumn("Rate ratio", rate, pair),
+    ratioColumn("Midge is", rate, pair, outcomeOf),
+    ratioColumn("CPU ratio", "cpu, µs", pair),
+    ...(comparison === everyday ? [ratioColumn("Memory ratio", "rss, MiB", pair)] : []),
+  ]);
 }
 
-function burstLines({ rows }: Results, titles: Titles, servers = ""): Line[] {
-  return Object.entries(titles)
-    .filter(([name]) => name.startsWith(servers))
-    .map(([name, title]) => ({ title, runs: rows[name] ?? [], prefix: "" }));
-}
-
-function forBothSizes(linesOf: (size: string) => readonly Line[]): Line[] {
-  return ["R1", "R3"].flatMap((size) =>
-    linesOf(size).map((line) => ({ ...line, title: `${size}: ${line.title}` })),
+function methodOf(results: Results, incomplete: readonly string[]): string {
+  const { builds, checksums, date, machine, busyCores, pairs, failures, rows } = results;
+  const durations = defaults.flatMap((server) =>
+    samplesOf(Object.values(rows).flat(), server, "duration, s"),
   );
-}
-
-function methodOf(
-  { builds, date, machine, busyCores }: Results,
-  incomplete: readonly string[],
-): string {
+  const { min, max } = spreadOf(durations);
   return [
     `All figures are from ${builds}, measured on ${date} with ${machine}.`,
+    `The SHA-256 of Midge's executable begins with \`${checksums[0]?.slice(0, 16)}\`.`,
     `Between the measurements, other processes used a median of ${median(busyCores).toFixed(1)} cores.`,
-    ...incomplete.map((name) => `A run of "${name}" failed or did not start.`),
+    ...failures.map((run) => `A run of ${run} failed, and its pair was discarded.`),
+    ...incomplete.map((name) => `Runs of "${name}" are missing.`),
+    "",
+    `Each rate is the median of ${pairs} runs. The servers run in pairs, one after the other, and the order alternates.`,
+    "A ratio is computed for each pair, and shown as the median with the range in parentheses.",
+    "A row is *level* if the range of its rate ratio includes 1.",
+    `The Go client measures each workload for ${runSeconds} s, after a warm-up of ${warmUpSeconds} s.`,
+    ...(durations.length > 0
+      ? [`The bursts lasted from ${min.toFixed(1)} to ${max.toFixed(1)} s.`]
+      : []),
   ].join("\n");
 }
 
-function headlinesOf({ rows, builds }: Results): string {
-  const pairOf = (row: string, figure: string, format: (values: number[]) => string): string[] =>
-    both("", figure, format).map(([, cell]) =>
-      cell({ title: row, runs: rows[row] ?? [], prefix: "" }),
-    );
-  const routed = pairOf("core 1x1, 16 B", rate, millions);
-  const pause = pairOf(kill, "publish stayed pause, s", longest);
-  const idle = pairOf("footprint", idleMemory, middle);
-  const connection = pairOf("footprint", connectionMemory, middle);
+function tallyOf(results: Results, pair: Pair): string {
+  const outcomes = comparisons
+    .flatMap((one) => (one.pair === pair ? rateLines(results, one) : []))
+    .flatMap((line) => ratioOf(line, pair) ?? [])
+    .map(outcomeOf);
+  const count = (outcome: string): number => outcomes.filter((one) => one === outcome).length;
+  return `faster in ${count("faster")}, level in ${count("level")} and slower in ${count("slower")}`;
+}
+
+function headlinesOf(results: Results): string {
+  const cells = (line: MeasuredLine, figure: string, format: Format): string[] =>
+    defaults.map((server) => cellOf(line, server, figure, format));
+  const routed = cells(
+    rateLine(results, lineOf(results, "core 1x1, 16 B"), defaults),
+    rate,
+    millions,
+  );
+  const delay = cells(lineOf(results, slow), longestDelay, whole);
+  const pause = cells(lineOf(results, kill), "publish stayed pause, s", longest);
+  const idle = cells(lineOf(results, "footprint"), idleMemory, middle);
+  const connection = cells(lineOf(results, "footprint"), connectionMemory, middle);
   return [
+    `- **Rates:** of the rows with default settings, Midge is ${tallyOf(results, defaults)}. With both synced, it is ${tallyOf(results, bothSynced)}.`,
     `- **Routing:** ${routed[0]} million messages of 16 bytes per second to one subscriber, against ${routed[1]} million for nats-server.`,
+    `- **Isolation:** beside a [slow subscriber](docs/BENCHMARKS.md#a-slow-subscriber), the delay of a healthy one peaks at ${delay[0]} ms, against ${delay[1]} ms.`,
     `- **Failover:** after \`kill -9\` of a stream's leader, a Go publisher on another server pauses for ${pause[0]} s, against ${pause[1]} s. Other clients [can wait longer](docs/BENCHMARKS.md#failover).`,
     `- **Memory:** an idle server needs ${idle[0]} MiB, against ${idle[1]} MiB. Each connection adds ${connection[0]} KiB, against ${connection[1]} KiB.`,
     "",
-    `These figures compare the Linux executables of ${builds}.`,
+    `These figures compare the Linux executables of ${results.builds}, on a machine with ${results.machine}.`,
+    `Each rate is from ${results.pairs} alternating pairs of runs, and is *level* if the range of their ratios includes 1.`,
   ].join("\n");
 }
 
 function tablesOf(results: Results): Record<string, string> {
-  const lines = (row: string, titles: Titles): Line[] =>
-    forBothSizes((size) => linesIn(results, `${size} ${row}`, titles));
-  const everyday = [...lines("writes", writes), ...lines("reads", reads)];
-  const cloud = (pair: Pair): string =>
-    tableOf("Workload", lines("cloud", cloudWrites), rateColumns(pair));
-  const apps = linesIn(results, kill, applications);
+  const count = ({ runs }: MeasuredLine): string => `${runs.length}`;
+  const apps = Object.entries(applications).map(([name, title]) =>
+    lineOf(results, kill, `${name} `, title),
+  );
   const failover = (side: string): string =>
     tableOf("Application", apps, [
       ...both(" pause, s", `${side} pause, s`, longest),
       ...both(" errors", `${side} errors`, total),
       ...both(" wrong results", `${side} wrong results`, total),
-      countOf("Kills", `${side} errors`),
+      ["Kills", count],
     ]);
   const allFigures = (row: string): string => {
-    const runs = results.rows[row] ?? [];
-    const figures = Object.keys(runs[0]?.["Midge"] ?? {}).map((title) => ({
-      title,
-      runs,
-      prefix: title,
-    }));
-    return tableOf("Measurement", figures, both("", "", middle));
+    // The rest is too short for the CPU time of idle servers.
+    const names = Object.keys(results.rows[row]?.[0]?.["Midge"] ?? {}).filter(
+      (name) => name !== idleCpu,
+    );
+    return tableOf(
+      "Measurement",
+      names.map((name) => lineOf(results, row, name)),
+      both("", "", middle),
+    );
   };
-  const device = lines("device bytes per payload byte", {
-    ingest: "Bulk load of 4 KiB messages",
-    batches: "Batches of 50 × 1 KiB",
-  }).map((line) => ({ ...line, prefix: line.prefix.trim() }));
-  return {
-    everyday: tableOf(
-      "Workload",
-      everyday,
-      rateColumns(defaults, ratioOf("Memory ratio", "rss, MiB")),
+  const device = ["R1", "R3"].flatMap((size) =>
+    Object.entries({ ingest: "Bulk load of 4 KiB messages", batches: "Batches of 50 × 1 KiB" }).map(
+      ([name, title]) =>
+        lineOf(results, `${size} device bytes per payload byte`, name, `${size}: ${title}`),
     ),
-    synced: tableOf("Workload", lines("writes", writes), rateColumns(bothSynced)),
-    latency: tableOf("Workload", everyday, [
+  );
+  const delays = [
+    lineOf(results, slow, "p99 delay, ms", "Delay of the healthy subscriber, p99, ms"),
+    lineOf(results, slow, longestDelay, "Its longest delay, ms"),
+    lineOf(results, slow, "slow consumers", "Slow consumers that the server counted"),
+  ];
+  return {
+    ...Object.fromEntries(comparisons.map((one) => [one.region, rateTable(results, one)])),
+    latency: tableOf("Workload", rateLines(results, everyday), [
       ...both(" p50, ms", "p50, µs", millis),
       ...both(" p99, ms", "p99, µs", millis),
     ]),
-    "cloud-defaults": cloud(defaults),
-    "cloud-synced": cloud(bothSynced),
-    "cloud-unsynced": cloud(neitherSynced),
     device: tableOf("Workload", device, [
-      ["Device bytes per payload byte", (line) => middle(samples(line, "Midge", ""))],
+      ["Device bytes per payload byte", (line) => cellOf(line, "Midge", "", middle)],
     ]),
-    core: tableOf("Messages", burstLines(results, coreBursts), rateColumns(defaults)),
-    pipelined: tableOf(
-      "Workload",
-      forBothSizes((size) => burstLines(results, streamBursts, size)),
-      rateColumns(defaults),
-    ),
+    "slow-subscriber": tableOf("Median and range", delays, [
+      ...both("", "", withRange),
+      ["Runs", count],
+    ]),
     footprint: allFigures("footprint"),
-    "light-use": allFigures("light use"),
+    "light-use": `${allFigures("light use")}\n\nMemory is read ${restSeconds} s after the last put.`,
     "failover-stayed": failover("stayed"),
     "failover-went": failover("went"),
   };
 }
 
 function chartOf(results: Results): string {
-  const bars = (line: Line, size = ""): ChartLine => {
-    const cloud = { ...line, runs: results.rows[`${size} cloud`] ?? [] };
-    const rates = [
-      ...[defaults, bothSynced].map((pair) => medians(line, pair, rate)),
-      ...[defaults, bothSynced, neitherSynced].map((pair) => medians(cloud, pair, rate)),
-    ];
-    return { title: line.title, ratios: rates.map(([mine, theirs]) => mine / theirs) };
-  };
-  const sizes = Object.entries({ R1: "One server", R3: "Three servers, three replicas" });
-  const lines = sizes.flatMap(([size, title]) => [
-    { title },
-    ...[
-      ...linesIn(results, `${size} writes`, writes),
-      ...burstLines(results, streamBursts, size),
-      ...linesIn(results, `${size} reads`, reads),
-    ].map((line) => bars(line, size)),
-  ]);
-  const columns = [
-    ...["default settings", "both synced"].map((text) => ["Local disk,", text]),
-    ...["default settings", "both synced", "neither synced"].map((text) => ["Cloud volume,", text]),
-  ];
   return chart(
-    `${results.builds}, with ${results.machine}. The cloud volume is simulated.`,
-    columns,
-    [
-      ...lines,
-      { title: "Bursts of core NATS" },
-      ...burstLines(results, coreBursts).map((line) => bars(line)),
-    ],
+    `${results.pairs} pairs of runs of ${results.builds}, with ${results.machine}.`,
+    comparisons.map((one) => ({
+      title: one.title,
+      lines: rateLines(results, one).map((line) => ({
+        title: line.title,
+        ratio: ratioOf(line, one.pair),
+      })),
+    })),
   );
 }
 

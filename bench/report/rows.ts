@@ -2,62 +2,132 @@
 
 import { freePorts } from "../../test/support/held-ports.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";
-import { type GoWorkload, goClient, natsload } from "../support/generators.ts";
+import { besideSlowSubscriber } from "../features/slow-subscriber.ts";
+import { goClient, natsload } from "../support/generators.ts";
 import type { Contestant, Figures, Row } from "../support/harness.ts";
-import { burstRows } from "../workloads/bursts.ts";
+import { measureBurst } from "../workloads/bursts.ts";
 import { deviceRows } from "../workloads/device.ts";
 import { withOtherDurability } from "../workloads/everyday.ts";
 import { failoverRow } from "../workloads/failover.ts";
 import { lightlyUsedCluster } from "../workloads/idle.ts";
-
-export interface PlannedRow extends Row {
-  readonly contestants: readonly Contestant[];
-  /** Whether the row runs again if there is time. */
-  readonly isRepeated: boolean;
-}
+import type { PlannedRow } from "./results.ts";
+import type { Pair } from "./statistics.ts";
 
 export type Titles = Readonly<Record<string, string>>;
 
-export const cloudWrites: Titles = {
+/** One line of a table. Its figures are those of `row` whose names begin with `prefix`. */
+export interface Line {
+  readonly title: string;
+  readonly row: string;
+  readonly prefix: string;
+}
+
+/** A table of rates, which is also a section of the chart. */
+export interface Comparison {
+  /** The marked region of docs/BENCHMARKS.md. */
+  readonly region: string;
+  readonly title: string;
+  readonly pair: Pair;
+  readonly lines: readonly Line[];
+}
+
+export const runSeconds = 2;
+export const warmUpSeconds = 0.2;
+export const restSeconds = 3;
+export const defaults: Pair = ["Midge", "nats-server"];
+export const bothSynced: Pair = ["Midge", "nats-server synced"];
+const neitherSynced: Pair = ["Midge unsynced", "nats-server"];
+
+/** The workloads run in this order. Those that leave much data to write back come last. */
+const workloads = {
   "publish-16": "16 publishers of 1 KiB",
   "publish-1": "One publisher of 1 KiB",
   job: "Work queue jobs, 8 workers",
-  "batches-16KiB": "Batches of 32 × 16 KiB, 2 publishers",
-};
-export const writes: Titles = {
-  ...cloudWrites,
-  "batches-of-100": "Batches of 100 × 1 KiB, 4 publishers",
   "kv-update": "Compare-and-set, 8 clients",
-};
-export const reads: Titles = {
+  "batches-of-100": "Batches of 100 × 1 KiB, 4 publishers",
+  "batches-16KiB": "Batches of 32 × 16 KiB, 2 publishers",
   "request-32": "Core request-reply, 32 clients",
   "kv-get": "Key-value get, one client",
   "kv-watch": "Open a watch and read 100 keys, 4 clients",
   "object-8MiB": "Put and get an object of 8 MiB",
 };
-export const coreBursts: Titles = {
-  "core 1x1, 16 B": "16 B to one subscriber",
-  "core 1x4, 128 B": "128 B to four subscribers",
-  "core 1x1, 1 KiB": "1 KiB to one subscriber",
-  "core 1x4, 256 KiB": "256 KiB to four subscribers",
-  "route 1x1, 128 B": "128 B over a route",
+
+/** The numbers of messages make a run last about `runSeconds` on each server. */
+const bursts: readonly (readonly [row: string, title: string, mine: number, theirs: number])[] = [
+  ["core 1x1, 16 B", "16 B to one subscriber", 24e6, 5e6],
+  ["core 1x1, 1 KiB", "1 KiB to one subscriber", 4e6, 3e6],
+  ["R1 publish 128 B", "R1: Pipelined publishes of 128 B", 35e4, 2e5],
+  ["R1 publish 16 KiB", "R1: Pipelined publishes of 16 KiB", 35e3, 5e4],
+  ["R3 publish 1 KiB", "R3: Pipelined publishes of 1 KiB", 6e4, 6e4],
+];
+const burstLines = bursts.map(([row, title]): Line => ({ title, row, prefix: "" }));
+
+function linesOf(row: string, ...names: (keyof typeof workloads)[]): Line[] {
+  const [size] = row.split(" ");
+  return names.map((name) => ({ title: `${size}: ${workloads[name]}`, row, prefix: `${name} ` }));
+}
+
+const publishes = ["publish-16", "publish-1"] as const;
+
+export const everyday: Comparison = {
+  region: "everyday",
+  title: "Local disk, default settings: only Midge syncs",
+  pair: defaults,
+  lines: [
+    ...linesOf("R1 reads", "request-32", "kv-get", "kv-watch", "object-8MiB"),
+    ...linesOf("R1 writes", ...publishes, "job", "kv-update", "batches-16KiB"),
+    ...linesOf("R3 writes", ...publishes, "job", "kv-update", "batches-of-100", "batches-16KiB"),
+  ],
 };
-export const streamBursts: Titles = {
-  "R1 publish 128 B": "Pipelined publishes of 128 B",
-  "R1 publish 1 KiB": "Pipelined publishes of 1 KiB",
-  "R1 publish 16 KiB": "Pipelined publishes of 16 KiB",
-  "R1 pull, batch 100": "Pull a backlog of 128 B messages",
-  "R3 publish 1 KiB": "Pipelined publishes of 1 KiB",
-};
+
+/** Exactly these rates are measured. */
+export const comparisons: readonly Comparison[] = [
+  {
+    region: "core",
+    title: "Bursts of core NATS",
+    pair: defaults,
+    lines: burstLines.filter(({ row }) => row.startsWith("core")),
+  },
+  {
+    region: "pipelined",
+    title: "Bursts of JetStream, default settings: only Midge syncs",
+    pair: defaults,
+    lines: burstLines.filter(({ row }) => !row.startsWith("core")),
+  },
+  everyday,
+  {
+    region: "synced",
+    title: "Local disk, both synced",
+    pair: bothSynced,
+    lines: [...linesOf("R1 writes", ...publishes), ...linesOf("R3 writes", ...publishes)],
+  },
+  {
+    region: "cloud-defaults",
+    title: "Simulated cloud volume, default settings: only Midge syncs",
+    pair: defaults,
+    lines: [
+      ...linesOf("R1 cloud", ...publishes, "job", "batches-16KiB"),
+      ...linesOf("R3 cloud", ...publishes, "batches-16KiB"),
+    ],
+  },
+  {
+    region: "cloud-synced",
+    title: "Simulated cloud volume, both synced",
+    pair: bothSynced,
+    lines: linesOf("R1 cloud", ...publishes),
+  },
+  {
+    region: "cloud-unsynced",
+    title: "Simulated cloud volume, neither synced",
+    pair: neitherSynced,
+    lines: [...linesOf("R1 cloud", "publish-1", "job"), ...linesOf("R3 cloud", "batches-16KiB")],
+  },
+];
+
 export const applications: Titles = {
   publish: "Go: publish and wait",
-  async: "Go: asynchronous publish",
   "kv-get": "Go: key-value get",
   consume: "Go: worker",
-  watch: "Go: watch",
-  "object-put": "Go: upload",
-  request: "Go: core request",
-  "js-watch": "JavaScript: watch",
 };
 
 export const idleMemory = "Memory of an idle server, MiB";
@@ -81,46 +151,57 @@ async function footprint({ command }: Contestant, scale: number): Promise<Figure
   };
 }
 
-/** Earlier rows are repeated first. */
-export function plannedRows(defaults: readonly Contestant[], scale: number): PlannedRow[] {
-  const changed = defaults.map(withOtherDurability);
-  const plan = (rows: readonly Row[], isRepeated: boolean, contestants = defaults): PlannedRow[] =>
-    rows.map((row) => ({ ...row, isRepeated, contestants }));
-  // A build of Midge with a JIT compiler needs the longer warm-up.
-  const warmUpOf = ({ name }: Contestant): string =>
-    `${(name.startsWith("Midge") ? 3 : 1) * scale}s`;
-  const everyday = (
-    name: string,
-    names: readonly string[],
-    more: Partial<GoWorkload> = {},
-  ): Row[] =>
-    [1, 3].map((replicas) => {
-      // With three replicas, nats-server times out in the workload of objects.
-      const rows = names.filter((one) => replicas === 1 || one !== "object-8MiB");
-      const load = { replicas, rows, size: Math.round(scale), maxSeconds: 60, ...more };
-      return {
-        name: `R${replicas} ${name}`,
-        measure: (server) =>
-          goClient(server, { workload: "everyday", warmUp: warmUpOf(server), ...load }),
-      };
-    });
-  const bursts = (titles: Titles): Row[] => burstRows(scale).filter(({ name }) => name in titles);
-  return [
-    ...plan([failoverRow("kill", Object.keys(applications))], true),
-    ...plan(bursts(streamBursts), true),
-    ...plan(bursts(coreBursts), true),
-    ...plan(everyday("writes", Object.keys(writes)), true, [...defaults, ...changed.slice(1)]),
-    ...plan(everyday("reads", Object.keys(reads)), false),
-    ...plan([{ name: "footprint", measure: (server) => footprint(server, scale) }], false),
-    ...plan([{ name: "light use", measure: (server) => lightlyUsedCluster(server, scale) }], false),
-    ...plan(everyday("cloud", Object.keys(cloudWrites), { volume: "cloud" }), false, [
-      ...defaults,
-      ...changed,
-    ]),
-    ...plan(
-      deviceRows(scale).filter(({ name }) => name.includes("bytes")),
-      false,
-      defaults.slice(0, 1),
+/** Returns the Go client's workloads that the comparisons need from a contestant in a row. */
+function workloadsOf(row: string, contestant: string): string[] {
+  const lines = comparisons.flatMap((one) => (one.pair.includes(contestant) ? one.lines : []));
+  return Object.keys(workloads).filter((name) =>
+    lines.some((line) => line.row === row && line.prefix === `${name} `),
+  );
+}
+
+function everydayRow(name: string, servers: readonly Contestant[], scale: number): PlannedRow {
+  const changed = servers.map(withOtherDurability);
+  return {
+    name,
+    contestants: [...changed.slice(1), ...servers, ...changed.slice(0, 1)].filter(
+      (server) => workloadsOf(name, server.name).length > 0,
     ),
+    measure: (server) =>
+      goClient(server, {
+        workload: "everyday",
+        replicas: name.startsWith("R3") ? 3 : 1,
+        rows: workloadsOf(name, server.name),
+        size: Math.round(runSeconds * scale),
+        warmUp: `${(warmUpSeconds * scale).toFixed(3)}s`,
+        maxSeconds: 30 + 15 * scale,
+        ...(name.endsWith("cloud") && { volume: "cloud" }),
+      }),
+  };
+}
+
+/** `contestants` are Midge and nats-server, with their default settings. */
+export function plannedRows(contestants: readonly Contestant[], scale: number): PlannedRow[] {
+  const plan = (name: string, measure: Row["measure"]): PlannedRow => ({
+    name,
+    measure,
+    contestants,
+  });
+  const restMillis = 1000 * restSeconds * scale;
+  return [
+    ...["R1 cloud", "R3 cloud", "R1 reads", "R1 writes", "R3 writes"].map((name) =>
+      everydayRow(name, contestants, scale),
+    ),
+    ...bursts.map(([name, , mine, theirs]) =>
+      plan(name, (server) =>
+        measureBurst(name, server, scale * (server.name === "Midge" ? mine : theirs)),
+      ),
+    ),
+    plan("slow subscriber", (server) => besideSlowSubscriber(server, 50, 50, scale)),
+    { ...failoverRow("kill", Object.keys(applications)), contestants, maxRuns: 2 },
+    { ...plan("footprint", (server) => footprint(server, scale)), maxRuns: 1 },
+    { ...plan("light use", (server) => lightlyUsedCluster(server, scale, restMillis)), maxRuns: 1 },
+    ...deviceRows(scale / 3)
+      .filter(({ name }) => name.includes("bytes"))
+      .map((row) => ({ ...row, contestants: contestants.slice(0, 1), maxRuns: 1 })),
   ];
 }

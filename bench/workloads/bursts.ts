@@ -2,12 +2,15 @@
 // bench/native/natsload.c generates the load and checks every message. Each run has fresh servers,
 // and each figure is the median of the runs.
 
+import { connect } from "@nats-io/transport-node";
+import { required } from "../../src/base/assert.ts";
 import { freePorts } from "../../test/support/held-ports.ts";
 import { clusterBlock, ServerCluster } from "../../test/support/server-cluster.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";
+import { waitUntil } from "../../test/support/wait-until.ts";
 import { readArguments } from "../support/arguments.ts";
 import { natsload } from "../support/generators.ts";
-import { compare, type Figures, type Row } from "../support/harness.ts";
+import { type Contestant, compare, type Figures, type Row } from "../support/harness.ts";
 
 /**
  * The configurations of the subscriber's server and of the publisher's, given a link port for each.
@@ -68,6 +71,25 @@ const bursts: readonly Burst[] = [
 ];
 /** How long linked servers get to connect. */
 const linkMillis = 2000;
+const routeTimeoutMillis = 30_000;
+
+/** nats-server is healthy as soon as it reaches the meta leader, even without its other routes. */
+async function untilRouted([first = "", ...others]: readonly string[]): Promise<void> {
+  await using responder = await connect({ servers: first });
+  responder.subscribe("ready", {
+    callback: (_, message) => {
+      message.respond();
+    },
+  });
+  for (const servers of others) {
+    await using client = await connect({ servers });
+    await waitUntil(
+      "a route",
+      () => client.request("ready", "", { timeout: 100 }).catch(() => null),
+      routeTimeoutMillis,
+    );
+  }
+}
 
 /** Starts the servers of a row, and returns the arguments that point natsload at them. */
 async function start(
@@ -79,6 +101,7 @@ async function start(
     const cluster = stack.use(new ServerCluster({ command }));
     await cluster.startAll();
     await cluster.untilHealthy();
+    await untilRouted(cluster.urls);
     return `--replicas 3 --port ${cluster.ports[0]} --pid ${cluster.pids}`;
   }
   const link = links[kind];
@@ -95,23 +118,35 @@ async function start(
   return `--port ${sender.port} --sub-port ${receiver.port} --pid ${sender.pid},${receiver.pid}`;
 }
 
+/** Measures the row of this name with a given number of messages. */
+export async function measureBurst(
+  row: string,
+  { command }: Contestant,
+  messages: number,
+): Promise<Figures> {
+  const [kind, , , words] = required(
+    bursts.find(([servers, name]) => `${servers} ${name}` === row),
+    `no burst ${row}`,
+  );
+  await using stack = new AsyncDisposableStack();
+  const count = Math.ceil(messages);
+  const figure = natsload(`${words} --msgs ${count} ${await start(kind, command, stack)}`);
+  return {
+    // The consumer workloads publish nothing while they are measured.
+    "rate, /s": figure("pub_per_s") || figure("del_per_s"),
+    "cpu, µs": figure("cpu_us_msg"),
+    "p50, µs": figure("lat_p50_us"),
+    "p99, µs": figure("lat_p99_us"),
+    "duration, s": figure("seconds"),
+    "cores used by the generator": figure("gen_cpu_s") / figure("seconds"),
+  };
+}
+
 /** `scale` multiplies the numbers of messages. */
 export function burstRows(scale: number): Row[] {
-  return bursts.map(([kind, name, messages, words]) => ({
+  return bursts.map(([kind, name, messages]) => ({
     name: `${kind} ${name}`,
-    async measure({ command }): Promise<Figures> {
-      await using stack = new AsyncDisposableStack();
-      const count = Math.ceil(messages * scale);
-      const figure = natsload(`${words} --msgs ${count} ${await start(kind, command, stack)}`);
-      return {
-        // The consumer workloads publish nothing while they are measured.
-        "rate, /s": figure("pub_per_s") || figure("del_per_s"),
-        "cpu, µs": figure("cpu_us_msg"),
-        "p50, µs": figure("lat_p50_us"),
-        "p99, µs": figure("lat_p99_us"),
-        "cores used by the generator": figure("gen_cpu_s") / figure("seconds"),
-      };
-    },
+    measure: (server) => measureBurst(`${kind} ${name}`, server, messages * scale),
   }));
 }
 

@@ -12,6 +12,7 @@ import { readArguments } from "../support/arguments.ts";
 import { type Contestant, compare, type Figures } from "../support/harness.ts";
 import { residentBytes, until } from "../support/processes.ts";
 
+export const idleCpu = "CPU of all three when idle, % of a core";
 const millisPerClockTick = 10;
 const warmUpRounds = 4;
 
@@ -36,10 +37,15 @@ async function plainServer({ command }: Contestant, scale: number): Promise<Figu
   return memoryOf(server.pid);
 }
 
-export async function lightlyUsedCluster({ command }: Contestant, scale: number): Promise<Figures> {
+/** The servers rest for `restMillis` after the puts, and count as idle after a third of that. */
+export async function lightlyUsedCluster(
+  { command }: Contestant,
+  scale: number,
+  restMillis: number = 45_000 * scale,
+): Promise<Figures> {
   const operations = Math.ceil(1000 * scale);
-  const settleMillis = 15_000 * scale;
-  const idleMillis = 30_000 * scale;
+  const settleMillis = restMillis / 3;
+  const idleMillis = restMillis - settleMillis;
   await using cluster = new ServerCluster({ command });
   await cluster.startAll();
   await cluster.untilHealthy();
@@ -63,7 +69,7 @@ export async function lightlyUsedCluster({ command }: Contestant, scale: number)
   const idle = await costOf(() => Bun.sleep(idleMillis));
   return {
     ...memoryOf(cluster.pids[0] ?? 0),
-    "CPU of all three when idle, % of a core": (100 * idle) / idleMillis,
+    [idleCpu]: (100 * idle) / idleMillis,
     [`CPU of the first ${operations} puts, ms`]: cold,
     [`CPU of ${operations} later puts, ms`]: warm,
   };

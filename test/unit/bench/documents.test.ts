@@ -2,10 +2,18 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Results, writeDocuments } from "../../../bench/report/documents.ts";
-import { connectionMemory, idleMemory, plannedRows } from "../../../bench/report/rows.ts";
+import { writeDocuments } from "../../../bench/report/documents.ts";
+import type { Results } from "../../../bench/report/results.ts";
+import {
+  comparisons,
+  connectionMemory,
+  idleMemory,
+  plannedRows,
+} from "../../../bench/report/rows.ts";
+import { root } from "../../../bench/support/arguments.ts";
 import type { Run } from "../../../bench/support/harness.ts";
 
+const documents = ["README.md", "docs/BENCHMARKS.md", "docs/benchmarks.svg"];
 const builds = "Midge 9.8.7 and nats-server 6.5.4";
 
 function runOf(figure: string, mine: number, theirs: number): Run {
@@ -16,7 +24,9 @@ function written(rows: Results["rows"], incomplete: readonly string[] = []): str
   const directory = mkdtempSync(join(tmpdir(), "midge-report-"));
   try {
     const results = {
-      checksums: "",
+      checksums: ["abc", "def"],
+      pairs: 5,
+      failures: [],
       builds,
       machine: "2 cores",
       date: "2030-01-01",
@@ -24,9 +34,7 @@ function written(rows: Results["rows"], incomplete: readonly string[] = []): str
       rows,
     };
     writeDocuments(results, incomplete, directory);
-    return ["README.md", "docs/BENCHMARKS.md"].map((path) =>
-      readFileSync(join(directory, path), "utf8").replace(/ +/g, " "),
-    );
+    return documents.map((path) => readFileSync(join(directory, path), "utf8").replace(/ +/g, " "));
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -34,8 +42,11 @@ function written(rows: Results["rows"], incomplete: readonly string[] = []): str
 
 test("the README's headlines have the same figures and builds as the tables", () => {
   const rows = {
-    "core 1x1, 16 B": [9e6, 12.3e6, 40e6].map((rate) => runOf("rate, /s", rate, 4.56e6)),
+    "core 1x1, 16 B": [9e6, 10e6, 12.3e6, 13e6, 40e6].map((rate) =>
+      runOf("rate, /s", rate, 4.56e6),
+    ),
     "failover by kill": [0.7, 0.1].map((pause) => runOf("publish stayed pause, s", pause, 8)),
+    "slow subscriber": [7, 30, 9].map((delay) => runOf("longest delay, ms", delay, 1500)),
     footprint: [
       {
         Midge: { [idleMemory]: 77.7, [connectionMemory]: 3.21 },
@@ -55,14 +66,62 @@ test("the README's headlines have the same figures and builds as the tables", ()
   );
   expect(tables).toContain(`| ${idleMemory} | 77.7 | 11.1 |`);
   expect(tables).toContain("| Memory of one server, MiB | 88.8 | 22.2 |");
+  expect(readme).toContain("peaks at 9 ms, against 1500 ms");
+  expect(tables).toContain("| Its longest delay, ms | 9 (7–30) | 1500 (1500–1500) | 3 |");
   expect(readme).toContain(builds);
   expect(tables).toContain(builds);
+});
+
+test("the table, the chart and the README agree on a row's range and outcome", () => {
+  const runs = (...rates: number[]): Run[] => rates.map((rate) => runOf("rate, /s", rate, 100));
+  const [readme, tables, chart = ""] = written({
+    "core 1x1, 16 B": runs(50, 200, 200, 200, 400),
+    "core 1x1, 1 KiB": runs(25, 40, 40, 40, 50),
+  });
+  expect(tables).toContain("| 200 | 100 | 2.00x (0.50–4.00) | level |");
+  expect(tables).toContain("| 40.0 | 100 | 0.40x (0.25–0.50) | slower |");
+  expect(readme).toContain("Midge is faster in 0, level in 1 and slower in 1.");
+  expect(chart).toMatch(/>2\.00x \(0\.50–4\.00\)<.*\n.*>level</);
+  const tick = (text: string): string => new RegExp(`x="(\\d+)".*>${text}<`).exec(chart)?.[1] ?? "";
+  const whiskers = [...chart.matchAll(/d="M(\d+) .*H(\d+)/g)].map((match) => match.slice(1));
+  expect(whiskers).toEqual([["1/2", "4"].map(tick), ["1/4", "1/2"].map(tick)]);
+});
+
+test("a rate with four pairs is published nowhere", () => {
+  const texts = written({ "core 1x1, 16 B": new Array(4).fill(runOf("rate, /s", 7.77e6, 1e6)) });
+  expect(texts.join()).not.toMatch(/7\.77|NaN|Infinity|undefined/);
+});
+
+test("every rate has a table, and its two servers run one after the other in every pass", () => {
+  const rows = plannedRows(
+    ["Midge", "nats-server"].map((name) => ({ name, command: [] })),
+    1,
+  );
+  const [, tables] = written({});
+  for (const { region, pair, lines } of comparisons) {
+    expect(tables).toContain(`<!-- report: ${region} -->`);
+    for (const line of lines) {
+      const row = rows.find(({ name }) => name === line.row);
+      const names = row?.contestants.map(({ name }) => name) ?? [];
+      expect(names).toContainValues([...pair]);
+      expect(Math.abs(names.indexOf(pair[0]) - names.indexOf(pair[1]))).toBe(1);
+      expect(row?.maxRuns).toBeUndefined();
+    }
+  }
+});
+
+test("the published documents name the same builds", () => {
+  const named = documents.map(
+    (path) =>
+      /Midge \d\S+ and nats-server [\d.]+\d/.exec(readFileSync(join(root, path), "utf8"))?.[0],
+  );
+  expect([...new Set(named)]).toEqual([expect.any(String)]);
 });
 
 test("no figure of an earlier build remains if rows were not measured", () => {
   const [readme, tables] = written({}, ["footprint"]);
   expect(readme).toContain("an idle server needs - MiB");
-  expect(tables).toContain('A run of "footprint" failed or did not start.');
+  expect(tables).toContain('Runs of "footprint" are missing.');
   // The only numbers left in the tables are counts of zero runs.
-  expect(tables).not.toMatch(/\| (?!0 )[\d.,]+[kMx]? \|/);
+  expect(tables).not.toMatch(/\| (?!0 )[\d.,]+[kMx]? [|(]/);
 });
