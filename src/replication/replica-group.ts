@@ -75,6 +75,8 @@ export class ReplicaGroup {
   readonly purge: LogPurge = new LogPurge(this, (index) => this.#compact(index));
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
+  /** The term in which the state acts as the leader, or 0. */
+  #leaderTerm = 0;
   /** The lease of the current leadership, or null if this replica is not the leader. */
   lease: Lease | null = null;
   /** True while the group is in the replicator's list of pending work. */
@@ -823,6 +825,7 @@ export class ReplicaGroup {
 
   #stopLeading(): void {
     this.leaderSinceNanos = null;
+    this.#leaderTerm = 0;
     this.lease?.end();
     this.lease = null;
     this.stopLingering();
@@ -834,6 +837,7 @@ export class ReplicaGroup {
   #lead(term: number): void {
     if (this.error === null) {
       this.leaderSinceNanos = this.#owner.wallNanos;
+      this.#leaderTerm = term;
       this.lease = new Lease(this, this.#owner);
       if (this.#node.mayLackCommitted) {
         this.state.caching?.reportPossibleLoss();
@@ -853,6 +857,11 @@ export class ReplicaGroup {
       const fresh = isFresh ? entries : dataAfter(entries, this.#stateIndex);
       try {
         assert(index - entries.length <= this.#stateIndex, "the state has skipped an entry");
+        // A leader's state acknowledges its proposals by their index alone.
+        assert(
+          this.#leaderTerm === 0 || (entries.at(-1)?.term ?? 0) <= this.#leaderTerm,
+          "a leader would take its successor's entries for its own proposals",
+        );
         this.#stateIndex = index;
         for (const entry of entries) {
           this.state.terms?.add(entry.index, entry.term);

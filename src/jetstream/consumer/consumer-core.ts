@@ -1,6 +1,7 @@
 // Keeps the state that the components of one consumer share (its current configuration, ledger and
 // cursor) and the operations that more than one of them needs.
 
+import { assert } from "../../base/assert.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { UnsentDelivery } from "../stream/receiver-state.ts";
@@ -399,7 +400,9 @@ export class OwnedCore implements RemovalObserver {
       const stream = first === -1 ? ledger.deliveredStream : pending.sequence(first) - 1;
       const consumer =
         first === -1 ? ledger.deliveredConsumer : pending.consumerSequence(first) - 1;
+      const { size } = pending;
       ledger.acknowledgeAll(stream, consumer);
+      assert(pending.size === size, "raising the ack floor has acknowledged a pending message");
     }
   }
 

@@ -2,7 +2,7 @@
 // on followers. An entry is applied completely in one call and is never rejected, because it was
 // validated before it was committed. Changes that the stream already has are skipped.
 
-import { unreachable } from "../../base/assert.ts";
+import { assert, unreachable } from "../../base/assert.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { localBytesOf } from "../store/store-tier.ts";
 import type { FilterGroups } from "./filter-groups.ts";
@@ -58,6 +58,10 @@ export class Apply {
         for (const draft of entry.drafts) {
           this.#append(draft);
         }
+        assert(
+          this.#hasReached(entry.drafts.at(-1)?.endSequence ?? 0),
+          "an atomic batch is applied in part",
+        );
         return 0;
       case "skip":
         this.#skipTo(entry.next);
@@ -175,6 +179,7 @@ export class Apply {
     const store = this.#store;
     if (next > store.state.lastSequence + 1) {
       store.skipTo(next);
+      assert(this.#hasReached(next - 1), "skipped sequences could be assigned again");
       this.#deps.visibility.stored(store.written, next - 1, 0);
     }
   }
@@ -195,11 +200,21 @@ export class Apply {
     const { rollup, sequence, purgesSchedule } = draft;
     const { removal } = this.#deps;
     if (rollup !== "") {
+      assert(this.#hasReached(draft.endSequence), "a rollup removes messages before it is stored");
       removal.rollUp(rollup === "sub" ? draft.subject : "", sequence);
     }
     if (purgesSchedule !== "") {
+      assert(
+        this.#hasReached(draft.endSequence),
+        "a schedule is purged before its message is stored",
+      );
       removal.rollUp(purgesSchedule, sequence + 1);
     }
+  }
+
+  /** A failed store counts too, because it ignores all changes and acknowledges none. */
+  #hasReached(sequence: number): boolean {
+    return this.#store.state.lastSequence >= sequence || this.#store.failure !== null;
   }
 
   /** Also called when local copies of uploaded messages were deleted, which no entry records. */

@@ -18,7 +18,7 @@ import type { RetainedMessages } from "../store/retained-messages.ts";
 const defaultApiTimeoutMillis = 5000;
 
 /** The parts of the server that the MQTT module is given. */
-export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"> {
+export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random" | "isAudited"> {
   readonly broker: Broker;
   readonly log: Log;
   readonly serverName: string;

@@ -2,6 +2,7 @@
 // permissions, mappings, limits and counters are those of a NATS client. Acknowledgements are sent
 // in order, each when every stream and session that takes its message has stored it.
 
+import { assert } from "../../base/assert.ts";
 import { utf8Length } from "../../base/text.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import {
@@ -237,17 +238,23 @@ export class Publisher {
   #expectStreams(message: Message, response: Response): PendingAck {
     const { mqttAccount, session } = this.#device;
     response.writes += 1;
-    return mqttAccount.streamAcks.begin(session.account, message, {
+    const pending = mqttAccount.streamAcks.begin(session.account, message, {
       isClosed: () => session.connection.isClosed,
       onStalled: () => this.#block(response),
       onDone: (code, text) => {
         if (text !== undefined) {
           mqttAccount.warn(text);
           this.#fail(response, code);
+        } else if (session.deps.isAudited) {
+          assert(
+            pending.sent !== null && pending.streams.length === 0,
+            "a publish would be acknowledged before every stream has stored it",
+          );
         }
         this.#complete(response);
       },
     });
+    return pending;
   }
 
   /**
@@ -527,9 +534,12 @@ export class Publisher {
   }
 
   #complete(response: Response): void {
-    const { connection, version } = this.#device.session;
+    const { connection, version, deps } = this.#device.session;
     if (connection.isClosed) {
       return;
+    }
+    if (deps.isAudited) {
+      this.#audit(response);
     }
     if (response.writes === 1) {
       this.#conclude(response);
@@ -549,6 +559,18 @@ export class Publisher {
       }
     }
     this.#reviewPause();
+  }
+
+  /** Checks a response one of whose writes has just completed. */
+  #audit(response: Response): void {
+    assert(
+      this.#responses.includes(response) && response.writes > 0,
+      "a publish was acknowledged before one of its writes completed",
+    );
+    assert(
+      response.writes > 1 || response !== this.#current,
+      "a publish would be acknowledged before all of its writes have begun",
+    );
   }
 
   #reviewPause(): void {

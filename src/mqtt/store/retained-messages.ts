@@ -1,6 +1,7 @@
 // Stores and reads the retained messages of one account. They stay in their stream, one for each
 // subject, and take no memory here.
 
+import { assert } from "../../base/assert.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { parseGoTime } from "../../formats/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -212,6 +213,10 @@ export class RetainedMessages {
       newest = newest.successor;
     }
     if (newest === write) {
+      assert(
+        this.#writes.get(write.message.subject) === write,
+        "a repeated retained message would replace a newer one",
+      );
       this.#send(write);
     } else {
       write.successor = newest;

@@ -138,6 +138,11 @@ export class GroupPosition {
   #spans: Span[] = [];
   #lastSegment = 0;
 
+  /** Like `neededFrom`, as of its last call. It is 0 before the group's first write. */
+  get oldestSegment(): number {
+    return this.#spans[0]?.segment ?? this.#lastSegment;
+  }
+
   /**
    * Records a write. `first` is its lowest index, or infinity if it has no entries. `isComplete`
    * means that it supersedes all earlier writes.
@@ -166,6 +171,6 @@ export class GroupPosition {
     if (lastIndex <= snapshotIndex) {
       this.#spans = [];
     }
-    return this.#spans[0]?.segment ?? this.#lastSegment;
+    return this.oldestSegment;
   }
 }

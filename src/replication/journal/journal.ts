@@ -641,6 +641,7 @@ export class Journal {
 
   /** Retires the segments that no group needs once the batch just written is durable. */
   #drop(): void {
+    assert(this.#touched.length === 0, "segments are retired because of unwritten changes");
     let oldest = this.#lastSegment;
     for (const group of this.#groups.values()) {
       oldest = group.member === noMember ? oldest : Math.min(oldest, group.neededFrom);
@@ -719,7 +720,12 @@ export class Journal {
     const { deps } = this.#options;
     const segmentBytes = this.#segmentBytes;
     assert(below <= this.#firstSegment, "a segment in use would be deleted");
+    assert(
+      below <= this.#durable.firstSegment,
+      "a segment would be deleted before the batch that supersedes it is durable",
+    );
     for (const number of this.#retired.filter((one) => one < below)) {
+      assert(!this.#isNeeded(number), "a segment that a group needs would be deleted");
       const file = this.#files.get(number);
       this.#files.delete(number);
       const isWanted =
@@ -735,6 +741,15 @@ export class Journal {
       });
     }
     this.#retired = this.#retired.filter((number) => number >= below);
+  }
+
+  #isNeeded(segment: number): boolean {
+    return this.#groups
+      .values()
+      .some(
+        ({ member, position: { oldestSegment } }) =>
+          member !== noMember && oldestSegment > 0 && oldestSegment <= segment,
+      );
   }
 
   /** Deletes the spares, and keeps the existing segments from becoming spares. */

@@ -348,6 +348,7 @@ export class JournalFile implements Committed {
     const firstRecord = this.#isNew ? journalHeadBytes : start;
     checksum.seal(this.#bytes, this.#view, firstRecord, this.#used, this.#salt);
     if (this.#isNew) {
+      assert(this.#unsettled === 0, "the journal's only synced file would be replaced");
       this.#sync.makeDirectory();
       if (disk.exists(path)) {
         // Delete the file of two generations ago, so that its old bytes cannot appear in unwritten

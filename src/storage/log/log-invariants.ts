@@ -51,6 +51,22 @@ export function assertAppendable(
   }
 }
 
+/** Call it before the file of a dropped or evicted segment is deleted. */
+export function assertUnlisted({ list }: CheckedLog, { lastNumber }: Segment): void {
+  assert(lastNumber < (list.segments[0]?.number ?? 0), "a segment in use would be deleted");
+}
+
+/**
+ * A segment is dropped by its live count, which this compares with the owner's index. Damage can
+ * falsify that count, so production does not assert it.
+ */
+export function auditDrop({ list }: CheckedLog, nextPresent: number): void {
+  assert(
+    nextPresent >= (list.segments[0]?.firstSequence ?? 0),
+    "a dropped segment has a present message",
+  );
+}
+
 /** `parts` are about to be appended to the active segment, which then ends at `end`. */
 export function auditWrite(
   log: CheckedLog,

@@ -1,6 +1,7 @@
 // Recovers a log from disk: finds its segments, the real end of the last one, the live messages and
 // any damage. It truncates only an unacknowledged tail, and never deletes damaged data.
 
+import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -296,6 +297,8 @@ export class LogRecovery {
       );
     }
     if (end < segment.end) {
+      assert(segment === this.list.last, "a segment before the last one would be truncated");
+      assert(end >= from, "a segment's header or checkpointed records would be truncated");
       deps.files.truncateNow(segment.path, end);
     }
     segment.end = end;

@@ -2,9 +2,10 @@
 // After the durable position, such a log must end at the first gap; otherwise the later records
 // would suggest that nothing is missing.
 
+import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import type { Sealer } from "../crypto/sealing.ts";
-import { type LogPosition, markAt } from "../log-tail.ts";
+import { isBefore, type LogPosition, markAt } from "../log-tail.ts";
 import { Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import { type RecordVisit, SegmentReader } from "../segment/segment-reader.ts";
@@ -41,11 +42,18 @@ export function* truncateReplayableTail(
   }
   const { segment, offset } = durable ?? wholeLog;
   const unsure = found.slice(found.length - walked.length);
+  // Only damage, such as a misdirected write, puts a marker before the segment that it names.
+  const isMarkMisplaced = unsure.some((file, at) => (walked[at]?.mark?.segment ?? 0) > file.number);
   for (const [index, file] of unsure.entries()) {
     const min = file.number === segment ? offset : 0;
     const isNext = index === 0 || unsure[index - 1]?.lastNumber === file.number - 1;
     const end = isNext ? walked[index]?.damaged.find((from) => from >= min) : 0;
     if (end !== undefined) {
+      assert(
+        isMarkMisplaced ||
+          !isBefore({ segment: file.lastNumber, offset: end }, { segment, offset }),
+        "a log would be truncated before its durable position",
+      );
       cut(deps, directory, unsure.slice(index), end);
       return { segment: file.number, offset: end };
     }

@@ -18,7 +18,13 @@ import { type ClosedBatch, finishSegment } from "./closed-batch.ts";
 import { type CompactedLog, LogCompaction, type RemoteHead } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type ErasingLog, type ErasureResult, LogErasing } from "./log-erasing.ts";
-import { assertAppendable, assertTickets, auditWrite } from "./log-invariants.ts";
+import {
+  assertAppendable,
+  assertTickets,
+  assertUnlisted,
+  auditDrop,
+  auditWrite,
+} from "./log-invariants.ts";
 import type { LogOwner, SegmentedLogContext } from "./log-owner.ts";
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
@@ -456,6 +462,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   dropHead(): void {
     if (this.remote === null) {
       for (const segment of this.list.takeEmptyHead()) {
+        if (this.#deps.isAudited) {
+          auditDrop(this, this.nextPresent(segment.firstSequence));
+        }
         // The bytes of lost messages stay counted until their segment goes.
         this.liveBytes -= segment.liveBytes;
         this.#forget(segment);
@@ -467,6 +476,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Deletes the file of a dropped segment once the changes so far are durable. */
   deleteLater(segment: Segment): void {
+    assertUnlisted(this, segment);
     if (!this.#hasBatch && this.failure === null) {
       this.touch(null);
     }
@@ -489,7 +499,9 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Throws DiskError. */
   deleteFiles(taken: readonly Segment[]): void {
-    for (const { path } of taken) {
+    for (const segment of taken) {
+      const { path } = segment;
+      assertUnlisted(this, segment);
       this.#sync.forget(path);
       if (this.#deps.disk.exists(path)) {
         this.#deps.files.remove(path);
@@ -622,6 +634,11 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   /** Throws DiskError. */
   #cutAhead(segment: Segment): void {
+    // A relaxed log preallocates nothing, and its segment's end includes the closed batches.
+    assert(
+      this.#isRelaxed || this.#sync.endsAt(segment.number, segment.end),
+      "a segment would not be truncated at the end of its last write",
+    );
     this.#ahead.cut(this.#deps.files.file(segment.path), segment.end);
   }
 
@@ -640,6 +657,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   #becomeDurable(ticket: number): void {
     if (ticket > this.durable) {
+      assert(
+        ticket <= (this.#isRelaxed ? this.#flushed : this.synced),
+        "a change would be acknowledged before it is durable",
+      );
       this.durable = ticket;
       this.#owner.onDurable();
     }

@@ -2,9 +2,11 @@
 // makes writes to many files durable. A redo file is retired by syncing the files that it covers
 // and then deleting or recycling it. Startup replays the redo files that are left.
 
+import { assert } from "../../base/assert.ts";
 import { trampoline } from "../../base/lists.ts";
 import { DiskError, failureOf, type ServerError } from "../../base/server-error.ts";
 import { Timer } from "../../base/timer.ts";
+import { failureReasonOf } from "../contained-bug.ts";
 import { encodeJournalHead, journalPath } from "../file/journal-format.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import { newSalt } from "../log/record-checksum.ts";
@@ -334,23 +336,32 @@ export class RedoLog implements Redo {
     }
     this.#isRetiring = true;
     const queue = [...file.covered];
+    const secured = new Set<CoveredFile>();
     const share = this.#waiting.length > 0 ? queue.length : Math.ceil(queue.length / filesPerSync);
     let workers = Math.max(1, Math.min(maxRetiringSyncs, share));
     const onEmpty = (): void => {
       workers--;
       if (workers === 0) {
-        this.#delete(file);
+        this.#delete(file, secured);
       }
     };
     for (let left = workers; left > 0; left--) {
-      secureEach(queue, onEmpty);
+      secureEach(queue, secured, onEmpty);
     }
   }
 
   /** Deletes or recycles a file whose covered files have all been synced or have failed. */
-  #delete(file: RedoFile): void {
-    const { disk, files, directories } = this.#deps;
-    const failure = failureOf(() => {
+  #delete(file: RedoFile, secured: ReadonlySet<CoveredFile>): void {
+    const { disk, files, directories, log } = this.#deps;
+    try {
+      assert(
+        file.wal !== this.#target?.wal && !this.#writer.isWritingTo(file.wal),
+        "a redo file would be deleted while it takes records",
+      );
+      assert(
+        file.covered.isSubsetOf(secured),
+        "a redo file would be deleted before the files that it covers are synced",
+      );
       for (const unrepaired of this.#repairSuspects(file).values()) {
         throw unrepaired;
       }
@@ -369,15 +380,15 @@ export class RedoLog implements Redo {
         if (spare !== null && failed === null) {
           this.#spare = { ...spare, directories: file.directories, usesLeft };
         }
-        this.#onRetired(file, failed);
+        this.#onRetired(file, failed?.message ?? null);
       });
-    });
-    if (failure !== null) {
-      this.#onRetired(file, failure);
+    } catch (error) {
+      // After a bug, as after a disk error, the file is kept and retired again later.
+      this.#onRetired(file, failureReasonOf(error, log, file.path));
     }
   }
 
-  #onRetired(file: RedoFile, failure: ServerError | null): void {
+  #onRetired(file: RedoFile, failure: string | null): void {
     this.#isRetiring = false;
     if (failure === null) {
       this.#files.shift();
@@ -385,7 +396,7 @@ export class RedoLog implements Redo {
       this.#retireNext();
       return;
     }
-    this.#deps.log.warn(`JetStream: cannot delete ${file.path} yet: ${failure.message}`);
+    this.#deps.log.warn(`JetStream: cannot delete ${file.path} yet: ${failure}`);
     this.#pauseAfterError();
     this.#notify(() => true);
   }
@@ -439,14 +450,17 @@ export class RedoLog implements Redo {
   }
 }
 
-/** Secures the queued files one after another. */
-function secureEach(queue: CoveredFile[], onEmpty: () => void): void {
+/** Secures the queued files one after another, and adds each to `secured` afterwards. */
+function secureEach(queue: CoveredFile[], secured: Set<CoveredFile>, onEmpty: () => void): void {
   const secureNext = trampoline(() => {
     const file = queue.pop();
     if (file === undefined) {
       onEmpty();
     } else {
-      file.secure(secureNext);
+      file.secure(() => {
+        secured.add(file);
+        secureNext();
+      });
     }
   });
   secureNext();

@@ -2,6 +2,7 @@
 // fields and its subject, which is all that the removal of a message needs. The page has each
 // subject once, and the equally long messages of a run share one row.
 
+import { assert } from "../../base/assert.ts";
 import type { Cached } from "../block/block-cache.ts";
 import type { Records } from "../block/single-record.ts";
 import { fieldOffset, readMicros, readUint64 } from "../log/record.ts";
@@ -83,7 +84,8 @@ export class HeadPage implements Cached {
   #rare: Float64Array | null = null;
   #foundRow = 0;
 
-  constructor({ sequence, timeMicros }: RecordHead, onEvict: (page: HeadPage) => void) {
+  constructor({ sequence, timeMicros, fitsPage }: RecordHead, onEvict: (page: HeadPage) => void) {
+    assert(fitsPage, "a head's subject or headers are too long for a page");
     this.first = sequence;
     this.end = sequence;
     this.denseFrom = sequence;
@@ -118,6 +120,7 @@ export class HeadPage implements Cached {
       this.#rare ??= new Float64Array((2 * this.#rows.length) / rowWords);
     }
     if (head.sequence !== this.end) {
+      assert(head.sequence > this.end, "heads are added out of order");
       this.denseFrom = head.sequence;
     }
     if (!this.#extendRun(head, offset, time, parts)) {
@@ -133,6 +136,10 @@ export class HeadPage implements Cached {
     const offset = (sequence - this.first) | 0;
     const row = this.#rowOf(offset);
     if (row < 0) {
+      assert(
+        sequence >= this.first && sequence < this.denseFrom,
+        "a head is missing outside the page's gaps",
+      );
       return false;
     }
     const rows = this.#rows;

@@ -2,6 +2,7 @@
 // messages. All changes to that state are made here and reported to a recorder, so that they can be
 // replayed. The ledger does not depend on clients or the stream.
 
+import { assert } from "../../../base/assert.ts";
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
 import { OrderState } from "./order-state.ts";
@@ -185,6 +186,10 @@ export class ConsumerLedger {
     }
     if (count > 1) {
       pending.removeFirst(count - 1);
+      assert(
+        pending.sequence(pending.first()) === first + count - 1,
+        "the ack floor would pass a message after the acknowledged range",
+      );
       this.floorConsumer = pending.consumerSequence(pending.first()) - 1;
     }
     this.#remove(pending.first());
@@ -268,6 +273,10 @@ export class ConsumerLedger {
       this.#raiseOrderedFloor(this.order);
     } else if (this.floorStream < first - 1) {
       const isEmpty = this.pending.size === 0;
+      assert(
+        isEmpty || this.pending.sequence(this.pending.first()) >= first,
+        "a purge would move the ack floor past a pending message",
+      );
       this.floorConsumer = isEmpty ? this.deliveredConsumer : this.floorConsumer;
       this.floorStream = isEmpty ? this.deliveredStream : first - 1;
     }

@@ -2,6 +2,7 @@
 // whole. A new state is written only after the messages it accounts for are durable: otherwise a
 // crash could skip messages of the origin.
 
+import { assert } from "../../../base/assert.ts";
 import { utf8Text } from "../../../base/bytes.ts";
 import { utf8Bytes } from "../../../base/text.ts";
 import { TicketQueue } from "../../../base/ticket-queue.ts";
@@ -9,7 +10,14 @@ import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
 
-type SourcingStream = Pick<StreamCore, "whenDurable" | "failure">;
+type SourcingStream = Pick<StreamCore, "whenDurable" | "failure" | "isReplicated" | "store">;
+
+interface UnwrittenState {
+  readonly state: readonly unknown[];
+  /** The store's ticket for the messages that the state accounts for. */
+  readonly ticket: number;
+  readonly waiting: (() => void)[];
+}
 
 export function encodeOrigins(state: readonly unknown[]): Uint8Array {
   return utf8Bytes(JSON.stringify(state));
@@ -30,8 +38,7 @@ export class OriginJournal {
    * States that wait for their messages, oldest first, each with the callers of `whenDurable` that
    * wait for it.
    */
-  readonly #unwritten: { readonly state: readonly unknown[]; readonly waiting: (() => void)[] }[] =
-    [];
+  readonly #unwritten: UnwrittenState[] = [];
 
   constructor(journal: StateJournal, stream: SourcingStream) {
     this.#stream = stream;
@@ -51,8 +58,16 @@ export class OriginJournal {
 
   replace(state: readonly unknown[]): void {
     this.#state = state;
-    this.#unwritten.push({ state, waiting: [] });
-    this.#stream.whenDurable(() => this.#writeOldest());
+    this.#unwritten.push({ state, ticket: this.#stream.store.written, waiting: [] });
+    this.#stream.whenDurable(() => {
+      const { isReplicated, failure, store } = this.#stream;
+      // A replica gets its unsynced messages back from the Raft log.
+      assert(
+        isReplicated || failure !== null || (this.#unwritten[0]?.ticket ?? 0) <= store.durable,
+        "a position would be saved before its messages are durable",
+      );
+      this.#writeOldest();
+    });
   }
 
   #writeOldest(): void {

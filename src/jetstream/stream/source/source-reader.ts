@@ -2,6 +2,7 @@
 // origin, passes the delivered messages to its sink in order, and detects gaps from the consumer
 // sequences. After a gap or a failure it recreates the consumer after the last message taken.
 
+import { assert } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
 import { newToken } from "../../../base/ids.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
@@ -515,6 +516,10 @@ export class SourceReader implements Subscriber {
     const check = this.#check;
     const step = check.opened(consumer, stream);
     const position = check.hasPosition ? this.#sink.opened(consumer, stream.identity) : 0;
+    assert(
+      !(check.hasPosition && position < this.#sink.position),
+      "a reader would copy messages before its stored position again",
+    );
     this.#position = check.search === null ? position : 0;
     if (!this.#follow(step)) {
       return;
@@ -840,12 +845,18 @@ export class SourceReader implements Subscriber {
         : [[arrivalHeader, String(Math.round(arrivedMillis))] as const]),
     ]);
     const subscription = this.#subscription;
+    const { committer } = this.#core;
+    const ticket = committer.proposed;
     this.#core.whenDurable((failure) => {
       const isCurrent =
         failure === null && subscription !== null && this.#subscription === subscription;
       if (!isCurrent) {
         return;
       }
+      assert(
+        committer.settled >= ticket,
+        "messages would be confirmed to their origin before they are durable",
+      );
       this.#stall.onResponded(reply, this.#core.clock.monotonicMillis());
       if (this.#core.accountClient.publish(reply, noBytes, { headers }) === 0) {
         this.#givesUpPacing(reply);

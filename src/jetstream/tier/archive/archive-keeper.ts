@@ -3,7 +3,7 @@
 // state whose messages are all uploaded, writes the pages that changed, waits for the store's sync,
 // writes a root, and only then deletes what that root neither lists nor keeps as retired.
 
-import { assert } from "../../../base/assert.ts";
+import { assert, required } from "../../../base/assert.ts";
 import { backoffMillis } from "../../../base/backoff.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
@@ -732,6 +732,11 @@ export class ArchiveKeeper implements Disposable {
   /** A refused deletion delays nothing else. The next sweep finds its file again. */
   async #delete(due: readonly string[]): Promise<void> {
     const { archive, log, name } = this.#deps;
+    const root = required(this.#written, "files are deleted only after a root is written");
+    assert(
+      ![root.key, ...root.pageKeys].some((key) => this.#outdated.has(key)),
+      "no file of the current manifest is deleted",
+    );
     const outdated = [...this.#outdated].sort();
     for (const kind of ["root-", "page-"]) {
       const prefix = `${ownerPrefix(archive)}${kind}`;
@@ -741,6 +746,12 @@ export class ArchiveKeeper implements Disposable {
     assert(
       !due.some((one) => this.#ledger.isKept(one)),
       "no object is deleted while it is in use or retired",
+    );
+    const names = new Set(due);
+    assert(
+      names.size === 0 ||
+        !root.pages.some(({ objects }) => objects.some((one) => names.has(one.name))),
+      "no object is deleted while the current manifest lists it",
     );
     const refused = await this.#sweeper.deleteUnshared(due);
     for (const one of due) {

@@ -144,7 +144,7 @@ export class ObjectLedger {
         this.suspects.delete(name);
       }
     }
-    return [...this.suspects].filter((name) => name !== this.uploading);
+    return [...this.suspects].filter((name) => name !== this.uploading && !inUse.has(name));
   }
 
   #use(objects: readonly Span[]): void {
