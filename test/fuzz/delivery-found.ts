@@ -133,6 +133,31 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
       cuts: [],
     },
   ],
+  // A link's message that matches only local subscribers draws among avoided queue members too.
+  [
+    { kind: "bytes", client: 4, bytes: "SUB a q 2\n", cuts: [] },
+    { kind: "bytes", client: 3, bytes: "SUB * q 1\n", cuts: [] },
+    { kind: "avoided", client: 4, isAvoided: true },
+    {
+      kind: "link",
+      link: 0,
+      account: 0,
+      of: 1,
+      cluster: "lc",
+      headers: true,
+      takesOrigin: false,
+      act: {
+        does: "arrive",
+        subject: "a",
+        reply: "",
+        queues: ["q"],
+        headers: "",
+        body: "hi",
+        hops: 0,
+        isMappedFromHub: false,
+      },
+    },
+  ],
   // The size of a mapped message is formatted again.
   [
     { kind: "mapped", account: 0, patterns: ["map.*", "*.a.*"] },

@@ -1,12 +1,13 @@
 // Delivers one message to all its subscribers: matching, queue groups, frames, rows, and the 503
 // status if there are none. It does no parsing and checks no publish permissions.
 
-import { holdRole } from "../../src/base/holds.ts";
 import type { SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import { displaySubjectOf, type PlainSubscription, primaryOf } from "./plain-interest.ts";
 import {
   fromHere,
+  isLocalMatch,
   LinkDelivery,
+  localOrder,
   respondsByGateway,
   returnsToHub,
   type Source,
@@ -46,13 +47,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   const matched = state.interest
     .match(message.account, message.subject)
     .filter(({ slot }) => !state.slots.get(slot)?.isSilenced);
-  const isAcross =
-    from.kind !== 0 ||
-    from.heldKeys !== undefined ||
-    hasStandby(matched) ||
-    matched.some(
-      ({ link, hold }) => link !== undefined || (hold?.role ?? holdRole.stream) !== holdRole.stream,
-    );
+  const isAcross = from.kind !== 0 || from.heldKeys !== undefined || !isLocalMatch(matched);
   if (from.isLogged === true && matched.length > 0) {
     state.trafficLog.arrived(message, state.now);
   }
@@ -90,13 +85,7 @@ function deliverHere(
     }
   }
   for (const members of groups.values()) {
-    const start = state.random.below(members.length);
-    const rank = ({ slot }: PlainSubscription): number =>
-      state.slots.get(slot)?.isAvoided ? 1 : 0;
-    const inTurn = [...members.slice(start), ...members.slice(0, start)].sort(
-      (one, other) => rank(one) - rank(other),
-    );
-    if (inTurn.some((member) => offer(state, message, member, full))) {
+    if (localOrder(state, members).some((member) => offer(state, message, member, full))) {
       receivers += 1;
     }
   }

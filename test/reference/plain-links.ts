@@ -2,7 +2,7 @@
 // source, picks one member of each queue group, and writes one line per link.
 
 import { assert } from "../../src/base/assert.ts";
-import { isDirectGet } from "../../src/base/holds.ts";
+import { holdRole, isDirectGet } from "../../src/base/holds.ts";
 import { interestSource } from "../../src/wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../src/wasm/fabric-handles.ts";
 import {
@@ -104,6 +104,28 @@ export function withSource(message: Message, { kind, cluster, queues }: Source):
   return { ...message, isOfFarLeaf: kind === route && !isOfCluster };
 }
 
+/** Whether a match includes no link, gate, observer or kept inbox. */
+export function isLocalMatch(matched: readonly PlainSubscription[]): boolean {
+  return (
+    !hasStandby(matched) &&
+    matched.every(
+      ({ link, hold }) => link === undefined && (hold?.role ?? holdRole.stream) === holdRole.stream,
+    )
+  );
+}
+
+/** Orders the queue members of a local match from a random one, with the avoided ones last. */
+export function localOrder(
+  state: PlainState,
+  members: readonly PlainSubscription[],
+): readonly PlainSubscription[] {
+  const start = state.random.below(members.length);
+  const rank = ({ slot }: PlainSubscription): number => (state.slots.get(slot)?.isAvoided ? 1 : 0);
+  return [...members.slice(start), ...members.slice(0, start)].sort(
+    (one, other) => rank(one) - rank(other),
+  );
+}
+
 export class LinkDelivery {
   readonly #state: PlainState;
   readonly #message: Message;
@@ -158,14 +180,8 @@ export class LinkDelivery {
     }
     for (const name of new Set(matched.map(({ queue }) => queue).filter((queue) => queue !== ""))) {
       const members = matched.filter(({ queue }) => queue === name);
-      if (this.#isWanted(name, members)) {
-        receivers +=
-          this.#deliverToOwnGroup(name, members) ||
-          [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
-          this.#deliverFar(members) ||
-          [5, 6, 7].some((choice) => this.#deliverTo(members, choice))
-            ? 1
-            : 0;
+      if (this.#isWanted(name, members) && this.#deliverToGroup(name, members, matched)) {
+        receivers += 1;
       }
     }
     const ofLinks = this.#chosen.filter(({ queue }) => queue !== "").length;
@@ -193,6 +209,25 @@ export class LinkDelivery {
     for (const one of this.#held.isForwarded ? this.#plain : []) {
       observe(this.#state, one, message, this.#chosen, isLogged && this.#held.isForwardedFromHere);
     }
+  }
+
+  #deliverToGroup(
+    name: string,
+    members: readonly PlainSubscription[],
+    matched: readonly PlainSubscription[],
+  ): boolean {
+    if (this.#deliverToOwnGroup(name, members)) {
+      return true;
+    }
+    const isHeld = (this.#from.heldKeys ?? []).length > 0;
+    if (isLocalMatch(matched) && !isHeld && !this.#isRerouted && !this.#isReturned) {
+      return localOrder(this.#state, members).some(this.#offer);
+    }
+    return (
+      [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
+      this.#deliverFar(members) ||
+      [5, 6, 7].some((choice) => this.#deliverTo(members, choice))
+    );
   }
 
   /** The server's own groups prefer the receiver inside this server. */
