@@ -379,7 +379,7 @@ function takeWrappedResponse(slot: Slot): u32 {
     message.origin = null;
   }
   compose();
-  const receivers = route();
+  const receivers = route(true);
   message.displayLength = 0;
   message.wrapped = 0;
   return receivers;

@@ -140,11 +140,15 @@ export function yieldTraced(): i32 {
   return setPublishOp(OP_TRACED);
 }
 
-/** Delivers `message` to all matching subscriptions. Returns the number of receivers. */
-export function route(): u32 {
+/**
+ * Delivers `message` to all matching subscriptions. Returns the number of receivers. `isUnwrapped`
+ * marks a response that has arrived by its gateway prefix. It gets no second prefix, because two
+ * servers that remember each other's would pass it back and forth.
+ */
+export function route(isUnwrapped: bool = false): u32 {
   let returned: u32 = 0;
   if (message.account.gatewayReplies != 0) {
-    if (respondByGateway()) {
+    if (!isUnwrapped && respondByGateway()) {
       return 1;
     }
     returned = source.hub == null && returnToHub() ? 1 : 0;

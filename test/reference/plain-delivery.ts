@@ -14,7 +14,6 @@ import {
   withSource,
 } from "./plain-links.ts";
 import { packetFor } from "./plain-mqtt.ts";
-import { hasStandby } from "./plain-standby.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
@@ -36,7 +35,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
   let message = given;
   let from = source;
   if (from.kind === 0 && from.isMapped !== true) {
-    if (respondsByGateway(state, message)) {
+    if (from.isUnwrapped !== true && respondsByGateway(state, message)) {
       return { receivers: 1, full };
     }
     from = { ...from, skipsHub: from.changedFrom === undefined && returnsToHub(state, message) };

@@ -63,6 +63,8 @@ export interface Source {
    * link's message.
    */
   readonly isMapped?: boolean;
+  /** A response that has arrived by its gateway prefix, and must not get another. */
+  readonly isUnwrapped?: boolean;
   /** Another server of the cluster sends it to the hub. */
   readonly skipsHub?: boolean;
   /** The keys of the streams for which a gate has held it, with 0 if it is the released copy. */
@@ -766,7 +768,7 @@ export class PlainLinks implements Links {
     if (found === null) {
       return 0;
     }
-    const isMapped = isMappedFromHub === true && found.from !== fromHere;
+    const isMapped = isMappedFromHub === true && found.from.isUnwrapped !== true;
     const from = isMapped
       ? { ...changedFromHub(this.#linkAt(link), slot.options.account), isMapped }
       : found.from;
@@ -831,7 +833,7 @@ export function arrived(
     }
     return {
       message: { ...message, origin: originOfResponse(state, slot, message) },
-      from: fromHere,
+      from: { ...fromHere, isUnwrapped: true },
     };
   }
   if (state.interest.match(account, subject).length > 0) {

@@ -123,6 +123,28 @@ describeFabrics("responses across gateways", ({ create }) => {
     expect(client.received()).toBe("MSG in.1 1 1\r\nc\r\n");
   });
 
+  test("a returning response is not sent back to a cluster that has used the same reply subject", () => {
+    const client = here.client();
+    client.send("SUB q 1\r\nSUB in.1 2\r\n");
+    far.send("RMSG A q _GR_.farclu.farsrv.in.1 0\r\n\r\n");
+    client.received();
+    for (const from of [link(gateway), near]) {
+      from.send("RMSG A _GR_.clustr.server.in.1 1\r\na\r\n");
+      expect([client.received(), far.received()]).toEqual(["MSG in.1 2 1\r\na\r\n", ""]);
+    }
+  });
+
+  test("the response to a request that was passed on to a third cluster follows the requester's interest", () => {
+    const [client, third] = [here.client(), link(gateway, "thirdc")];
+    client.send("SUB q 1\r\n");
+    third.send("RS+ A w\r\n");
+    far.send("RS+ A in.1\r\nRMSG A q _GR_.farclu.farsrv.in.1 0\r\n\r\n");
+    client.send("PUB w in.1 0\r\n\r\n");
+    expect(third.received()).toBe("RMSG A w _GR_.clustr.server.in.1 0\r\n\r\n");
+    third.send("RMSG A _GR_.clustr.server.in.1 1\r\na\r\n");
+    expect(far.received()).toBe("RMSG A in.1 1\r\na\r\n");
+  });
+
   test("a response follows its requester to the server that has passed it on", () => {
     near.send("RS+ A in.1\r\nRMSG A _GR_.clustr.server.in.1 1\r\na\r\n");
     expect(near.received()).toBe("RMSG A in.1 1\r\na\r\n");
