@@ -23,8 +23,9 @@ import { scaled, seedOr } from "../support/seeds.ts";
 import { Dice } from "./delivery-dice.ts";
 
 const seed = seedOr(1);
-/** Fewer rounds do not reach every kind of rejection. */
 const rounds = scaled(10_000, 10_000);
+/** Some seeds need further rounds to reach every kind of rejection. */
+const maxRounds = 20 * rounds;
 
 /** The fields that are compared, or why there are none. */
 type Result = readonly unknown[] | string;
@@ -109,8 +110,9 @@ function decodeWithLibrary(input: string, protocolVersion: Level): Result {
 
 test("a damaged packet is rejected or read as mqtt-packet reads it, however it is cut", () => {
   const dice = new Dice(seed);
-  const seen = new Set<string>();
-  for (let round = 0; round < rounds; round++) {
+  const rejections = ["81", "82", "85", "86", "90", "95"].map((code) => `rejected with ${code}`);
+  const unseen = new Set(["accepted", "incomplete", ...rejections]);
+  for (let round = 0; round < (unseen.size > 0 ? maxRounds : rounds); round++) {
     const level = dice.pick<Level>([4, 5]);
     const input = damaged(
       dice,
@@ -123,10 +125,9 @@ test("a damaged packet is rejected or read as mqtt-packet reads it, however it i
     if (typeof result !== "string") {
       expect({ input, result: decodeWithLibrary(input, level) }).toEqual({ input, result });
     }
-    seen.add(typeof result === "string" ? result : "accepted");
+    unseen.delete(typeof result === "string" ? result : "accepted");
   }
-  const rejections = ["81", "82", "85", "86", "90", "95"].map((code) => `rejected with ${code}`);
-  expect(["accepted", "incomplete", ...rejections].filter((one) => !seen.has(one))).toEqual([]);
+  expect([...unseen]).toEqual([]);
 });
 
 test("a stream of packets is read whole and in order from chunks of any size", () => {
