@@ -51,8 +51,8 @@ export const opKind = {
    * case). The whole payload has been read, but the message has not been counted, mapped,
    * authorised or acknowledged, and it is dropped unless `publishTraced` continues it. Sets
    * subject, reply, headers and body. A message from a link is continued with `links.publish`. It
-   * also sets queue (groups separated by spaces), and sid to the fields before the subject: cluster
-   * and account.
+   * also sets queue to the groups, and sid to the fields before the subject: cluster and account.
+   * Spaces and tabs separate the items of both.
    */
   traced: 13,
   /**

@@ -158,6 +158,23 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
       },
     },
   ],
+  // Any whitespace may separate the origin, the account and the queue groups of a traced message.
+  [
+    {
+      kind: "link",
+      link: 0,
+      account: 1,
+      of: 1,
+      cluster: "",
+      headers: true,
+      takesOrigin: true,
+      act: {
+        does: "say",
+        bytes: "LMSG other  ACC1 c | q\t r 32 32\r\nNATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n\r\n",
+        cuts: [],
+      },
+    },
+  ],
   // The size of a mapped message is formatted again.
   [
     { kind: "mapped", account: 0, patterns: ["map.*", "*.a.*"] },

@@ -40,11 +40,14 @@ export function opText(op: PendingOp): string {
   if (op.kind === opKind.error) {
     return `error ${nameOf(parseError, op.error)}`;
   }
+  // In a link's message, these fields are lists, which the server splits at any whitespace.
+  const hasLists = op.kind === opKind.traced || op.kind === opKind.mapped;
+  const spaced = (field: string): string => (hasLists ? field.replace(/[ \t]+/g, " ") : field);
   const fields = [
     ["subject=", text(from, op.subjectStart, op.subjectLength)],
     ["reply=", text(from, op.replyStart, op.replyLength)],
-    ["queue=", text(from, op.queueStart, op.queueLength)],
-    ["sid=", text(from, op.sidStart, op.sidLength)],
+    ["queue=", spaced(text(from, op.queueStart, op.queueLength))],
+    ["sid=", spaced(text(from, op.sidStart, op.sidLength))],
     ["headers=", text(from, op.headerStart, headerLength)],
     ["body=", text(from, bodyStart + headerLength, bodyLength - headerLength)],
   ];
