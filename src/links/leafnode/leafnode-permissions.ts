@@ -7,8 +7,11 @@ import {
   type SubjectLists,
 } from "../../config/options/user-options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
+import { ListIndex } from "../../subjects/list-index.ts";
 import { collide, isSubset, matches } from "../../subjects/overlap.ts";
+import { isValidSubject } from "../../subjects/subject.ts";
 import { subjectsOfEntries } from "../../subjects/subscribe-rules.ts";
+import { anyTail } from "../../subjects/tokens.ts";
 import type { PermissionsSpec } from "../../wasm/fabric.ts";
 import { subjectListsJson } from "../subject-lists.ts";
 
@@ -66,6 +69,18 @@ export function denying(lists: SubjectLists, more: readonly string[]): SubjectLi
   return more.length === 0 ? lists : { ...lists, deny: [...lists.deny, ...more] };
 }
 
+/** Lists up to this length get no index, because each of thousands of links may have its own. */
+const shortListLength = 64;
+/** An entry with a queue group is a candidate for every subject. */
+const bySubject: ListIndex<string> = new ListIndex((entry) =>
+  isValidSubject(entry) ? entry : anyTail,
+);
+
+/** Returns the entries that may overlap the pattern. */
+function candidates(entries: readonly string[], pattern: string): readonly string[] {
+  return entries.length <= shortListLength ? entries : bySubject.candidates(entries, pattern);
+}
+
 /**
  * Whether interest in a pattern may be advertised to the peer, even if only some of its subjects
  * are allowed.
@@ -73,8 +88,8 @@ export function denying(lists: SubjectLists, more: readonly string[]): SubjectLi
 export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: string): boolean {
   const { allow, deny } = incoming;
   return (
-    (allow === null || allow.some((allowed) => collide(allowed, pattern))) &&
-    !deny.some((denied) => isSubset(pattern, denied))
+    (allow === null || candidates(allow, pattern).some((allowed) => collide(allowed, pattern))) &&
+    !candidates(deny, pattern).some((denied) => isSubset(pattern, denied))
   );
 }
 
@@ -82,7 +97,7 @@ export function allowsIncoming({ incoming }: LeafnodePermissions, pattern: strin
 export function allowsOutgoing({ outgoing }: LeafnodePermissions, subject: string): boolean {
   const { allow, deny } = outgoing;
   const includes = (entries: readonly string[]): boolean =>
-    subjectsOfEntries(entries).some((pattern) => matches(pattern, subject));
+    subjectsOfEntries(candidates(entries, subject)).some((pattern) => matches(pattern, subject));
   return (allow === null || includes(allow)) && !includes(deny);
 }
 
@@ -97,8 +112,11 @@ export function allowsAll(
   pattern: string,
 ): boolean {
   return (
-    (allow === null || subjectsOfEntries(allow).some((allowed) => isSubset(pattern, allowed))) &&
-    !subjectsOfEntries(deny).some((denied) => collide(denied, pattern))
+    (allow === null ||
+      subjectsOfEntries(candidates(allow, pattern)).some((allowed) =>
+        isSubset(pattern, allowed),
+      )) &&
+    !subjectsOfEntries(candidates(deny, pattern)).some((denied) => collide(denied, pattern))
   );
 }
 
