@@ -183,6 +183,11 @@ export class AccountRegistry {
     return this.#accounts.values();
   }
 
+  /** Changes whenever an account is added, redefined or removed. */
+  get revision(): number {
+    return this.#revision;
+  }
+
   get size(): number {
     return this.#accounts.size;
   }

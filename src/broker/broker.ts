@@ -287,6 +287,10 @@ export class Broker {
     return this.#deps.accounts.find(name);
   }
 
+  get accountsRevision(): number {
+    return this.#deps.accounts.revision;
+  }
+
   indexOf(name: string): AccountIndex | undefined {
     const account = this.#deps.accounts.find(name);
     return account?.isOpen ? account.index : undefined;

@@ -137,6 +137,7 @@ export class StreamAcks implements Disposable {
     this.#inbox = `${ackInboxPrefix}${uniqueId(deps)}.`;
     this.capturing = new CapturingStreams({
       accountNamed: (name) => deps.broker.accountNamed(name),
+      accountsRevision: () => deps.broker.accountsRevision,
       streamOn: (account, subject) =>
         deps.localStreamOn(account, subject) ?? this.#remoteStreamOn(account, subject),
     });

@@ -7,6 +7,7 @@ import { type ServiceImport, streamImportsOn } from "../../accounts/imports.ts";
 import { displaySubject, shadowsFor } from "../../broker/imports/stream-imports.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { isJsonObject } from "../../formats/json-fields.ts";
+import { ListIndex } from "../../subjects/list-index.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
 import type { StreamClient } from "./stream-client.ts";
 
@@ -36,7 +37,16 @@ interface Copy {
   readonly isRequest: boolean;
 }
 
+/** The stream imports from one exporter. */
+interface Importers {
+  readonly accounts: Set<Account>;
+  readonly imports: { readonly account: Account; readonly from: string }[];
+}
+
+const bySource: ListIndex<{ readonly from: string }> = new ListIndex(({ from }) => from);
+
 export interface CapturingStreamsDeps {
+  accountsRevision(): number;
   accountNamed(name: string): Account | null;
   /** Returns the stream on this subject, in one account. */
   streamOn(account: Account, subject: string): CapturingStream | null;
@@ -45,17 +55,29 @@ export interface CapturingStreamsDeps {
 export class CapturingStreams {
   readonly #deps: CapturingStreamsDeps;
   /** The accounts with stream imports, by the name of the exporter. */
-  #importers: Map<string, Set<Account>> = new Map();
+  #importers: Map<string, Importers> = new Map();
+  #indexedRevision: number | null = null;
 
   constructor(deps: CapturingStreamsDeps) {
     this.#deps = deps;
   }
 
   indexImports(accounts: Iterable<Account>): void {
+    const revision = this.#deps.accountsRevision();
+    if (revision === this.#indexedRevision) {
+      return;
+    }
+    this.#indexedRevision = revision;
     this.#importers = new Map();
     for (const account of accounts) {
-      for (const { exporter } of account.importsAndExports.streamImports) {
-        this.#importers.set(exporter, (this.#importers.get(exporter) ?? new Set()).add(account));
+      for (const { exporter, from } of account.importsAndExports.streamImports) {
+        const importers: Importers = this.#importers.get(exporter) ?? {
+          accounts: new Set(),
+          imports: [],
+        };
+        importers.accounts.add(account);
+        importers.imports.push({ account, from });
+        this.#importers.set(exporter, importers);
       }
     }
   }
@@ -96,9 +118,21 @@ export class CapturingStreams {
     );
   }
 
+  /** Returns the accounts that may import the subject. */
+  #importersOf(exporter: Account, subject: string): Iterable<Account> {
+    const importers = this.#importers.get(exporter.name);
+    if (importers === undefined) {
+      return [];
+    }
+    // Between a change of accounts and the next `indexImports`, the patterns may be outdated.
+    return importers.accounts.size > 1 && this.#indexedRevision === this.#deps.accountsRevision()
+      ? new Set(bySource.candidates(importers.imports, subject).map(({ account }) => account))
+      : importers.accounts;
+  }
+
   #copiesOf(account: Account, subject: string): Copy[] {
     const copies: (Copy | null)[] = [];
-    for (const importer of this.#importers.get(account.name) ?? []) {
+    for (const importer of this.#importersOf(account, subject)) {
       const imports = importer.isOpen ? importer.streamImports : [];
       for (const one of streamImportsOn(imports, account.name, subject)) {
         for (const shadow of shadowsFor(one.to, [one])) {
