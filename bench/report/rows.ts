@@ -47,7 +47,6 @@ const workloads = {
   "batches-of-100": "Batches of 100 × 1 KiB, 4 publishers",
   "batches-16KiB": "Batches of 32 × 16 KiB, 2 publishers",
   "request-32": "Core request-reply, 32 clients",
-  "kv-get": "Key-value get, one client",
   "kv-watch": "Open a watch and read 100 keys, 4 clients",
   "object-8MiB": "Put and get an object of 8 MiB",
 };
@@ -74,7 +73,7 @@ export const everyday: Comparison = {
   title: "Local disk, default settings: only Midge syncs",
   pair: defaults,
   lines: [
-    ...linesOf("R1 reads", "request-32", "kv-get", "kv-watch", "object-8MiB"),
+    ...linesOf("R1 reads", "request-32", "kv-watch", "object-8MiB"),
     ...linesOf("R1 writes", ...publishes, "job", "kv-update", "batches-16KiB"),
     ...linesOf("R3 writes", ...publishes, "job", "kv-update", "batches-of-100", "batches-16KiB"),
   ],
@@ -200,7 +199,7 @@ export function plannedRows(contestants: readonly Contestant[], scale: number): 
     { ...failoverRow("kill", Object.keys(applications)), contestants, maxRuns: 2 },
     { ...plan("footprint", (server) => footprint(server, scale)), maxRuns: 1 },
     { ...plan("light use", (server) => lightlyUsedCluster(server, scale, restMillis)), maxRuns: 1 },
-    ...deviceRows(scale / 3)
+    ...deviceRows(scale)
       .filter(({ name }) => name.includes("bytes"))
       .map((row) => ({ ...row, contestants: contestants.slice(0, 1), maxRuns: 1 })),
   ];
