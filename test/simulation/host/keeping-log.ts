@@ -15,19 +15,23 @@ export function expectAssertions(): Disposable {
   };
 }
 
+/**
+ * A contained assertion fails the test, which could otherwise take the halted stream for one of
+ * its own faults.
+ */
+export function rejectAssertion(text: string): void {
+  const isAssertion = /internal error: AssertionError: (?!injected)/.test(text);
+  if (isAssertion && !areAssertionsExpected) {
+    throw markFatal(new Error(text));
+  }
+}
+
 export class KeepingLog extends SilentLog {
   readonly complaints: string[] = [];
 
-  /**
-   * A contained assertion fails the test, which could otherwise take the halted stream for one of
-   * its own faults.
-   */
   override error(text = ""): void {
     this.complaints.push(text);
-    const isAssertion = /internal error: AssertionError: (?!injected)/.test(text);
-    if (isAssertion && !areAssertionsExpected) {
-      throw markFatal(new Error(text));
-    }
+    rejectAssertion(text);
   }
 
   override warn(text?: string): void {

@@ -7,6 +7,7 @@ import { entryCodec } from "../../../src/mqtt/store/operations.ts";
 import { encode } from "../../../src/mqtt/store/record-codec.ts";
 import { maxEntryOperations } from "../../../src/mqtt/store/session-state.ts";
 import { field, publishPacket as publish, subscribePacket } from "../../support/raw-mqtt.ts";
+import { ip } from "../cluster/configured-servers.ts";
 import type { SimulatedClient } from "../host/simulated-client.ts";
 import { ack, hello, MqttWorld, shapes, Wire } from "./mqtt-world.ts";
 
@@ -298,6 +299,20 @@ test("a leaf node does not wait for a stream of its hub on a subject that it may
   await world.run(2000);
   const device = await world.connect("device", {}, 1);
   expect(await world.say(device, publish("s/local", "m", { qos: 1 }))).toEqual([ack(puback, 1)]);
+});
+
+test.each([
+  [1, puback],
+  [2, pubrec],
+])("a retained message with QoS %i is acknowledged only after its sync", async (qos, type) => {
+  const world = await MqttWorld.start("one server");
+  const device = await world.connect("device");
+  const { disk } = world.servers.simulation.machine(ip(0));
+  disk.hang();
+  expect(await world.say(device, publish("a", "m", { qos, retain: true }))).toEqual([]);
+  disk.resume();
+  await world.run();
+  expect(device.take()).toEqual([ack(type, 1)]);
 });
 
 test("without a quorum, a ping is answered although a retained message waits", async () => {

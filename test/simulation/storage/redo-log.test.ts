@@ -88,6 +88,19 @@ describe("sharing a sync", () => {
     expect(stage.redoFiles).toEqual([]);
   });
 
+  test("a redo file stays while the sync of a file that it covers is still running", async () => {
+    const stage = await sharing(1, 6);
+    // A large message bypasses the redo log, so its stream starts a sync of its own.
+    stage.disk.extraSyncMillis = 20_000;
+    firstOf(stage).publish("large".padEnd(40_000, "."));
+    await stage.time.run(100);
+    stage.disk.resume();
+    await stage.time.run(15_000);
+    expect(stage.redoFiles).toHaveLength(1);
+    await stage.time.run(10_000);
+    expect(stage.redoFiles).toEqual([]);
+  });
+
   test("a clean shutdown leaves no redo file, and loses nothing", async () => {
     const stage = await sharing(1, 6);
     await stage.close();

@@ -12,7 +12,7 @@ import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { location, openStores } from "./store-stage.ts";
+import { location, messagesDirectory, openStores } from "./store-stage.ts";
 
 const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
 
@@ -68,6 +68,38 @@ test("after a power failure a replica's store ends before the first missing mess
     }
   }
   expect(cut).toBeGreaterThan(seeds(40).length / 2);
+});
+
+test("after a power failure, damage before the durable position truncates nothing", async () => {
+  const random = new SimulatedRandom(1);
+  const time = new SimulatedTime();
+  let disk = new SimulatedDisk({ random, timers: time });
+  disk.makeDirectory("/data");
+  disk.syncDirectoryNow("/");
+  const options = {
+    storage: "file",
+    compression: "none",
+    firstSequence: 1,
+    isAsync: true,
+    isReplayable: true,
+  } as const;
+  const stores = openStores(disk, time, random, { syncIntervalMillis: 100 });
+  const store = stores.openMessages(location, options);
+  for (const bytes of [10, 100, 10, 10]) {
+    let isSynced = false;
+    append(store, bytes);
+    store.whenSynced(() => {
+      isSynced = true;
+    });
+    stores.commitTurn();
+    await time.until(() => isSynced);
+  }
+  disk = disk.losePower(time);
+  const path = `${messagesDirectory}/0000000001.log`;
+  const at = Buffer.from(disk.readBytes(path)).indexOf("A".repeat(100));
+  disk.openFile(path, "update").write(Uint8Array.of(1), 0, 1, at);
+  const found = openStores(disk, time, random, {}).openMessages(location, options);
+  expect(readableIn(found)).toEqual([1, 3, 4]);
 });
 
 /**

@@ -92,6 +92,24 @@ test.each(numbers(0, 7))(
   },
 );
 
+test("the objects of purged messages stay until the purge is synced", async () => {
+  const world = TierWorld.of(1);
+  const { cluster } = world;
+  await cluster.play(async () => {
+    await world.create();
+    await world.publish(10);
+    await world.untilRemote(1);
+    const { disk } = cluster.machine(0);
+    const keys = world.objectKeys;
+    disk.hang();
+    cluster.client(0).publish("$JS.API.STREAM.PURGE.S", "", "unused");
+    await cluster.pause(4000);
+    expect([world.leader[1].store.state.messages, world.objectKeys]).toEqual([0, keys]);
+    disk.resume();
+    await world.until("the objects are deleted", () => world.objectKeys.length === 0);
+  });
+});
+
 test("a server without tiered_storage records a deletion for later", async () => {
   const world = TierWorld.of(1);
   const { cluster } = world;

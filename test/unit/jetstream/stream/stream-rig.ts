@@ -31,6 +31,7 @@ import type { StreamListener } from "../../../../src/jetstream/stream/stream-lis
 import { headerBlock, headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { noSlot } from "../../../../src/wasm/fabric-handles.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";
+import { rejectAssertion } from "../../../simulation/host/keeping-log.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { followed } from "../../../support/jetstream/replica-gate.ts";
 import { RoutingClient } from "../../../support/jetstream/routing-client.ts";
@@ -261,7 +262,14 @@ export class AccountRig {
       timers: this.time,
       longWork: this.time.scheduler.background,
       random: new CountingRandom(),
-      log: { ...silentLog, warn, error: warn },
+      log: {
+        ...silentLog,
+        warn,
+        error: (text: string) => {
+          warn(text);
+          rejectAssertion(text);
+        },
+      },
       budget: { mayStore: () => null, room: () => Number.POSITIVE_INFINITY, changed: () => {} },
       events: {
         onFailed: (reason) => this.failures.push(reason),

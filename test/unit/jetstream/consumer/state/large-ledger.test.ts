@@ -91,3 +91,9 @@ test.each([1, 2, 9, size, 2 * size, 2 * size + 1])(
     ]);
   },
 );
+
+test("a range of acknowledgements with a sequence that is not pending is not taken in bulk", () => {
+  const ledger = largeLedger();
+  expect(ledger.acknowledgeAtFloor(2, 3)).toBe(false);
+  expect([ledger.floorStream, ledger.pending.size]).toEqual([0, size]);
+});
