@@ -24,9 +24,17 @@ const maxBusyMillis = 2000;
 export const socketBufferBytes: number = 32 * 1024 * 1024;
 /**
  * Replaces `fastBytesPerMilli` in a burst under such a limit. nats-server slows a publisher to
- * about this speed, so it keeps these receivers too.
+ * about this speed, so these receivers can survive there too.
  */
 const pacingBytesPerMilli: number = 6 * 1024;
+/**
+ * A feed that begins suddenly looks like a burst, but never ends. So the speed that a receiver
+ * needs grows with the square root of the duration, and reaches `fastBytesPerMilli` after this
+ * time.
+ */
+const maxBurstMillis = 240_000;
+/** A socket that is not full for this long separates two bursts. */
+const burstGapMillis = 200;
 /**
  * A burst enlarges a backlog by more than this between two probes of the socket. Unlike time, a
  * count of probes omits the server's own pauses.
@@ -38,6 +46,10 @@ const similarSpeedFactor = 1.5;
 const minSampleMillis = 50;
 /** A longer sample is halved, so that it follows a change of speed. */
 const maxSampleMillis = 2000;
+/**
+ * An older sample is ignored, because a receiver that is being paced cannot show a higher speed.
+ */
+const maxSampleAgeMillis = 60_000;
 
 /** Returns the receiver's current congestion, which a quiet period ends. */
 function congestionOf(receiver: Receiver, now: number): Congestion {
@@ -45,11 +57,16 @@ function congestionOf(receiver: Receiver, now: number): Congestion {
     receiver.congestion = {
       startedAt: now,
       fullAt: now,
+      fullSince: now,
+      acceptedBytes: 0,
       fullProbes: 0,
       isBurst: null,
       sampleBytes: 0,
       sampleMillis: 0,
     };
+  } else if (now - receiver.congestion.fullAt > burstGapMillis) {
+    receiver.congestion.fullSince = now;
+    receiver.congestion.acceptedBytes = 0;
   }
   receiver.congestion.fullAt = now;
   return receiver.congestion;
@@ -68,6 +85,17 @@ export function noteFull(
   receiver.busyUntil = now + Math.min(earlierMillis + millis, maxBusyMillis);
 }
 
+/** Whether the congestion is a burst that the receiver has read fast enough for its duration. */
+function mayPaceBurst(congestion: Congestion | null): boolean {
+  if (!congestion?.isBurst) {
+    return false;
+  }
+  const millis = congestion.fullAt - congestion.fullSince;
+  const share = Math.min(1, Math.sqrt(millis / maxBurstMillis));
+  const bytesPerMilli = Math.max(pacingBytesPerMilli, share * fastBytesPerMilli);
+  return millis - congestion.acceptedBytes / bytesPerMilli < maxLagMillis;
+}
+
 /** Call this before updating `progressAt`. */
 export function noteAccepted(
   { congestion }: Receiver,
@@ -75,7 +103,7 @@ export function noteAccepted(
   bytes: number,
   now: number,
 ): void {
-  const bytesPerMilli = congestion?.isBurst ? pacingBytesPerMilli : fastBytesPerMilli;
+  const bytesPerMilli = mayPaceBurst(congestion) ? pacingBytesPerMilli : fastBytesPerMilli;
   state.lagMillis = Math.max(0, state.lagMillis - bytes / bytesPerMilli);
   // The time before the first bytes may be a pause of a fast receiver.
   if (congestion !== null && state.hasAccepted) {
@@ -109,7 +137,7 @@ export function isLagging(
   isNearLimit: boolean,
 ): boolean {
   const bytesPerMilli = isNearLimit ? nearLimitBytesPerMilli : burstBytesPerMilli;
-  const isShortened = !(isNearLimit && congestion?.isBurst);
+  const isShortened = !(isNearLimit && mayPaceBurst(congestion));
   return lagMillis >= maxLagMillis || (isShortened && lagMillis >= pendingBytes / bytesPerMilli);
 }
 
@@ -121,6 +149,7 @@ export function hasSimilarSpeed({ congestion: own }: Receiver, other: Receiver):
   }
   const ratio = theirs.sampleBytes / theirs.sampleMillis / (own.sampleBytes / own.sampleMillis);
   return (
+    own.fullAt - theirs.fullAt < maxSampleAgeMillis &&
     Math.min(own.sampleMillis, theirs.sampleMillis) >= minSampleMillis &&
     Math.max(ratio, 1 / ratio) <= similarSpeedFactor
   );

@@ -48,6 +48,10 @@ export interface Congestion {
   readonly startedAt: number;
   /** When the socket was last full. */
   fullAt: number;
+  /** Since when it has been full without a break in which its publishers had caught up. */
+  fullSince: number;
+  /** The bytes that the socket has accepted since then. */
+  acceptedBytes: number;
   /** How many probes have found it full. */
   fullProbes: number;
   /** Whether a burst caused it under a small limit. Null until `detectBurst` decides. */

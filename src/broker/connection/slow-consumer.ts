@@ -247,7 +247,10 @@ export class SlowConsumers {
 
   /** Called when the socket of any receiver accepted some bytes. */
   onProgress(receiver: Receiver, bytes: number): void {
-    const { blockedState } = receiver;
+    const { blockedState, congestion } = receiver;
+    if (congestion !== null) {
+      congestion.acceptedBytes += bytes;
+    }
     if (blockedState === null) {
       return;
     }

@@ -29,6 +29,7 @@ export function subscription(subject = "feed", user = "A"): string {
 }
 
 export class Peer {
+  address = "";
   bytes = 0;
   socket: Socket | null = null;
   onDrain: () => void = ignore;
@@ -42,6 +43,8 @@ export interface Feed {
   /** Megabytes per second. Infinity is a burst. */
   readonly rate: number;
   readonly megabytes: number;
+  /** How many of the megabytes are due at once. */
+  readonly snapshot?: number;
   /** Protocol lines that follow each message. */
   readonly extra?: string;
   readonly server?: number;
@@ -91,6 +94,7 @@ export class FeedScene {
     const { network } = this.servers.simulation.machine(address).begin();
     this.limit(server, address, rate);
     const peer = new Peer();
+    peer.address = address;
     const data = (chunk: Uint8Array): void => {
       peer.bytes += chunk.length;
     };
@@ -146,7 +150,7 @@ export class FeedScene {
    * its longest delay behind the schedule in milliseconds, and gives up after two minutes.
    */
   async publish(feed: Feed, progress: () => number): Promise<number> {
-    const { rate, megabytes, extra = "", server = 0 } = feed;
+    const { rate, megabytes, snapshot = 0, extra = "", server = 0 } = feed;
     const frame = bytesOf(`PUB feed ${payloadBytes}\r\n${"x".repeat(payloadBytes)}\r\n${extra}`);
     const publisher = await this.connect(1000, subscription("own"), server);
     let [dueBytes, sentBytes, worstMillis] = [0, 0, 0];
@@ -161,11 +165,14 @@ export class FeedScene {
       millis < 120_000 && progress() < megabytes;
       millis += stepMillis
     ) {
-      const due = Math.min(megabytes, (rate * millis) / 1000);
+      const due = Math.min(megabytes, snapshot + (rate * millis) / 1000);
       dueBytes = Math.floor((due * megabyte) / payloadBytes) * frame.length;
       publisher.onDrain();
       await this.servers.run(stepMillis);
-      worstMillis = Math.max(worstMillis, millis - (progress() / rate) * 1000);
+      worstMillis = Math.max(
+        worstMillis,
+        millis - (Math.max(0, progress() - snapshot) / rate) * 1000,
+      );
     }
     return worstMillis;
   }

@@ -130,6 +130,23 @@ describe("a slow subscriber does not delay", () => {
     expect(scene.slowConsumers()).toBe(1);
   });
 
+  test("a feed that follows a snapshot for more than a few seconds", async () => {
+    const scene = await started(small);
+    await scene.connect(8);
+    const sudden = { snapshot: 10, rate: 16, megabytes: 100 };
+    expect(await scene.publishTo([await scene.connect(fast)], sudden)).toBeLessThan(4000);
+    expect(scene.slowConsumers()).toBe(1);
+  });
+
+  test("a subscriber whose speed was similar a minute ago", async () => {
+    const scene = await started(small);
+    await scene.connect(1);
+    const recovered = await scene.connect(1.2);
+    scene.servers.simulation.time.after(3000, () => scene.limit(0, recovered.address, fast));
+    await scene.publishTo([recovered], { rate: burst, megabytes: 75 });
+    expect(scene.slowConsumers()).toBe(1);
+  });
+
   test("a burst into a stream under a small limit", async () => {
     const scene = await started(`${small}\n${jetStream}`);
     await scene.connect(8);
@@ -272,27 +289,38 @@ describe("no message is lost", () => {
   });
 
   test.each([
-    [small, 8, burst, [4, 12]],
-    [small, 40, burst, [4, 12]],
-    [small, 2, burst, [4, 4]],
-    ["max_pending: 8MB", 16, burst, [4, 20]],
-    ["max_pending: 8MB", 16, 30, [10, 10]],
-    ["memory_budget: 64MB", 16, burst, [4, 24]],
+    [small, 8, burst, [4, 12], 40],
+    [small, 40, burst, [4, 12], 160],
+    [small, 2, burst, [4, 4], 40],
+    ["max_pending: 8MB", 16, burst, [4, 20], 160],
+    ["max_pending: 8MB", 16, 30, [10, 10], 160],
+    ["memory_budget: 64MB", 16, burst, [4, 24], 160],
   ])(
     "with %s at %d MB/s beside a slightly faster subscriber, at a rate of %p and with socket buffers of %j",
-    async (config, speed, rate, windows) => {
+    async (config, speed, rate, windows, megabytes) => {
       const scene = await started(config);
       const peers: Peer[] = [];
       for (const window of windows) {
         scene.windowBytes = window * megabyte;
         peers.push(await scene.connect(speed * 1.25 ** peers.length));
       }
-      const megabytes = Math.min(20 * speed, 160);
       const millis = await scene.publishTo(peers, { rate, megabytes });
       expect(scene.slowConsumers()).toBe(0);
       expect(millis).toBeLessThan((1100 * megabytes) / speed);
     },
   );
+
+  test("in repeated bursts under a small limit", async () => {
+    const scene = await started(small);
+    const slow = await scene.connect(8);
+    await scene.connect(fast);
+    for (let count = 0; count < 4; count++) {
+      slow.bytes = 0;
+      await scene.publishTo([slow], { rate: burst, megabytes: 16 });
+      await scene.servers.run(300);
+    }
+    expect(scene.slowConsumers()).toBe(0);
+  });
 
   test("by a subscriber that pauses for half a second of a burst", async () => {
     const scene = await started("");
