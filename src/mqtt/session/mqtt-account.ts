@@ -148,6 +148,7 @@ export class MqttAccount implements Disposable {
     this.#throttle = new LogThrottle(clock);
     const streamDeps = {
       client: this.#client,
+      clock,
       timers,
       id: this.server,
       timeoutMillis: apiTimeoutMillis(deps),

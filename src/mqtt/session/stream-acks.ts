@@ -166,6 +166,7 @@ export class StreamAcks implements Disposable {
     const streams = owned.use(
       new StreamClient({
         client,
+        clock: deps.clock,
         timers: deps.timers,
         id: uniqueId(deps),
         apiPrefix: apiPrefixOf(deps, account),

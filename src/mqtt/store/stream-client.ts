@@ -8,6 +8,7 @@ import { TimerSet } from "../../base/timer.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { entriesOf } from "../message/message.ts";
 import { internalPrefix } from "../message/topics.ts";
@@ -17,9 +18,15 @@ export const retryMillis = 100;
 /** The limits of one batch of a direct get. */
 const readBatchSize = 1024;
 const readBatchBytes = 512 * 1024;
+/** A slow reply postpones timeouts by up to this time, plus that of its bytes on a thin line. */
+const replyGapMillis = 2000;
+const thinLineBytesPerMilli = 8;
+/** One slow reply from JetStream postpones the timeouts of MQTT's requests by at most this time. */
+const maxPostponementMillis = 60_000;
 
 export interface StreamClientDeps {
   readonly client: InternalClient;
+  readonly clock: Clock;
   readonly timers: Timers;
   /** "$JS.API", or the prefix of a domain. */
   readonly apiPrefix: string;
@@ -81,6 +88,8 @@ export class StreamClient implements Disposable {
   readonly #requests = new PendingTable<string, (reply: PassingMessage | null) => void>();
   readonly #timers = new TimerSet();
   #next = 0;
+  /** The requests from this number on do not time out before this time. */
+  #postponed = { from: 0, untilMillis: 0 };
   #isClosed = false;
 
   constructor(deps: StreamClientDeps) {
@@ -88,7 +97,10 @@ export class StreamClient implements Disposable {
     // An inbox below $MQTT does not match the filter "#" of an MQTT client.
     this.#replyPrefix = `${internalPrefix}reply.${deps.id}.`;
     this.#subscription = deps.client.subscribe(`${this.#replyPrefix}*`, {
-      deliver: (reply) => this.#receive(reply.subject, reply),
+      deliver: (reply) => {
+        this.#postponeTimeouts(reply);
+        this.#receive(reply.subject, reply);
+      },
     });
   }
 
@@ -209,15 +221,42 @@ export class StreamClient implements Disposable {
     if (this.#isClosed) {
       return;
     }
-    const { client, timers } = this.#deps;
+    const { client, clock, timers } = this.#deps;
     this.#next += 1;
-    const reply = this.#replyPrefix + this.#next.toString(36);
+    const number = this.#next;
+    // The subject describes the request, because its reply may arrive after it is forgotten.
+    const reply = `${this.#replyPrefix}${number}_${Math.floor(clock.monotonicMillis())}_${body.length}`;
     const receive = (message: PassingMessage | null): void =>
       onReply(message, () => this.#requests.take(reply));
-    this.#requests.add(reply, receive, timers, timeoutMillis, () => receive(null));
+    const onTimeout = (): void => {
+      const leftMillis = this.#postponed.untilMillis - clock.monotonicMillis();
+      if (number >= this.#postponed.from && leftMillis > 0) {
+        this.#requests.add(reply, receive, timers, Math.ceil(leftMillis), onTimeout);
+      } else {
+        receive(null);
+      }
+    };
+    this.#requests.add(reply, receive, timers, timeoutMillis, onTimeout);
     const headers = utf8Bytes(lines === "" ? "" : `NATS/1.0\r\n${lines}\r\n`);
     if (client.publish(subject, body, { reply, headers }) <= 0) {
       this.#receive(reply, null);
+    }
+  }
+
+  /**
+   * After a slow reply, the rest of its batch and the later requests are probably queued and not
+   * lost. Repeating them would fill a thin line with replies that all arrive too late. The size
+   * limits the wait, because an outage also delays replies, and does lose requests.
+   */
+  #postponeTimeouts({ subject, body }: PassingMessage): void {
+    const nowMillis = this.#deps.clock.monotonicMillis();
+    const fields = subject.slice(this.#replyPrefix.length).split("_");
+    const [from = 0, sentMillis = nowMillis, sentBytes = 0] = fields.map(Number);
+    const gapMillis = replyGapMillis + (sentBytes + body.length) / thinLineBytesPerMilli;
+    const untilMillis =
+      nowMillis + Math.min(2 * (nowMillis - sentMillis), gapMillis, maxPostponementMillis);
+    if (untilMillis > this.#postponed.untilMillis) {
+      this.#postponed = { from, untilMillis };
     }
   }
 
