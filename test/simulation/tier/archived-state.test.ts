@@ -146,12 +146,13 @@ test("the manifest follows a key-value stream that is never idle", async () => {
   await world.cluster.play(async () => {
     world.bucket.latencyMillis = 300;
     await world.create({ max_msgs_per_subject: 1 });
-    while (world.published < 400) {
+    // These take twelve seconds. An upload and a round of the manifest take up to five.
+    while (world.published < 1200) {
       await world.publish(1);
     }
     await loseAll(world);
     const [{ last_seq: last } = { last_seq: 0 }] = await copies(world);
-    expect(last).toBeGreaterThan(100);
+    expect(last).toBeGreaterThan(600);
     await expectRestored(world, numbers(last - 2, last));
   });
 });
