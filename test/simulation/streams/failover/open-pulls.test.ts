@@ -6,7 +6,7 @@ import { expect, test } from "bun:test";
 import { maxNoWaitMillis } from "../../../../src/jetstream/failover/timing.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { isStatus, type Received } from "../../host/simulated-client.ts";
-import { countRace, isReplacingLink } from "../support/accepted-races.ts";
+import { countRace, indirectHubsOf, isReplacingLink } from "../support/accepted-races.ts";
 import { clientsAt, leaderOf, prepare, stream } from "../support/maintained-stream.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { succeeded } from "../support/stored-files.ts";
@@ -14,6 +14,10 @@ import { type Joint, StreamCluster } from "../support/stream-cluster.ts";
 
 /** A simulated client has reconnected, and its interest has spread, within this time. */
 const maxResubscribeMillis = 100;
+/**
+ * The notice of a leaf server's crash has reached all servers of the hub after two hops of 8 ms.
+ */
+const maxHubNoticeMillis = 17;
 
 interface Responses {
   messages: number;
@@ -40,6 +44,7 @@ class PullRun {
   readonly addresses: readonly object[];
   readonly #pulls: Pull[] = [];
   readonly #disconnections: { readonly at: number; readonly millis: number }[] = [];
+  readonly #crashes: { readonly indirectHubs: readonly number[]; readonly millis: number }[] = [];
   readonly #jobs: string[] = [];
   /** The clients that send requests. Each one that is sent must arrive. */
   senders: readonly number[];
@@ -144,8 +149,17 @@ class PullRun {
   #raceOf(pull: Pull, event: string): string | null {
     const codes = pull.statuses.map(({ text }) => text.slice(0, 3)).join();
     const isRefused = codes === "503" || (codes === "" && this.#hasObserver);
-    if (pull.wasWithoutLink && pull.messages === 0 && isRefused) {
+    if (pull.wasWithoutLink && pull.messages === 0 && isRefused && event !== "restarts") {
       return "a leaf node had no link for a pull request";
+    }
+    const hasCrossedNotice = this.#crashes.some(
+      ({ indirectHubs, millis }) =>
+        indirectHubs.includes(pull.at) &&
+        pull.sentMillis >= millis &&
+        pull.sentMillis <= millis + maxHubNoticeMillis,
+    );
+    if (hasCrossedNotice && pull.messages === 0 && codes === "" && event.endsWith("crashes")) {
+      return "a pull request was on a hub's route when the leader's link closed";
     }
     const { statuses } = pull.overheard;
     const endMillis = pull.sentMillis + (statuses[0]?.afterMillis ?? Number.NaN);
@@ -156,6 +170,11 @@ class PullRun {
     return codes === "" && wasReconnecting && hasEndedWell({ ...pull, statuses }, event)
       ? "a wildcard subscriber got the status of a reconnecting client"
       : null;
+  }
+
+  kill(leader: number): void {
+    this.#crashes.push({ indirectHubs: indirectHubsOf(this.cluster, leader), millis: this.#now });
+    this.cluster.kill(leader);
   }
 
   noteDisconnection(at: number): void {
@@ -219,7 +238,7 @@ const restart =
       Object.assign(cluster.client(at), { server: next });
     }
     await before?.(cluster, leader);
-    cluster.kill(leader);
+    run.kill(leader);
     for (const at of moving) {
       run.noteDisconnection(at);
     }
