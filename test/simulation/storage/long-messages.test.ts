@@ -84,6 +84,7 @@ test("long messages are stored correctly, including those erased before they wer
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });
   disk.makeDirectory("/data");
+  disk.syncDirectoryNow("/");
   const { stores, store } = open(disk, time, log);
   for (const sequence of [1, 2, 3]) {
     store.append(runOfOne(longMessage(sequence)));
