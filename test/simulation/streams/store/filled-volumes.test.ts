@@ -75,9 +75,13 @@ test.each(allSeeds(8))("clients can free full volumes, and lose nothing, seed %d
       await world.empty(stream, random.pick(["drain", "drain", "purge", "delete"] as const));
     }
     await world.untilAccepted(kinds);
+    // A quorum with room may have grown the kept stream beyond the 3 MiB that the small volume can
+    // always take. Each further byte also adds one to the reserve.
+    const keptBytes = world.stored.reduce((sum, { bytes }) => sum + bytes, 0);
+    const excess = 2 * full.length < servers.length ? Math.max(keptBytes - 3 * mebibyte, 0) : 0;
     for (const at of isForeign ? [] : full) {
       // The simulated disk has no sparse files, so the journal's unwritten end takes this much.
-      world.occupy(at, cluster.machine(at).disk.space().free + 4 * mebibyte);
+      world.occupy(at, cluster.machine(at).disk.space().free + 4 * mebibyte + 2 * excess);
     }
     await untilHealthy(cluster);
     await world.verify();
