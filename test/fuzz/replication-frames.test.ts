@@ -83,7 +83,8 @@ test("a frame refers to large entries instead of copying them", () => {
   const position = { term: 1, previousIndex: 0, previousTerm: 0, committed: 0, round: 0 };
   const message = { kind: "append", ...position, entries } as const;
   const append: FrameItem = { kind: "message", group: "one", from: other, to: other, message };
-  const items = [anyItem(random, other), append, append, anyItem(random, other)];
+  const self = "self-1" as MemberId;
+  const items = [anyItem(random, self), append, append, anyItem(random, self)];
   const writer = new FrameWriter();
   for (const item of items) {
     writer.add(item);
