@@ -47,11 +47,16 @@ async function createLedByFirst(cluster: StreamCluster, names: readonly string[]
 }
 
 /** Keeps many publishes in flight, and returns the number of acknowledgements. */
-async function flood(cluster: StreamCluster, stream: string, count = countEach): Promise<number> {
+async function flood(
+  cluster: StreamCluster,
+  stream: string,
+  count = countEach,
+  timeoutMillis = 10_000,
+): Promise<number> {
   let [left, acknowledged] = [count, 0];
   const publisher = async (): Promise<void> => {
     while (left-- > 0) {
-      const reply = await cluster.client(0).request(stream, body, "", 10_000);
+      const reply = await cluster.client(0).request(stream, body, "", timeoutMillis);
       acknowledged += reply?.body.includes(`{"stream":"${stream}"`) ? 1 : 0;
     }
   };
@@ -84,7 +89,11 @@ test.each([
       using _sampler = cluster.simulation.time.every(5, () => {
         peak = Math.max(peak, ...cluster.alive.map((at) => backlogOn(cluster, at)));
       });
-      const acknowledged = await Promise.all(streams.map((stream) => flood(cluster, stream)));
+      // On the shared connection, B's publishes wait until the disks have taken 6 MiB for A.
+      const timeoutMillis = isAllStored ? 10_000 : 60_000;
+      const acknowledged = await Promise.all(
+        streams.map((stream) => flood(cluster, stream, countEach, timeoutMillis)),
+      );
       cluster.machine(2).thaw();
       cluster.limitSyncs(5);
       for (const [at, stream] of streams.entries()) {
