@@ -32,6 +32,8 @@ const spare = 3;
 const ackWaitMillis = 2000;
 /** A handover takes several round trips, and must stay below the limit on pauses. */
 const maxRoundTripMillis = 30;
+/** The applications alone saturate 2 Mbit/s if the distant server leads. */
+const minBitsPerSecond = 5e6;
 
 interface Replica {
   readonly name: string;
@@ -67,7 +69,8 @@ export class PlannedRun {
     this.#config = { name: "S", subjects: ["s.*", "b.*"], num_replicas: 3, ...features, ...drawn };
     const line = lineOfSeed(seed, spare);
     const roundTripMillis = Math.min(line?.roundTripMillis ?? 0, maxRoundTripMillis);
-    this.#line = line && { ...line, roundTripMillis };
+    const bitsPerSecond = Math.max(line?.bitsPerSecond ?? 0, minBitsPerSecond);
+    this.#line = line && { ...line, roundTripMillis, bitsPerSecond };
     this.#note(`planned, seed ${seed}: ${JSON.stringify({ ...drawn, line: this.#line })}`);
   }
 
