@@ -20,7 +20,7 @@ export function expectAssertions(): Disposable {
  * its own faults.
  */
 export function rejectAssertion(text: string): void {
-  const isAssertion = /internal error: AssertionError: (?!injected)/.test(text);
+  const isAssertion = /: AssertionError: (?!injected)/.test(text);
   if (isAssertion && !areAssertionsExpected) {
     throw markFatal(new Error(text));
   }

@@ -19,6 +19,7 @@ import { emptyServerInfo, type ServerInfo } from "../../../src/protocol/server-i
 import type { Fabric } from "../../../src/wasm/fabric.ts";
 import { WasmFabric } from "../../../src/wasm/wasm-fabric.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
+import { rejectAssertion } from "../../simulation/host/keeping-log.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { PlayedSecurity } from "./played-security.ts";
 
@@ -65,6 +66,7 @@ export class KeptLog implements Log {
   }
   error(text: string): void {
     this.lines.push(`ERR ${text}`);
+    rejectAssertion(text);
   }
   fatal(text: string): void {
     this.lines.push(`FTL ${text}`);

@@ -2,10 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
 import type { MessageContent } from "../../../src/storage/log/record.ts";
 import { makeStorage } from "../../../src/storage/make-storage.ts";
+import { KeepingLog } from "../../simulation/host/keeping-log.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
@@ -40,7 +40,7 @@ export function storageRig(syncIntervalMillis = 0, options: RigOptions = {}): St
     clock: time,
     timers: time,
     random,
-    log: new SilentLog(),
+    log: new KeepingLog(),
     checksumModule,
     syncIntervalMillis,
     smallFilesBytes,
