@@ -1,8 +1,11 @@
-// Estimates how far a follower is behind, for monitoring. Replication depends on nothing in this
-// file.
+// Estimates how far a follower is behind, for monitoring and to time membership changes. Safety
+// depends on nothing in this file.
 
 import type { MemberId } from "./members.ts";
 import type { Paths } from "./paths.ts";
+
+/** A follower keeps pace if it stores committed entries within a round trip and this many ticks. */
+const maxLateTicks = 2;
 
 interface Follower {
   readonly id: MemberId;
@@ -24,6 +27,8 @@ export class FollowerLag {
   #timedIndex = 0;
   #timedTicks = 0;
   #lastTimedTicks = 0;
+  /** Whether the follower has reached an index that it was timed against. */
+  #isMeasured = false;
   readonly #follower: Follower;
   readonly #paths: Paths;
 
@@ -43,6 +48,11 @@ export class FollowerLag {
     return Math.max(0, ticks - this.#paths.distanceTicks(this.#follower.id));
   }
 
+  /** Unlike a lag in entries, this does not depend on the rate of proposals or on the distance. */
+  get keepsPace(): boolean {
+    return this.#isMeasured && this.lateTicks <= maxLateTicks;
+  }
+
   /** Called on each tick, and with 0 ticks after each response. */
   timeAgainst(committed: number, ticks: number): void {
     if (this.#follower.match < this.#timedIndex) {
@@ -50,6 +60,7 @@ export class FollowerLag {
     } else {
       this.#lastTimedTicks = this.#follower.match < committed ? this.#timedTicks : 0;
       this.#timedTicks = 0;
+      this.#isMeasured = this.#timedIndex > 0;
       this.#timedIndex = committed;
     }
   }
@@ -62,5 +73,6 @@ export class FollowerLag {
 
   entriesLost(): void {
     this.#receivedIndex = 0;
+    this.#isMeasured = false;
   }
 }

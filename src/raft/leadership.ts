@@ -42,7 +42,7 @@ const maxQuietBytes = 4 * 1024;
  * other is deferred.
  */
 const maxDeferredUncommitted = 4;
-/** A learner can be promoted to voter if it is at most this many entries behind. */
+/** A learner can be promoted to voter if it keeps pace or is at most this many entries behind. */
 const maxLag = 1000;
 /**
  * The committed entries that it lacks must also fit in two windows of its path, or in this size.
@@ -166,6 +166,10 @@ export class Leadership {
     return this.#progressOf(id)?.lag.lateTicks ?? 0;
   }
 
+  keepsPace(id: MemberId): boolean {
+    return this.#progressOf(id)?.lag.keepsPace ?? false;
+  }
+
   stalledTicksOf(id: MemberId): number {
     return this.#progressOf(id)?.stalledTicks ?? 0;
   }
@@ -261,7 +265,8 @@ export class Leadership {
     const old = log.members.voters;
     const added = voters.filter((id) => !old.includes(id));
     const isNear = (id: MemberId): boolean =>
-      !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - maxLag);
+      !this.#silent.has(id) &&
+      (this.keepsPace(id) || this.matchOf(id) >= Math.max(1, log.lastIndex - maxLag));
     const counted = countedMembers({ ...noMembers, voters }, log.deadMembers);
     if (
       !added.every((id) => isNear(id) && this.#lacksLittle(id)) ||

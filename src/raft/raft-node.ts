@@ -214,6 +214,7 @@ export class RaftNode {
     | "lagOf"
     | "stalledTicksOf"
     | "lateTicksOf"
+    | "keepsPace"
     | "snapshotAdvanced"
     | "snapshotConfirmed"
   > | null {

@@ -7,7 +7,7 @@ import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-i
 import { encodeMetaEntry, type MetaEntry } from "./meta-entry.ts";
 import type { MetaState } from "./meta-state.ts";
 
-/** A learner becomes a voter once it is fewer than this many entries behind. */
+/** A learner becomes a voter once it keeps pace or is fewer than this many entries behind. */
 const maxLagEntries = 50;
 
 type PendingChange = Extract<MetaEntry, { readonly kind: "replicas" | "replaced" }>;
@@ -20,6 +20,17 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
     const others = learners.filter((id) => peerOf(id) !== from);
     group.changeMembers(voters, [...others, replica]);
   }
+}
+
+/**
+ * Whether a learner of any group has caught up enough to become a voter. A distant learner of a
+ * busy group always lacks the many entries that are in flight.
+ */
+export function isPromotable(group: ReplicaGroup, id: ReplicaId): boolean {
+  return (
+    group.matchOf(id) > Math.max(0, group.log.lastIndex - maxLagEntries) ||
+    group.followers?.keepsPace(id) === true
+  );
 }
 
 /**
@@ -36,9 +47,7 @@ export function promote(
   const { voters, learners } = group.members;
   for (const id of learners.filter((one) => !leaving.has(peerOf(one)))) {
     const server = servers.get(peerOf(id));
-    const hasCaughtUp =
-      group.matchOf(id) > 0 && group.matchOf(id) + maxLagEntries > group.log.lastIndex;
-    if (server === undefined || !isVotingCluster(server.cluster) || !hasCaughtUp) {
+    if (server === undefined || !isVotingCluster(server.cluster) || !isPromotable(group, id)) {
       continue;
     }
     const former = voters.filter((voter) => servers.get(peerOf(voter))?.name === server.name);

@@ -11,6 +11,7 @@ import type { Replicator } from "../../replication/replicator.ts";
 import { formerIdentities } from "./former-identities.ts";
 import type { MetaStream } from "./meta-entry.ts";
 import type { MetaGroup } from "./meta-group.ts";
+import { isPromotable } from "./meta-members.ts";
 import {
   assignmentsIn,
   isFullyReplicated,
@@ -19,9 +20,6 @@ import {
   type ReplicaAssignment,
 } from "./meta-state.ts";
 import { quorumOfRest } from "./rescue.ts";
-
-/** A new member counts as caught up once it is fewer than this many entries behind. */
-const maxLagEntries = 50;
 
 /** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
@@ -383,9 +381,7 @@ export class PlacedReplicas {
    */
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
-    const hasCaughtUp = (id: ReplicaId): boolean =>
-      group.matchOf(id) > Math.max(0, group.log.lastIndex - maxLagEntries);
-    const step = nextMembership(group.members, replicas, hasCaughtUp);
+    const step = nextMembership(group.members, replicas, (id) => isPromotable(group, id));
     if (step.kind === "change" && this.#deps.meta.currency.isCurrentFor(group)) {
       if (group.members.voters.length === 1 && isFullyReplicated(placed)) {
         // The group has completed its scale-up, so this log is a restored copy from before that.

@@ -45,15 +45,9 @@ test("after a quorum is permanently lost, an operator can lower the quorum size"
   expect([quorumIndex(members, indexOf), quorumIndex(members, indexOf, 1)]).toEqual([0, 7]);
 });
 
-test("a group accepts no more members than its log can encode", () => {
-  const [self = noMember] = ids(0);
-  const node = new RaftNode(
-    self,
-    bootstrapState({ initialMembers: [self], index: 0, lostTerm: 0 }),
-    { below: () => 0 },
-    0,
-  );
-  node.campaign();
+const [self = noMember, learner = noMember] = ids(0, 1);
+
+function settle(node: RaftNode): void {
   for (let round = 0; round < 5; round++) {
     for (const action of node.takeActions(Number.POSITIVE_INFINITY)) {
       if (action.kind === "store") {
@@ -61,6 +55,40 @@ test("a group accepts no more members than its log can encode", () => {
       }
     }
   }
+}
+
+function soleLeader(): RaftNode {
+  const saved = bootstrapState({ initialMembers: [self], index: 0, lostTerm: 0 });
+  const node = new RaftNode(self, saved, { below: () => 0 }, 0);
+  node.campaign();
+  settle(node);
+  return node;
+}
+
+test.each([
+  ["is promoted if it keeps pace", 1, 8, null],
+  ["is not promoted if it is late", 4, 8, "notCaughtUp"],
+  ["is not promoted before its pace is known", 1, 1, "notCaughtUp"],
+] as const)("a learner that lacks over 1,000 entries %s", (_, lateTicks, ticks, refusal) => {
+  const node = soleLeader();
+  node.changeMembers([self], [learner]);
+  const ends = [node.log.lastIndex];
+  for (let tick = 0; tick < ticks; tick++) {
+    for (let count = 0; count < 1100; count++) {
+      node.propose(Uint8Array.of(1));
+    }
+    settle(node);
+    node.tick();
+    const index = ends.at(-lateTicks) ?? 0;
+    const position = { index, committed: index, hintIndex: 0, hintTerm: 0, round: 0 };
+    node.receive(learner, { kind: "appended", term: node.term, isAccepted: true, ...position });
+    ends.push(node.log.lastIndex);
+  }
+  expect(node.changeMembers([self, learner], [])).toBe(refusal);
+});
+
+test("a group accepts no more members than its log can encode", () => {
+  const node = soleLeader();
   const learners = ids(...Array.from({ length: maxMembers }, (_, at) => at + 1));
   expect(node.changeMembers([self], learners)).toBe("tooMany");
   expect(node.changeMembers([self], learners.slice(1))).toBeNull();

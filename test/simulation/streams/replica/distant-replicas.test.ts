@@ -13,7 +13,13 @@ import { sequenceOf, success } from "../support/workload.ts";
 interface ClusterInfo {
   readonly leader?: string;
   readonly leader_since?: string;
-  readonly replicas: readonly { name: string; current: boolean; active: number; lag?: number }[];
+  readonly replicas: readonly {
+    name: string;
+    current: boolean;
+    active: number;
+    lag?: number;
+    pending?: boolean;
+  }[];
 }
 
 const far = 2;
@@ -306,6 +312,29 @@ story(
     // 2 MB need 27 seconds on the 60% of the line that the publisher leaves.
     expect(world.now - began).toBeLessThan(33_000);
     expect(world.line.carriedBytes - before).toBeLessThan(world.stored(0) * 50_000 * 1.1);
+  },
+);
+
+story(
+  "a distant replica becomes a voter although many entries are always in flight",
+  { roundTripMillis: 150 },
+  async (world, cluster) => {
+    await world.create();
+    await cluster.ask(0, `${api}.UPDATE.S`, { name: "S", num_replicas: 1 }, success);
+    await cluster.pause(5000);
+    await cluster.ask(0, `${api}.UPDATE.S`, { name: "S", num_replicas: 3 }, success);
+    const deadline = world.now + 3500;
+    const publishes: Promise<void>[] = [];
+    let voters = 0;
+    while (voters < 2 && world.now < deadline) {
+      for (let step = 0; step < 10; step++) {
+        publishes.push(world.publish(5, 10));
+        await cluster.pause(10);
+      }
+      voters = (await world.info()).replicas?.filter(({ pending }) => !pending).length ?? 0;
+    }
+    expect(voters).toBe(2);
+    await Promise.all(publishes);
   },
 );
 
