@@ -50,6 +50,7 @@ export class ClusterFaults {
   readonly #workload: Target;
   /** Damage can stay unnoticed for a while, so all damage of a run hits the same server. */
   readonly #badDisk: number;
+  #isScaledToOne = false;
 
   constructor(load: Load, workload: Target) {
     this.#load = load;
@@ -82,8 +83,7 @@ export class ClusterFaults {
 
   // --- processes and the network
 
-  async crash(): Promise<void> {
-    const at = this.#anyServer();
+  async crash(at: number = this.#anyServer()): Promise<void> {
     await this.#end(at);
     await this.#pause(4000);
     await this.#start(at);
@@ -449,8 +449,10 @@ export class ClusterFaults {
 
   async scale(): Promise<void> {
     const replicas = 1 + this.#below(3);
+    const origins = this.#unreplicatedMemoryHosts();
+    this.#isScaledToOne = replicas === 1;
     await this.#update({ num_replicas: replicas });
-    await this.#interrupt();
+    await this.#interrupt(origins);
   }
 
   async move(): Promise<void> {
@@ -613,11 +615,21 @@ export class ClusterFaults {
   }
 
   /** Often crashes a server in the middle of a membership change. */
-  async #interrupt(): Promise<void> {
+  async #interrupt(spared: readonly number[] = []): Promise<void> {
     if (this.#below(2) === 0) {
       await this.#pause(this.#below(2) === 0 ? 150 : 1500);
-      await this.crash();
+      const at = this.#anyServer();
+      if (![...spared, ...this.#unreplicatedMemoryHosts()].includes(at)) {
+        await this.crash(at);
+      }
     }
+  }
+
+  /** A memory stream with one replica is empty after its server restarts, by design. */
+  #unreplicatedMemoryHosts(): readonly number[] {
+    return this.#isScaledToOne && this.#load.streamSettings.storage === "memory"
+      ? [...localReplicas(this.#cluster, this.#stream).keys()]
+      : [];
   }
 
   async #update(change: object): Promise<void> {
