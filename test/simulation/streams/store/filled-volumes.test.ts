@@ -41,6 +41,7 @@ test.each(allSeeds(8))("clients can free full volumes, and lose nothing, seed %d
   const isForeign = (seed >> 2) % 2 === 1;
   const servers = seed % 4 === 0 ? [0] : [0, 1, 2];
   const full = servers.filter((at) => (at + seed) % servers.length < (seed % 4 || 1));
+  const fittingBytes = 2 * full.length < servers.length ? 3 * mebibyte : Number.POSITIVE_INFINITY;
   const world = new FilledVolumes(
     seed,
     servers.map((at) => (full.includes(at) ? 64 : 1024)),
@@ -78,7 +79,7 @@ test.each(allSeeds(8))("clients can free full volumes, and lose nothing, seed %d
     // A quorum with room may have grown the kept stream beyond the 3 MiB that the small volume can
     // always take. Each further byte also adds one to the reserve.
     const keptBytes = world.stored.reduce((sum, { bytes }) => sum + bytes, 0);
-    const excess = 2 * full.length < servers.length ? Math.max(keptBytes - 3 * mebibyte, 0) : 0;
+    const excess = Math.max(keptBytes - fittingBytes, 0);
     for (const at of isForeign ? [] : full) {
       // The simulated disk has no sparse files, so the journal's unwritten end takes this much.
       world.occupy(at, cluster.machine(at).disk.space().free + 4 * mebibyte + 2 * excess);
