@@ -404,7 +404,7 @@ export class ReplicaGroup {
   setDeadMembers(ids: readonly MemberId[]): void {
     if (ids.join() !== this.log.deadMembers.join()) {
       this.log.deadMembers = ids;
-      this.#owner.touch(this);
+      this.withNode((node) => node.followers?.commitAgreed());
     }
     if (ids.includes(this.leader)) {
       this.withNode((node) => node.notLeading(node.leader, node.term));

@@ -130,3 +130,22 @@ test.each(Object.entries(losses))(
     });
   },
 );
+
+test.each([0, 1])(
+  "an idle meta leader of two commits its peer's new replica once the old one counts as dead (%i)",
+  async (at) => {
+    const cluster = new StreamCluster(72, [0, 1], {}, ["C", "C"]);
+    await cluster.play(async () => {
+      // Either server may lead. Without streams, no later entry advances the commit index.
+      await untilHealthy(cluster);
+      await cluster.pause(200);
+      cluster.kill(at);
+      cluster.machine(at).disk.removeDirectory("/data/jetstream-cluster/journal");
+      cluster.start(at);
+      await untilHealthy(cluster);
+      await createStream(cluster, "S", { num_replicas: 2 });
+      await publish(cluster, at, "S", early);
+      await expectMessages(cluster, at, "S", early);
+    });
+  },
+);
