@@ -209,6 +209,30 @@ describe("disk errors", () => {
   });
 });
 
+test("a bug while a redo file is retired is logged, and the file stays until the next attempt", async () => {
+  const stage = await sharing(1, 6);
+  const files = stage.redoFiles;
+  stage.disk.fault = (_action, path) => {
+    if (path.includes(".redo")) {
+      throw new TypeError("a bug");
+    }
+    return null;
+  };
+  await stage.time.run(11_000);
+  expect(stage.redoFiles).toEqual(files);
+  expect(stage.logged).toEqual([
+    expect.stringContaining("internal error: TypeError: a bug"),
+    expect.stringContaining(`cannot delete ${files[0]} yet`),
+  ]);
+  await stage.round("meanwhile");
+  stage.disk.fault = () => null;
+  await stage.time.run(6000);
+  expect(stage.redoFiles).toEqual([]);
+  stage.crash("losePower");
+  await stage.start();
+  expect(stage.streams.map(({ store }) => store.state.messages)).toEqual(Array(6).fill(3));
+});
+
 async function step(stage: RedoStage, isFailing: boolean): Promise<void> {
   const { random } = stage;
   const stream = random.pick(stage.streams);

@@ -10,6 +10,7 @@ import type { RetiredObject } from "./manifest.ts";
 import { RetiredObjects } from "./retired-objects.ts";
 
 type Span = Pick<RemoteObject, "name" | "firstSequence" | "lastSequence">;
+type TierView = Pick<StoreTier, "objects" | "pendingErasures" | "lastErasedSequence">;
 
 export class ObjectLedger {
   readonly retired: RetiredObjects = new RetiredObjects();
@@ -17,7 +18,7 @@ export class ObjectLedger {
   readonly suspects: Set<string> = new Set();
   /** The object that is being written. */
   uploading: string | null = null;
-  readonly #tier: StoreTier;
+  readonly #tier: TierView;
   /** The committed objects that were in use at the last review, or were committed since. */
   readonly #used: Map<string, Span> = new Map();
   /**
@@ -28,7 +29,7 @@ export class ObjectLedger {
   /** The erased messages that have not been compared with the objects yet. */
   readonly #erased: SequenceSet = new SequenceSet();
 
-  constructor(tier: StoreTier) {
+  constructor(tier: TierView) {
     this.#tier = tier;
     this.#use(tier.objects);
     const pending = tier.pendingErasures;
