@@ -36,6 +36,7 @@ export class Container implements AsyncDisposable {
     this.#child = Bun.spawn(["sh", "-c", 'exec "$@" >&2', "sh", ...launch, ...command], {
       cwd: this.#directory,
       stderr: log,
+      detached: true,
     });
   }
 
@@ -67,7 +68,10 @@ export class Container implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill("SIGKILL");
+    if (this.#child.exitCode === null && this.#child.signalCode === null) {
+      // `--kill-child` does not reach a child that has changed its user, so kill the process group.
+      process.kill(-this.#child.pid, "SIGKILL");
+    }
     await this.#child.exited;
     if (image !== undefined) {
       run(["docker", "rm", "--force", "--volumes", this.#name]);
