@@ -57,6 +57,8 @@ interface EngineDeps
   /** Null or omitted on a server without `tiered_storage`. */
   readonly tieredStorage?: TieredStorage | null;
   readonly random: Random;
+  /** See `Host.isAudited`. */
+  readonly isAudited?: boolean;
   readonly tenants: readonly Tenant[];
   readonly isOperatorMode?: boolean;
   /** Whether any client is connected to the system account. */

@@ -573,6 +573,7 @@ export class AccountConsumers implements ConsumerChanges {
     const deps: ConsumerDeps = {
       clock,
       random,
+      isAudited: accountDeps.isAudited === true,
       log,
       turns,
       writeLater: accountDeps.writeLater,

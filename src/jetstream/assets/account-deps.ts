@@ -28,6 +28,7 @@ export interface AccountDeps
     | "clock"
     | "timers"
     | "random"
+    | "isAudited"
     | "log"
     | "longWork"
     | "batchTotals"

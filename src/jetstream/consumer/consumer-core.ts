@@ -57,7 +57,7 @@ export class OwnedCore implements RemovalObserver {
   readonly owner: CoreOwner;
   readonly accountClient: AccountClient;
   readonly sender: MessageSender;
-  readonly ledger: ConsumerLedger = new ConsumerLedger();
+  readonly ledger: ConsumerLedger;
   readonly cursor: Cursor;
   readonly stateStore: ConsumerStore;
   /** Null if there is no rate limit or replay pacing. */
@@ -82,6 +82,7 @@ export class OwnedCore implements RemovalObserver {
     this.deps = deps;
     this.owner = owner;
     this.config = deps.config;
+    this.ledger = new ConsumerLedger(deps.isAudited);
     this.accountClient = stream.accountClient;
     this.sender = new MessageSender(stream.accountClient, this);
     this.cursor = new Cursor(stream, owner);

@@ -62,6 +62,8 @@ export interface ConsumerDeps {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
+  /** See `Host.isAudited`. */
+  readonly isAudited?: boolean;
   readonly log: Log;
   /** Shared by all consumers of a server. It runs before `stores.commitTurn()`. */
   readonly turns: JobQueue;

@@ -15,6 +15,8 @@ import type { StreamEvents } from "./stream-deps.ts";
 export interface StreamCore extends StreamAccess, PublishedStream {
   readonly timers: Timers;
   readonly random: Random;
+  /** See `Host.isAudited`. */
+  readonly isAudited: boolean;
   readonly events: StreamEvents;
   readonly committer: Committer;
   readonly publishing: Publishing;

@@ -147,6 +147,8 @@ export interface StreamDeps {
   /** Runs changes that take many turns. All streams of a server share it. */
   readonly longWork: JobQueue;
   readonly random: Random;
+  /** See `Host.isAudited`. */
+  readonly isAudited?: boolean;
   readonly log: Log;
   readonly budget: StorageBudget;
   readonly events: StreamEvents;

@@ -69,6 +69,7 @@ export class Stream implements StreamCore {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
+  readonly isAudited: boolean;
   readonly log: Log;
   readonly events: StreamEvents;
   readonly budget: StorageBudget;
@@ -137,6 +138,7 @@ export class Stream implements StreamCore {
     this.clock = deps.clock;
     this.timers = this.#guardedTimers(deps.timers);
     this.random = deps.random;
+    this.isAudited = deps.isAudited === true;
     this.log = deps.log;
     this.events = deps.events;
     this.budget = deps.budget;
@@ -160,12 +162,11 @@ export class Stream implements StreamCore {
     const committer = deps.makeCommitter?.(target) ?? new LocalCommitter(target, entries);
     this.committer = committer;
     this.#changes = new GradualChanges(longWork, committer, store.search);
-    const commit = this.propose.bind(this);
     const removing = { store, stored: view, changes: this.#changes, isAlive: () => this.isAlive };
     this.#retention = new Retention({
       ...removing,
       groups: this.#groups,
-      propose: commit,
+      propose: this.propose.bind(this),
       lastSequence: () => this.view.lastSequence,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
       guarded: (work) => this.guarded(work),
@@ -184,7 +185,7 @@ export class Stream implements StreamCore {
       timers: this.timers,
       longWork,
       committer,
-      commit,
+      commit: this.propose.bind(this),
       storeMarker: (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft),
     });
     this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);

@@ -258,6 +258,7 @@ export class EngineRig {
       clock: this.time,
       timers: this.time,
       random: new CountingRandom(),
+      isAudited: true,
       log: this.log,
       serverName: "eyes",
       serverId: "NID",

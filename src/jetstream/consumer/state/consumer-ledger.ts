@@ -60,6 +60,11 @@ export class ConsumerLedger {
    */
   purgeCheckedBelow = 0;
   floorStream = 0;
+  readonly #isAudited: boolean;
+
+  constructor(isAudited = false) {
+    this.#isAudited = isAudited;
+  }
 
   get redelivered(): number {
     return this.pending.redelivered + this.exceeded.size;
@@ -222,6 +227,9 @@ export class ConsumerLedger {
       }
     }
     this.#dropExceeded(0, sequence);
+    if (this.#isAudited) {
+      this.#auditFloor(this.floorStream, sequence);
+    }
     this.floorConsumer = consumerSequence;
     this.floorStream = sequence;
     this.recorder?.acknowledgedAll(sequence, consumerSequence);
@@ -460,7 +468,24 @@ export class ConsumerLedger {
     const highest = first === -1 ? this.deliveredStream : pending.sequence(first) - 1;
     if (highest > floorStream) {
       this.floorStream = Math.min(highest, order.firstFrom(floorStream + 1) - 1);
+      if (this.#isAudited) {
+        this.#auditFloor(floorStream, this.floorStream);
+      }
     }
+  }
+
+  /**
+   * Checks one step of the ack floor. Messages below the former floor are ignored, because a
+   * client's backup may list any message as pending.
+   */
+  #auditFloor(former: number, floor: number): void {
+    const { pending, order } = this;
+    const next = pending.firstFrom(former + 1);
+    assert(next === -1 || pending.sequence(next) > floor, "the ack floor passes a pending message");
+    assert(
+      order === null || order.firstFrom(former + 1) > floor,
+      "the ack floor passes a backlogged or blocked message",
+    );
   }
 
   /**
@@ -497,7 +522,7 @@ export class ConsumerLedger {
   }
 
   #remove(index: number): void {
-    const { pending } = this;
+    const { pending, floorStream } = this;
     const sequence = pending.sequence(index);
     const consumerSequence = pending.consumerSequence(index);
     const isAtFloor = consumerSequence === this.floorConsumer + 1;
@@ -510,13 +535,16 @@ export class ConsumerLedger {
       this.floorConsumer = this.deliveredConsumer;
       this.floorStream = this.deliveredStream;
     } else if (isAtFloor) {
-      this.floorConsumer = consumerSequence;
-      this.floorStream = sequence;
-      const next = pending.firstFrom(sequence + 1);
-      if (next !== -1) {
+      // With ack policy "all", the floor takes the consumer sequence of an acknowledged redelivery,
+      // so earlier messages may still be pending.
+      const next = pending.first();
+      if (pending.sequence(next) > sequence) {
         this.floorConsumer = pending.consumerSequence(next) - 1;
         this.floorStream = pending.sequence(next) - 1;
       }
+    }
+    if (this.#isAudited) {
+      this.#auditFloor(floorStream, this.floorStream);
     }
   }
 }

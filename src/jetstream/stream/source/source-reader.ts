@@ -709,7 +709,10 @@ export class SourceReader implements Subscriber {
       this.#reconnect();
       return;
     }
-    const refusal = this.#sink.store(message, delivery, this.#rewritten(message.displaySubject));
+    const subject = this.#rewritten(message.displaySubject);
+    const refusal = this.#core.isAudited
+      ? this.#storeAudited(message, delivery, subject)
+      : this.#sink.store(message, delivery, subject);
     if (refusal !== null) {
       this.#lag.messages = pending + 1;
       this.#refused(refusal, streamSequence);
@@ -721,6 +724,27 @@ export class SourceReader implements Subscriber {
     this.#stall.clear();
     this.#position = streamSequence;
     this.#delivered = consumerSequence;
+  }
+
+  #storeAudited(
+    message: PassingMessage,
+    delivery: SourceDelivery,
+    subject: string,
+  ): ApiError | null {
+    const { streamSequence } = delivery;
+    const { position } = this.#sink;
+    assert(
+      this.#check.hasPosition && this.#check.search === null,
+      "a message would be copied before the position is verified",
+    );
+    assert(streamSequence > position, "a message would be copied twice");
+    const refusal = this.#sink.store(message, delivery, subject);
+    assert(
+      this.#sink.position === (refusal === null ? streamSequence : position) ||
+        this.#core.failure !== null,
+      "the position is not that of the last message taken",
+    );
+    return refusal;
   }
 
   #refused(refusal: ApiError, sequence: number): void {

@@ -35,6 +35,19 @@ test("the ack floor advances over contiguous acknowledgements", () => {
   });
 });
 
+test("deleting a later message does not move the ack floor past a pending one", () => {
+  const rig = new ConsumerRig({ ackPolicy: "all" }).start().store(3);
+  rig.ack(fetched(rig, 2)[0], "-NAK");
+  const [again, third] = fetched(rig, 2);
+  expect([again, third]).toMatchObject([
+    { stream: 1, consumer: 3 },
+    { stream: 3, consumer: 4 },
+  ]);
+  rig.ack(again);
+  rig.rig.stream.removeMessage(3, false, () => undefined);
+  expect(rig.consumer.status()).toMatchObject({ ackPending: 1, ackFloor: { streamSequence: 1 } });
+});
+
 test("a message that is not acknowledged in time is delivered again", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(2) }).start().store(2);
   fetched(rig, 2);

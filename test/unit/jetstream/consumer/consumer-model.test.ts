@@ -282,6 +282,7 @@ class Life {
       clock: time,
       timers: time,
       random: new CountingRandom(),
+      isAudited: true,
       log: new KeptLog(),
       turns: this.#turns,
       writeLater: (write) => this.#turns.add("write", write),

@@ -257,13 +257,13 @@ export class ConsumerModel {
       return;
     }
     this.pending = this.pending.filter((other) => other !== waiting);
-    const [next] = this.pending.filter((other) => other.sequence > sequence);
-    if (this.pending.length === 0) {
+    const [next] = this.pending;
+    if (next === undefined) {
       this.floorConsumer = this.deliveredConsumer;
       this.floorStream = this.deliveredStream;
-    } else if (waiting.consumer === this.floorConsumer + 1) {
-      this.floorConsumer = next === undefined ? waiting.consumer : next.consumer - 1;
-      this.floorStream = next === undefined ? sequence : next.sequence - 1;
+    } else if (waiting.consumer === this.floorConsumer + 1 && next.sequence > sequence) {
+      this.floorConsumer = next.consumer - 1;
+      this.floorStream = next.sequence - 1;
     }
   }
 

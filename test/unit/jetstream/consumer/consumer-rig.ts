@@ -273,6 +273,7 @@ export class ConsumerRig {
       clock: time,
       timers: time,
       random: this.#random,
+      isAudited: true,
       log: this.log,
       turns: this.turns,
       writeLater: (write) => this.turns.add("write", write),

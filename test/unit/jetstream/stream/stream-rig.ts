@@ -262,6 +262,7 @@ export class AccountRig {
       timers: this.time,
       longWork: this.time.scheduler.background,
       random: new CountingRandom(),
+      isAudited: true,
       log: {
         ...silentLog,
         warn,

@@ -90,6 +90,14 @@ test("gaps in the origin are preserved in the mirror", () => {
   expect(rig.origin.requests).toHaveLength(1);
 });
 
+test("the audit notices a message that is taken without being stored", () => {
+  const rig = new MirrorRig();
+  spyOn(rig.stream.publishing, "storeCopy").mockReturnValue(null);
+  expect(() => rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 })).toThrow(
+    "the position is not that of the last message taken",
+  );
+});
+
 test("an origin with a high first sequence is mirrored from that sequence", () => {
   const rig = new MirrorRig({}, (twin) => {
     twin.deliveredSequence = 1_000_000;
