@@ -19,6 +19,8 @@ export interface KnownAccounts {
 export interface NextAccounts {
   readonly definitions: ReadonlyMap<string, AccountOptions>;
   readonly removed: ReadonlySet<string>;
+  /** Importers that keep their compiled imports for now. */
+  readonly postponed?: ReadonlySet<string> | undefined;
 }
 
 export interface Differences {
@@ -49,7 +51,7 @@ export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradua
     }
     yield;
   }
-  const affected = yield* known.importers.withImportersOf(rewired);
+  const affected = yield* known.importers.withImportersOf(rewired, next.postponed);
   const others = yield* unnamed(affected, next);
   const toCompile: AccountToCompile[] = [];
   const alike: CompiledAccount[] = [];

@@ -145,14 +145,23 @@ export class AccountRegistry {
   /**
    * Adds an account at run time, or replaces the account of the same name. Fails if its mappings or
    * exports are invalid. Its imports need not be exported yet, and other accounts lose their
-   * imports of anything it no longer exports.
+   * imports of anything it no longer exports. If the account is new, the `postponed` accounts may
+   * lack their imports from it until they are put again.
    */
-  put(options: AccountOptions): Result<AccountChanges, readonly string[]> {
+  put(
+    options: AccountOptions,
+    postponed?: ReadonlySet<string>,
+  ): Result<AccountChanges, readonly string[]> {
     const { name } = options;
     if (name === globalAccountName) {
       return refused([reservedName(name)]);
     }
-    const next = { definitions: new Map([[name, options]]), removed: new Set<string>() };
+    const next = {
+      definitions: new Map([[name, options]]),
+      removed: new Set<string>(),
+      // A replacement can revoke an export, which must take effect at once.
+      postponed: this.#accounts.has(name) ? undefined : postponed,
+    };
     const differences = atOnce(differencesOf(this.#known, next));
     const compiled = this.#compileAtRuntime(differences, next);
     if (compiled.errors.length > 0) {

@@ -28,13 +28,18 @@ export class Importers {
     }
   }
 
-  /** Returns these accounts and all that import from them, directly or indirectly. */
-  *withImportersOf(names: Iterable<string>): Gradual<Set<string>> {
+  /**
+   * Returns these accounts and all that import from them, directly or indirectly. The search does
+   * not enter the `skipped` importers.
+   */
+  *withImportersOf(names: Iterable<string>, skipped?: ReadonlySet<string>): Gradual<Set<string>> {
     const found = new Set(names);
     // The iteration also visits names that are added during the loop.
     for (const name of found) {
       for (const importer of this.#byExporter.get(name) ?? []) {
-        found.add(importer);
+        if (!skipped?.has(importer)) {
+          found.add(importer);
+        }
       }
       yield;
     }

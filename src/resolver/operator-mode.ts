@@ -63,6 +63,12 @@ const ownRequestExports: readonly ExportOptions[] = systemExports
     allowTrace: false,
   }));
 
+/**
+ * An account's exporters are loaded in at most this many batches. All of its imports are compiled
+ * after each batch, so that a slow lookup does not delay the imports of earlier batches.
+ */
+const maxExporterBatches = 4;
+
 const accountMissing = "account missing";
 
 type Lookup = ServiceResult<TrustedAccount>;
@@ -82,6 +88,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   readonly #known: Map<string, KnownAccount> = new Map();
   readonly #names: Map<number, string> = new Map();
   readonly #loading: Map<string, Promise<Lookup>> = new Map();
+  /** The accounts that are loading a batch of their exporters, and are compiled again after it. */
+  readonly #postponed: Set<string> = new Set();
   readonly #expiries: Expiries;
   #options: OperatorModeOptions;
   readonly #defaultDomains: Options["defaultJetStreamDomains"];
@@ -437,20 +445,47 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       }
       return applied;
     }
-    for (const importer of this.#mlDsaImporters.values()) {
-      if (importer.claims.imports.some(({ option }) => option.account === claims.subject)) {
+    for (const [name, importer] of this.#mlDsaImporters) {
+      const isPostponed = former === undefined && this.#postponed.has(name);
+      if (
+        !isPostponed &&
+        importer.claims.imports.some(({ option }) => option.account === claims.subject)
+      ) {
         await this.#apply(importer);
       }
     }
-    const exporters = new Set(claims.imports.map(({ option }) => option.account));
-    for (const name of exporters) {
-      const exporter = this.#known.has(name) ? null : await this.#load(name);
-      if (exporter?.ok === false) {
-        const prefix = `Can't locate account [${name}] for import of [${claims.subject}]`;
-        this.#host.log.error(`${prefix}: ${exporter.refusal}`);
+    await this.#loadExporters(claims);
+    return accepted(known);
+  }
+
+  async #loadExporters({ subject, imports }: AccountClaims): Promise<void> {
+    const exporters = new Set(imports.map(({ option }) => option.account));
+    const missing = [...exporters].filter((name) => !this.#known.has(name));
+    const batchSize = Math.ceil(missing.length / maxExporterBatches);
+    while (missing.length > 0) {
+      if (batchSize > 1) {
+        this.#postponed.add(subject);
+      }
+      try {
+        for (const name of missing.splice(0, batchSize)) {
+          await this.#loadExporter(name, subject);
+        }
+      } finally {
+        // The importer may have been updated or removed meanwhile.
+        const importer = this.#known.get(subject);
+        if (this.#postponed.delete(subject) && importer !== undefined) {
+          await this.#apply(importer);
+        }
       }
     }
-    return accepted(known);
+  }
+
+  async #loadExporter(name: string, importer: string): Promise<void> {
+    const exporter = this.#known.has(name) ? null : await this.#load(name);
+    if (exporter?.ok === false) {
+      const prefix = `Can't locate account [${name}] for import of [${importer}]`;
+      this.#host.log.error(`${prefix}: ${exporter.refusal}`);
+    }
   }
 
   #keep(claims: AccountClaims, text: string): KnownAccount {
@@ -490,7 +525,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
     const { accounts } = target;
     const { options, until } = this.#definitionOf(known);
-    const changes = accounts.put(options);
+    const changes = accounts.put(options, this.#postponed);
     if (!changes.ok) {
       return refused(changes.refusal.join("; "));
     }

@@ -63,6 +63,12 @@ describe("a single account changed at run time", () => {
     expect(imported(registry, "B")).toEqual([1, 1]);
   });
 
+  test("revokes the imports of a postponed importer at once", () => {
+    const registry = registryOf([exporter, importer]);
+    registry.put(account("A"), new Set(["B"]));
+    expect(imported(registry, "B")).toEqual([0, 0]);
+  });
+
   test("leaves its importers untouched when only its limits change", () => {
     const registry = registryOf([exporter, importer]);
     const limits = { maxConnections: 1, maxSubscriptions: -1, maxPayload: -1, maxLeafnodes: -1 };

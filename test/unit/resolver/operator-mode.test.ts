@@ -9,6 +9,7 @@ import type { Host } from "../../../src/ports/host.ts";
 import { OperatorMode } from "../../../src/resolver/operator-mode.ts";
 import { Server } from "../../../src/server/server.ts";
 import { credentialsOf, signToken, TestAccount, TestOperator } from "../../support/tokens.ts";
+import { registryOf } from "../accounts/account-options.ts";
 import { fileName, memoryPorts } from "../config/loading.ts";
 
 const hourSeconds = 3600;
@@ -137,4 +138,43 @@ test("a pushed JWT takes effect if a login loads the former one while it is bein
   const store = async (): Promise<void> => void (await mode.find(account.id));
   expect(await mode.exchange(account.id, pushed, store)).toBeNull();
   expect(mode.loaded(account.id)).toMatchObject({ text: pushed });
+});
+
+test("an account with many exporters gets all imports without being compiled for each", async () => {
+  const operator = new TestOperator();
+  const [hub, system] = [operator.account("hub"), operator.system];
+  const tenants = Array.from({ length: 14 }, (_, at) => operator.account(`T${at}`));
+  const imports = tenants.map(({ id }) => ({ account: id, subject: "e", type: "stream" }));
+  const tokens = {
+    [system.id]: system.token(),
+    [hub.id]: hub.token({ imports, exports: [{ subject: "q", type: "service" }] }),
+  };
+  // The last exporter cannot be found.
+  for (const tenant of tenants.slice(0, -1)) {
+    tokens[tenant.id] = tenant.token({
+      exports: [{ subject: "e", type: "stream" }],
+      imports: [{ account: hub.id, subject: "q", type: "service" }],
+    });
+  }
+  const opened = OperatorMode.open(
+    optionsOf(lasting(operator, 1), tokens),
+    hostAhead(() => 0),
+    () => null,
+  );
+  using mode = opened?.ok ? opened.value : expect.unreachable();
+  const accounts = registryOf([]);
+  let compilations = 0;
+  mode.join({
+    accounts,
+    applyChanges: ({ rerouted }) => {
+      compilations += rerouted.filter(({ name }) => name === hub.id).length;
+      return Promise.resolve();
+    },
+    renewUsers: () => undefined,
+    ask: () => null,
+  });
+  await mode.find(hub.id);
+  expect(accounts.find(hub.id)?.streamImports).toHaveLength(13);
+  expect([...accounts.all].flatMap((one) => one.importsAndExports.serviceImports)).toHaveLength(13);
+  expect(compilations).toBe(4);
 });
