@@ -117,8 +117,8 @@ export interface ApiAccount {
    */
   bytesUsed(): AccountBytes;
   stream(name: string): ApiStream | null;
-  /** Looks up, in an index, the stream that stores messages published on this subject. */
-  streamOn?(subject: string): ApiStream | null;
+  /** Looks up, in an index, the streams whose subjects may overlap this valid pattern. */
+  streamsOn?(pattern: string): readonly ApiStream[];
   /** In any order. */
   streams(): Iterable<ApiStream>;
   /**

@@ -6,6 +6,7 @@ import { RecentRejections } from "../../base/recent-rejections.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
+import { hasWildcard } from "../../subjects/subject.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -79,8 +80,12 @@ export class AccountAssets implements ApiAccount {
     return this.host.streams.values();
   }
 
-  streamOn(subject: string): AccountStream | null {
-    return this.stream(this.host.claims.ownerOf(subject));
+  streamsOn(pattern: string): AccountStream[] {
+    const { claims, unclaimed } = this.host;
+    const owners = new Set(claims.overlapping(pattern).map(({ name }) => name));
+    // Clients expect one stream for a literal subject, so its owner hides an offline stream.
+    const names = owners.size > 0 && !hasWildcard(pattern) ? owners : owners.union(unclaimed);
+    return [...names].flatMap((name) => this.stream(name) ?? []);
   }
 
   // --- usage

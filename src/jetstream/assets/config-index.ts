@@ -62,6 +62,12 @@ export class ConfigIndex {
     return collides;
   }
 
+  /** Returns the configurations that have a subject which overlaps this valid pattern. */
+  overlapping(pattern: string): StreamConfig[] {
+    const names = new Set(this.#subjects.colliding(pattern));
+    return [...names].flatMap((name) => this.configs.get(name) ?? []);
+  }
+
   /** The name of the stream that stores messages published on this subject; "" if there is none. */
   ownerOf(subject: string): string {
     if (subject !== this.#lastSubject) {

@@ -55,6 +55,8 @@ export class StreamHost {
    * those of both configurations.
    */
   readonly claims: ConfigIndex = new ConfigIndex();
+  /** The names of the offline streams whose subjects are not in `claims`. */
+  readonly unclaimed: Set<string> = new Set();
   /**
    * Each resolves when an erased stream is closed and the stores have begun to remove it. They must
    * stay open until then.
@@ -232,6 +234,7 @@ export class StreamHost {
     const local = this.#list(access, null, resources.budgetFor("memory"));
     local.takeOffline(reason);
     this.claims.set(config.name, { ...config, subjects: [] });
+    this.unclaimed.add(config.name);
     return local;
   }
 
@@ -313,6 +316,7 @@ export class StreamHost {
     if (this.#streams.get(local.name) === local) {
       this.#streams.delete(local.name);
       this.claims.set(local.name, null);
+      this.unclaimed.delete(local.name);
     }
   }
 

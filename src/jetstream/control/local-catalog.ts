@@ -7,7 +7,7 @@ import { compareText } from "../../base/text.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { GradualList } from "../../formats/gradual-json.ts";
 import { collide } from "../../subjects/overlap.ts";
-import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
+import { isValidSubscription } from "../../subjects/subject.ts";
 import {
   type AccountUsage,
   type ApiAccount,
@@ -77,13 +77,9 @@ export class LocalCatalog implements StreamCatalog {
   }
 
   *names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
-    // Clients look up a literal subject before they subscribe, and at most one stream can have it.
-    const isLiteral = isValidSubject(subject) && !hasWildcard(subject);
-    const only = isLiteral ? account.streamOn?.(subject) : null;
-    if (only) {
-      return [only.access.name];
-    }
-    const names = yield* namesWithSubject(this.configs(account.name), subject);
+    const streams = usesIndex(subject) ? account.streamsOn?.(subject) : undefined;
+    const configs = streams?.map(({ access }) => access.config) ?? this.configs(account.name);
+    const names = yield* namesWithSubject(configs, subject);
     return names.filter((name) => account.stream(name) !== null);
   }
 
@@ -122,6 +118,14 @@ export class LocalCatalog implements StreamCatalog {
   alternates(): readonly StreamAlternate[] {
     return [];
   }
+}
+
+/**
+ * Clients look up a subject before they subscribe. A leading wildcard would visit the whole index
+ * in one step, so such a search is left to the gradual scan.
+ */
+export function usesIndex(subject: string): boolean {
+  return isValidSubscription(subject) && !/^[*>]/.test(subject);
 }
 
 /** The sorted names of the streams whose subjects overlap `subject`; "" selects all. */

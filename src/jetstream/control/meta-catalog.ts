@@ -54,7 +54,7 @@ import type { ClusterRestores } from "./cluster-restores.ts";
 import { alternatesOf, type DecodedStream, decodedStream } from "./cluster-streams.ts";
 import type { ClusterUsage } from "./cluster-usage.ts";
 import type { LocalReplicas } from "./hosting/local-replicas.ts";
-import { namesWithSubject } from "./local-catalog.ts";
+import { namesWithSubject, usesIndex } from "./local-catalog.ts";
 import type { RequestRouting } from "./request-routing.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
@@ -447,7 +447,12 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
-    return namesWithSubject(this.configs(account.name), subject);
+    const { meta, streamsOf } = this.#deps;
+    const configs =
+      meta.group !== null && usesIndex(subject)
+        ? streamsOf(account.name).overlapping(subject)
+        : this.configs(account.name);
+    return namesWithSubject(configs, subject);
   }
 
   list(

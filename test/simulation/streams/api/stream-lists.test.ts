@@ -1,8 +1,9 @@
 // Tests that a cluster's stream list has the same infos as single requests, whether the leaders
 // return them in batches or not.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { bytesAsLatin1 } from "../../../../src/base/latin1-text.ts";
+import { MetaCatalog } from "../../../../src/jetstream/control/meta-catalog.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 interface Info {
@@ -155,3 +156,18 @@ test.each(["gateways", "leafnodes"] as const)(
   },
   60_000,
 );
+
+test("a lookup by subject follows edits and does not list the account's streams", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await api(cluster, "CREATE.B", { name: "B", subjects: ["s.b.>", "s.c"] });
+    await api(cluster, "CREATE.A", { name: "A", subjects: ["s.old"] });
+    await api(cluster, "UPDATE.A", { name: "A", subjects: ["s.a.*"] });
+    using configs = spyOn(MetaCatalog.prototype, "configs");
+    const expected = { "s.>": ["A", "B"], "s.*": ["B"], "s.a.1": ["A"], "s.old": null };
+    for (const [subject, streams] of Object.entries(expected)) {
+      expect(await api<object>(cluster, "NAMES", { subject })).toMatchObject({ streams });
+    }
+    expect(configs).not.toHaveBeenCalled();
+  });
+});
