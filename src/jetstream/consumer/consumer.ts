@@ -773,21 +773,23 @@ export class Consumer implements StreamListener, CoreOwner {
       return;
     }
     const { stream } = this.#deps;
+    const former = this.#filter;
     this.#filter = filter;
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
     core.cursor.recount();
     this.#order?.onRefiltered();
-    this.#releaseFrom(core.ledger.floorStream + 1);
+    this.#releaseFrom(core.ledger.floorStream + 1, former);
   }
 
   /**
-   * On an interest stream, removes the messages at or after `from` that no consumer needs any more.
+   * On an interest stream, removes the matching messages at or after `from` that no consumer needs
+   * any more.
    */
-  #releaseFrom(from: number): void {
+  #releaseFrom(from: number, filter?: SubjectFilter): void {
     const { stream } = this.#deps;
     if (stream.config.retention === "interest") {
-      stream.reconcile(from);
+      stream.reconcile(from, undefined, filter);
     }
   }
 }

@@ -285,6 +285,10 @@ export class StreamReplica {
 
   #change(index: number, { name, change, bytes }: ConsumerEntry): boolean {
     const known = this.consumers.get(name);
+    const endsFilter = change === consumerChange.ended || change === consumerChange.configured;
+    if (endsFilter && known?.isLocalLeader) {
+      this.stream.reconcileInFlight();
+    }
     if (change === consumerChange.ended) {
       this.definitionChanges += isKept(known?.config ?? null) ? 1 : 0;
       known?.stop();

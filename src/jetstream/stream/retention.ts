@@ -3,8 +3,11 @@
 // expiry.ts.
 
 import { unreachable } from "../../base/assert.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { maxStepCost } from "../store/index/search-costs.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
+import type { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
@@ -15,6 +18,8 @@ import { WaitingRemovals } from "./waiting-removals.ts";
 
 /** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
+/** A step of a search counts as this many checked messages. */
+const scannedPerSearchStep = 125;
 /**
  * With more consumers, reading a message is cheaper than asking each of them whether it needs the
  * sequence.
@@ -30,6 +35,10 @@ const maxWaitingRanges = 256;
 interface Range {
   from: number;
   upTo: number;
+  /** If set, only the messages that match it can have become unneeded. */
+  readonly filter?: SubjectFilter | undefined;
+  /** The unfinished search for the first match at or after `from`. */
+  seeking?: Gradual<number> | undefined;
 }
 
 export interface RetentionDeps {
@@ -66,6 +75,7 @@ export class Retention {
   #sweeping: Range[] = [];
   #waiting: Range[] = [];
   #isSweepQueued = false;
+  #cancellations = 0;
   #isSuspended = false;
   #hasSkippedRemoval = false;
 
@@ -117,17 +127,19 @@ export class Retention {
 
   /**
    * Removes the messages from `from` to `upTo` that no consumer other than `leaving` needs. Large
-   * removals take several turns.
+   * removals take several turns. Messages that do not match `filter` may be skipped.
    */
   removeUnneeded(
     from: number,
     leaving: StreamListener | null,
     upTo: number = this.#deps.lastSequence(),
+    filter: SubjectFilter | undefined = leaving?.filter,
   ): void {
     if (this.#isSuspended) {
       this.#hasSkippedRemoval = true;
       return;
     }
+    this.#sweepInFlight(upTo);
     const { propose } = this.#deps;
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
     if (others === 0) {
@@ -137,12 +149,27 @@ export class Retention {
       }
       return;
     }
-    const range = { from, upTo };
+    const range = { from, upTo, filter: filter?.isAll ? undefined : filter };
     if (this.#removeSome(range, leaving)) {
       // By the next step, the `leaving` consumer has been removed.
       this.#waiting = merged(this.#waiting, range);
       this.#queueSweep();
     }
+  }
+
+  /** Messages in flight were admitted for a consumer that may no longer want them. */
+  #sweepInFlight(upTo: number): void {
+    const from = this.#store.state.lastSequence + 1;
+    if (from > upTo || this.#config.retention !== "interest") {
+      return;
+    }
+    const cancellations = this.#cancellations;
+    this.#deps.changes.whenDone(() => {
+      if (cancellations === this.#cancellations) {
+        this.#waiting = merged(this.#waiting, { from, upTo });
+        this.#queueSweep();
+      }
+    });
   }
 
   #queueSweep(): void {
@@ -196,6 +223,7 @@ export class Retention {
    * would appear to be unneeded.
    */
   cancelRemovals(): void {
+    this.#cancellations++;
     this.#sweeping = [];
     this.#waiting = [];
   }
@@ -221,16 +249,23 @@ export class Retention {
    * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
    * A work queue keeps messages that match no consumer.
    */
-  #unneeded({ from, upTo }: Range, leaving: StreamListener | null, found: number[]): number {
+  #unneeded(range: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
-    let next = from;
+    const { search } = this.#store;
+    const maxCost = search.cost + maxStepCost;
+    let next = Math.max(1, range.from);
     for (let scanned = 0; ; scanned++) {
-      const present = this.#store.nextPresent(next);
-      if (present > upTo) {
+      const present = this.#nextCandidate(range, next);
+      if (present > range.upTo) {
         return 0;
       }
-      if (found.length === maxRemovalsPerStep || scanned === maxScanned) {
-        return next;
+      const isSpent = scanned >= maxScanned || (scanned > 0 && search.cost > maxCost);
+      if (found.length === maxRemovalsPerStep || isSpent) {
+        return Math.max(next, present);
+      }
+      if (present === 0) {
+        scanned += scannedPerSearchStep;
+        continue;
       }
       next = present + 1;
       if (
@@ -243,6 +278,22 @@ export class Retention {
         }
       }
     }
+  }
+
+  /**
+   * Returns the next sequence to check, Infinity if there is none, or 0 if that takes more steps.
+   */
+  #nextCandidate(range: Range, from: number): number {
+    if (range.filter === undefined) {
+      return this.#store.nextPresent(from);
+    }
+    range.seeking ??= this.#store.search.seekNext(range.filter, from, range.upTo);
+    const step = range.seeking.next();
+    if (step.done !== true) {
+      return 0;
+    }
+    range.seeking = undefined;
+    return step.value;
   }
 
   /**
@@ -283,7 +334,7 @@ export class Retention {
   }
 }
 
-/** Adds a range to disjoint ones, joining those that it touches. */
+/** Adds a range to disjoint ones, joining those that it touches. A joined range has no filter. */
 function merged(ranges: readonly Range[], added: Range): Range[] {
   const apart: Range[] = [];
   let { from, upTo } = added;
@@ -295,7 +346,7 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
       upTo = Math.max(upTo, range.upTo);
     }
   }
-  return [...apart, { from, upTo }];
+  return [...apart, apart.length === ranges.length ? added : { from, upTo }];
 }
 
 function isNeededBy(

@@ -6,6 +6,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
+import type { SubjectFilter } from "../store/subject-filter.ts";
 import type { TierStatus } from "../tier/upload/tier-status.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { ProtectedMessages } from "./protected-messages.ts";
@@ -99,9 +100,9 @@ export interface StreamAccess {
   retire(listener: StreamListener, from: number): void;
   /**
    * Removes the messages from `from` to `upTo` that no consumer needs under interest or work-queue
-   * retention.
+   * retention. Messages that do not match `filter` may be skipped.
    */
-  reconcile(from: number, upTo?: number): void;
+  reconcile(from: number, upTo?: number, filter?: SubjectFilter): void;
   /**
    * Returns false if the message does not exist. `onDone` is called asynchronously, once the
    * removal is durable.

@@ -14,6 +14,7 @@ import { collectsSchedules, isMigrationCopy } from "../../protocol/migration-cop
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
+import type { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { StreamTiering, type TieringDeps } from "../tier/upload/stream-tiering.ts";
 import { Apply } from "./apply.ts";
@@ -446,9 +447,9 @@ export class Stream implements StreamCore {
    * After recovery of the consumers: removes what interest or work-queue retention would have
    * removed.
    */
-  reconcile(from = 1, upTo?: number): void {
+  reconcile(from = 1, upTo?: number, filter?: SubjectFilter): void {
     if (this.config.retention !== "limits" && this.#groups.listenerCount > 0) {
-      this.guarded(() => this.#retention.removeUnneeded(from, null, upTo))();
+      this.guarded(() => this.#retention.removeUnneeded(from, null, upTo, filter))();
     }
   }
 
@@ -505,6 +506,16 @@ export class Stream implements StreamCore {
 
   whenRemoved(onRemoved: () => void): void {
     this.#retention.loading.whenRemoved(onRemoved);
+  }
+
+  /**
+   * Call this before a consumer's replica stops listening to its filter. Until then, an interest
+   * stream has admitted messages for it, even if the consumer was already deleted or changed.
+   */
+  reconcileInFlight(): void {
+    if (this.#isRunning && this.config.retention === "interest") {
+      this.reconcile(this.store.state.lastSequence + 1);
+    }
   }
 
   retire(listener: StreamListener, from: number): void {

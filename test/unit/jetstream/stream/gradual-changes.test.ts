@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import type { PurgeRequest } from "../../../../src/jetstream/stream/stream-access.ts";
@@ -239,4 +239,48 @@ test.each([
   expect(rig.sequences.filter((at) => at <= sequences.length)).toEqual(
     sequences.filter((at) => at % 40 !== 0),
   );
+});
+
+test.each([[["s.é.1"]], [["s.é.*"]], [["s.x", "*.é.>"]]])(
+  "deleting a consumer of %j does not check the backlog of other consumers",
+  (filters) => {
+    const rig = new StreamRig({ retention: "interest" });
+    const [staying, leaving] = [new TestListener("s.a"), new TestListener(...filters)];
+    rig.stream.listen(staying);
+    const listening = rig.stream.listen(leaving);
+    rig.askTogether(
+      Array.from({ length: stored }, (_, index) => ({
+        subject: index % 250 === 7 ? "s.é.1" : "s.a",
+        body: "",
+        reply: "",
+      })),
+    );
+    expect(rig.store.state.messages).toBe(stored);
+    const needs = spyOn(staying, "needs");
+    rig.stream.retire(leaving, 1);
+    listening[Symbol.dispose]();
+    rig.time.turn();
+    expect(needs.mock.calls.length).toBe(0);
+    expect(rig.stored().map(({ subject }) => subject)).toEqual(Array(stored - 20).fill("s.a"));
+  },
+);
+
+test("filtered consumers that are deleted together release all of their messages", () => {
+  const rig = new StreamRig({ retention: "interest" });
+  rig.stream.listen(new TestListener("s.a"));
+  const leaving = [new TestListener("s.b.*"), new TestListener("s.c")];
+  const listening = leaving.map((listener) => rig.stream.listen(listener));
+  rig.askTogether(
+    Array.from({ length: stored }, (_, index) => ({
+      subject: subjectOf(index),
+      body: "",
+      reply: "",
+    })),
+  );
+  for (const [at, listener] of leaving.entries()) {
+    rig.stream.retire(listener, 1);
+    listening[at]?.[Symbol.dispose]();
+  }
+  rig.time.turn();
+  expect(rig.stored().map(({ subject }) => subject)).toEqual(Array(stored / 4).fill("s.a"));
 });
