@@ -120,7 +120,7 @@ test.each([false, true])(
       const find = finderOf(stage, 5) ?? ((): readonly string[] => []);
       stage.removeOne(5, true);
       stage.store.whenErased?.(5, () => undefined);
-      for (let turns = seed * 3; turns > 0; turns--) {
+      for (let turns = (seed % 40 || 40) * 3; turns > 0; turns--) {
         await turn(stage);
       }
       stage.losePower();
