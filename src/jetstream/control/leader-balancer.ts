@@ -341,14 +341,17 @@ export class LeaderBalancer implements Disposable {
     const maxMoves = Math.min(Math.max(step, minMovesPerStep), maxMovesPerStep);
     const returning: LeaderMove<Leadership>[] = [];
     const movable: Leadership[] = [];
+    const planned = new Map<PeerId, number>();
+    const plannedFor = (peer: PeerId): number => planned.get(peer) ?? 0;
     for (const leadership of led) {
       const pin = this.#pinOf(leadership.group);
       const able = this.#targetsOf(leadership, accepting);
       const effects = able.map((peer) => this.#effectOf(leadership.group, peer));
       const targets = able.filter((_, at) => effects[at] !== "slower");
       const faster = able.filter((_, at) => effects[at] === "faster");
-      const nearer = faster[returning.length % faster.length];
+      const [nearer] = faster.sort((one, other) => plannedFor(one) - plannedFor(other));
       if (pin === null && nearer !== undefined) {
+        planned.set(nearer, plannedFor(nearer) + 1);
         returning.push({ leadership, to: nearer });
       } else if (pin === null) {
         movable.push({ ...leadership, targets });

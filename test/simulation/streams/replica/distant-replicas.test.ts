@@ -227,13 +227,32 @@ story(
     );
     const leaders = (): Promise<unknown[]> =>
       Promise.all(names.map(async (name) => (await world.info(name)).leader));
+    // Either near server may win a first election that was meant for the distant one.
+    const before = await leaders();
     await cluster.pause(30_000);
-    expect((await leaders()).sort()).toEqual(["one", "one", "one", "two", "two", "two"]);
+    const near = expect.stringMatching(/^(?:one|two)$/);
+    expect(await leaders()).toEqual(before.map((leader) => (leader === "three" ? near : leader)));
     await cluster.stop(far);
     cluster.start(far);
     await cluster.pause(45_000);
     expect(await leaders()).not.toContain("three");
     expect((await world.info("CHOSEN")).leader).toBe("three");
+  },
+);
+
+story(
+  "a distant server divides its leaderships evenly, whatever the order of each stream's replicas",
+  // At this distance, the server still wins the first election of a third of the streams.
+  { roundTripMillis: 40 },
+  async (world, cluster) => {
+    const names = Array.from({ length: 24 }, (_, at) => `S${at}`);
+    await Promise.all(names.map((name) => world.create(name, null)));
+    const leaders = (): Promise<unknown[]> =>
+      Promise.all(names.map(async (name) => (await world.info(name)).leader));
+    const before = await leaders();
+    await cluster.pause(30_000);
+    const moved = (await leaders()).filter((_, at) => before[at] === "three");
+    expect(moved.sort()).toEqual([...Array(4).fill("one"), ...Array(4).fill("two")]);
   },
 );
 
