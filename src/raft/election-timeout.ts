@@ -79,6 +79,14 @@ export class ElectionTimeout {
       yielded + backoff * (minElectionTicks + ticks + draw.below(electionJitterTicks + ticks));
   }
 
+  /**
+   * Call after `restart` when this member has granted its vote. The candidate's first entries need
+   * a round trip, which the timeout does not cover if the nearest quorum is much nearer.
+   */
+  waitFor(candidate: MemberId): void {
+    this.ticks += Math.max(0, Math.floor(this.#roundTripTicks(candidate)) - this.#campaignTicks);
+  }
+
   countTerm(hasLeader: boolean): void {
     const { term } = this.#deps.store.state;
     if (hasLeader) {
@@ -89,16 +97,19 @@ export class ElectionTimeout {
     this.#countedTerm = term;
   }
 
-  /**
-   * Two round trips to the nearest quorum, for a pre-vote and a vote. One slow response counts for
-   * little, so as not to delay a failover.
-   */
+  /** One slow response counts for little, so as not to delay a failover. */
+  #roundTripTicks(id: MemberId): number {
+    const { paths } = this.#deps;
+    return Math.min(paths.delayTicks(id), 4 * paths.distanceTicks(id));
+  }
+
+  /** Two round trips to the nearest quorum, for a pre-vote and a vote. */
   get #campaignTicks(): number {
-    const { self, store, paths, silent } = this.#deps;
+    const { self, store, silent } = this.#deps;
     const { voters } = store.log.members;
     const delays = voters
       .filter((id) => id !== self && !silent.has(id))
-      .map((id) => Math.min(paths.delayTicks(id), 4 * paths.distanceTicks(id)))
+      .map((id) => this.#roundTripTicks(id))
       .sort((one, other) => one - other);
     return Math.floor(2 * (delays[(voters.length >> 1) - 1] ?? 0));
   }

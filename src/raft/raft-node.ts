@@ -686,6 +686,7 @@ export class RaftNode {
       case "requestVote":
         if (this.#election.handleVote(from, message, hasLeader)) {
           this.#restartTimeout();
+          this.#timeout.waitFor(from);
         } else if (message.isTransfer && !hasLeader && this.#store.state.vote === noMember) {
           // The leader appended an entry after it had asked the transferee, which may therefore
           // lose.

@@ -377,6 +377,21 @@ story(
 );
 
 story(
+  "near voters wait for the distant candidate that they have elected",
+  { roundTripMillis: 1000 },
+  async (world, cluster) => {
+    await world.create();
+    await cluster.pause(5000);
+    for (const preferred of ["three", "two", "three", "one", "three"]) {
+      const body = JSON.stringify({ placement: { preferred } });
+      await cluster.client(0).request(`${api}.LEADER.STEPDOWN.S`, body, "", 5000);
+      await cluster.pause(5000);
+      expect((await world.info()).leader).toBe(preferred);
+    }
+  },
+);
+
+story(
   "a replica's lag falls during a snapshot, also across a break",
   thin,
   async (world, cluster) => {
