@@ -477,6 +477,16 @@ test.each([1, 3])(
       expect(stream.leader?.store.state.messages).toBe(left);
       expect(checks.mock.calls.length).toBeLessThan(2 * rounds * batch);
       checks.mockClear();
+      for (const name of leaving) {
+        await stream.api(`CONSUMER.DELETE.S.${name}`);
+      }
+      await cluster.pause(1000);
+      // Only a consumer whose filter matches the backlog causes a sweep.
+      expect(checks.mock.calls.length).toBe(0);
+      for (const name of leaving) {
+        await stream.consumer(name, { filter_subject: "s.*.*.*" });
+      }
+      checks.mockClear();
       using _turns = interleavedTurns(cluster.simulation.time);
       using _time = new VisitMeter(cluster.simulation.time);
       await Promise.all(leaving.map((name) => stream.api(`CONSUMER.DELETE.S.${name}`)));
