@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -30,6 +31,7 @@ type step func(i int)
 
 // cost is in microseconds per operation.
 type cost struct{ cold, cpu, jit, wall, mib float64 }
+type pair struct{ a, b cost }
 
 var (
 	rows       []row
@@ -39,8 +41,9 @@ var (
 	maxRatio   = flag.Float64("max", 0, "exit with 1 if a warm CPU ratio is above this")
 	warmUp     = flag.Int("warm", 2, "unmeasured rounds between the cold round and the warm ones")
 	rounds     = flag.Int("rounds", 2, "warm rounds")
-	runs       = flag.Int("runs", 1, "runs with fresh servers; the one with the median warm cost counts")
+	runs       = flag.Int("runs", 1, "runs with fresh servers; the pair with the median warm ratio counts")
 	reuse      = flag.Bool("reuse", false, "keep JetStream servers from row to row: quicker and warmer, but the cold column means little")
+	together   = flag.Bool("together", false, "run both executables at once; under taskset with one CPU, changes in the machine's speed then affect both alike")
 	list       = flag.Bool("list", false, "print the row names")
 	terminates = flag.Bool("term", false, "stop servers with SIGTERM, so that a profiler can write its output")
 	options    = [2]*string{flag.String("js-a", "", "further settings for the first server's jetstream block"), flag.String("js-b", "", "further settings for the second server's jetstream block")}
@@ -98,7 +101,8 @@ func inParallel(count, concurrency int, do step) {
 	}
 }
 
-func (w row) measure(side int) cost {
+// measure calls awaitOthers once, before the warm rounds.
+func (w row) measure(side int, awaitOthers func()) cost {
 	r := &rig{side: side, total: w.steps * (1 + *warmUp + *rounds)}
 	defer r.close()
 	defer func() {
@@ -125,10 +129,30 @@ func (w row) measure(side int) cost {
 	}
 	cold := run(1)
 	run(*warmUp)
+	awaitOthers()
 	c := run(*rounds)
 	c.cold, c.mib = cold.cpu, r.mib()
 	r.keep()
 	return c
+}
+
+// measurePair measures each executable once. A single executable is both sides of the pair.
+func (w row) measurePair() pair {
+	costs := make([]cost, flag.NArg())
+	if *together || strings.HasPrefix(w.name, "light") || strings.HasPrefix(w.name, "idle") {
+		var warming sync.WaitGroup
+		warming.Add(len(costs))
+		inParallel(len(costs), len(costs), func(side int) {
+			arrive := sync.OnceFunc(warming.Done)
+			defer arrive() // A side that fails must not block the other.
+			costs[side] = w.measure(side, func() { arrive(); warming.Wait() })
+		})
+	} else {
+		for side := range costs {
+			costs[side] = w.measure(side, func() {})
+		}
+	}
+	return pair{costs[0], costs[len(costs)-1]}
 }
 
 func (w row) compare() (passed bool) {
@@ -137,18 +161,12 @@ func (w row) compare() (passed bool) {
 			fmt.Printf("%-24s FAILED on %v\n", w.name, p)
 		}
 	}()
-	together := 1
-	if strings.HasPrefix(w.name, "light") || strings.HasPrefix(w.name, "idle") {
-		together = 2
+	pairs := make([]pair, *runs)
+	for i := range pairs {
+		pairs[i] = w.measurePair()
 	}
-	all := make([][]cost, flag.NArg())
-	for range *runs {
-		inParallel(len(all), together, func(side int) { all[side] = append(all[side], w.measure(side)) })
-	}
-	for _, costs := range all {
-		slices.SortFunc(costs, func(x, y cost) int { return int(1000 * (x.cpu - y.cpu)) })
-	}
-	a, b := all[0][*runs/2], all[len(all)-1][*runs/2]
+	slices.SortFunc(pairs, func(x, y pair) int { return cmp.Compare(x.a.cpu/x.b.cpu, y.a.cpu/y.b.cpu) })
+	a, b := pairs[*runs/2].a, pairs[*runs/2].b
 	passed = *maxRatio == 0 || a.cpu/b.cpu <= *maxRatio
 	warning := ""
 	if !passed {
