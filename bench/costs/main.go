@@ -139,7 +139,12 @@ func (w row) measure(side int, awaitOthers func()) cost {
 // measurePair measures each executable once. A single executable is both sides of the pair.
 func (w row) measurePair() pair {
 	costs := make([]cost, flag.NArg())
-	if *together || strings.HasPrefix(w.name, "light") || strings.HasPrefix(w.name, "idle") {
+	measureFreely := func(side int) { costs[side] = w.measure(side, func() {}) }
+	switch {
+	case strings.HasPrefix(w.name, "light") || strings.HasPrefix(w.name, "idle"):
+		// A paced row would make up for a wait with a burst, which costs less per operation.
+		inParallel(len(costs), len(costs), measureFreely)
+	case *together:
 		var warming sync.WaitGroup
 		warming.Add(len(costs))
 		inParallel(len(costs), len(costs), func(side int) {
@@ -147,10 +152,8 @@ func (w row) measurePair() pair {
 			defer arrive() // A side that fails must not block the other.
 			costs[side] = w.measure(side, func() { arrive(); warming.Wait() })
 		})
-	} else {
-		for side := range costs {
-			costs[side] = w.measure(side, func() {})
-		}
+	default:
+		inParallel(len(costs), 1, measureFreely)
 	}
 	return pair{costs[0], costs[len(costs)-1]}
 }
@@ -165,7 +168,10 @@ func (w row) compare() (passed bool) {
 	for i := range pairs {
 		pairs[i] = w.measurePair()
 	}
-	slices.SortFunc(pairs, func(x, y pair) int { return cmp.Compare(x.a.cpu/x.b.cpu, y.a.cpu/y.b.cpu) })
+	slices.SortFunc(pairs, func(x, y pair) int {
+		// With a single executable, every ratio is 1, and the cost decides.
+		return cmp.Or(cmp.Compare(x.a.cpu/x.b.cpu, y.a.cpu/y.b.cpu), cmp.Compare(x.a.cpu, y.a.cpu))
+	})
 	a, b := pairs[*runs/2].a, pairs[*runs/2].b
 	passed = *maxRatio == 0 || a.cpu/b.cpu <= *maxRatio
 	warning := ""
