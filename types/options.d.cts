@@ -26,7 +26,7 @@ export interface CreateServerOptions {
    * Configuration text, in configuration file syntax. The other options in this object override it.
    */
   readonly config?: string;
-  /** Like `config`, but read from this file. */
+  /** A configuration file. `config` is applied on top of it, and blocks are merged key by key. */
   readonly configFile?: string;
   /**
    * Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in

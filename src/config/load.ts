@@ -15,6 +15,7 @@ import { readOperators } from "./sections/operator-mode.ts";
 import { decodeTopLevel } from "./sections/top-level.ts";
 import { digestOf } from "./syntax/digest.ts";
 import { type ConfigDisk, ConfigSources, type Environment } from "./syntax/include.ts";
+import { overlaid } from "./syntax/overlay.ts";
 import { parseFile, parseText } from "./syntax/parser.ts";
 import { type ConfigEntries, locationOf } from "./syntax/tree.ts";
 import { checkImportsAndExports, validateOptions } from "./validate.ts";
@@ -48,6 +49,20 @@ export interface LoadedOptions {
 export function loadOptionsFromText(text: string, path: string, ports: ConfigPorts): LoadedOptions {
   const parsing = parseText({ path, text }, new ConfigSources(ports.disk, ports.environment));
   return atOnce(decoded(path, parsing, ports));
+}
+
+/** Applies the file and then the text. Errors in the text name it as `textPath`. */
+export function* loadOptionsFromBoth(
+  path: string,
+  { text, textPath }: { readonly text: string; readonly textPath: string },
+  ports: ConfigPorts,
+): Gradual<LoadedOptions> {
+  const sources = new ConfigSources(ports.disk, ports.environment);
+  function* parsing(): Gradual<ConfigEntries> {
+    const fromFile = yield* parseFile(path, sources);
+    return overlaid(fromFile, yield* parseText({ path: textPath, text }, sources));
+  }
+  return yield* decoded(path, parsing(), ports);
 }
 
 /**

@@ -11,7 +11,7 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import { nearestWord } from "../base/nearest-word.ts";
 import { ServerError } from "../base/server-error.ts";
 import { applyFlags, type Flags } from "../config/flags.ts";
-import { type ConfigPorts, loadOptionsFromFile, loadOptionsFromText } from "../config/load.ts";
+import { type ConfigPorts, type LoadedOptions, loadOptionsFromBoth, loadOptionsFromFile, loadOptionsFromText } from "../config/load.ts";
 import type { ClientListenerOptions } from "../config/options/listen-options.ts";
 import { defaultOptions, type Options } from "../config/options/options.ts";
 import { parseDuration } from "../config/syntax/quantity.ts";
@@ -235,12 +235,20 @@ function syncMillis(text: string): number {
   return parsed.value;
 }
 
+function* loadedOptions(
+  { config, configFile }: CreateServerOptions,
+  ports: ConfigPorts,
+): Gradual<LoadedOptions> {
+  if (config === undefined) {
+    return yield* loadOptionsFromFile(configFile, ports);
+  }
+  return configFile
+    ? yield* loadOptionsFromBoth(configFile, { text: config, textPath: "config" }, ports)
+    : loadOptionsFromText(config, "midge.conf", ports);
+}
+
 function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gradual<Options> {
-  const { config, configFile } = wanted;
-  const loaded =
-    config === undefined
-      ? yield* loadOptionsFromFile(configFile, ports)
-      : loadOptionsFromText(config, "midge.conf", ports);
+  const loaded = yield* loadedOptions(wanted, ports);
   const flags = flagsOf(wanted, loaded.namesClientAddress);
   const options = applyFlags(loaded.options, flags);
   // The host that the embedding API chose for clients also applies to the listeners that name none.
@@ -250,7 +258,7 @@ function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gr
       : options[kind];
   return {
     ...options,
-    configFile: config === undefined ? options.configFile : null,
+    configFile: wanted.configFile ? options.configFile : null,
     websocket: listener("websocket"),
     mqtt: listener("mqtt"),
   };

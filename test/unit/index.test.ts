@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { createServer, type EmbeddedServer, ServerError } from "../../src/index.ts";
 import { certificateFiles } from "../support/certificate-files.ts";
+import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
 
 const hasIpv6 = Object.values(networkInterfaces()).some((entries) =>
   entries?.some(({ address }) => address === "::1"),
@@ -143,6 +144,32 @@ describe("an embedded server", () => {
     } finally {
       rmSync(directory, { recursive: true });
     }
+  });
+
+  test("applies its file and then its text, also in a reload", async () => {
+    using directory = temporaryDirectory();
+    const configFile = join(directory.path, "my.conf");
+    const save = (password: string): void =>
+      writeFileSync(
+        configFile,
+        `authorization { user: app, password: ${password} }, max_payload: 1000
+         jetstream { store_dir: "${directory.path}/data" }`,
+      );
+    save("first");
+    const config = "authorization { timeout: 5 }, max_payload: 2000, jetstream: enabled";
+    await using server = await createServer({ configFile, config });
+    const payloadFor = (login: object): Promise<unknown> =>
+      connect({ servers: server.url, ...login }).then(
+        (client) => Promise.all([client.info?.max_payload, client.close()]).then(([max]) => max),
+        () => "refused",
+      );
+    expect(await payloadFor({})).toBe("refused");
+    expect(await payloadFor({ user: "app", pass: "first" })).toBe(2000);
+    expect(existsSync(`${directory.path}/data`)).toBeTrue();
+    save("second");
+    server.reload();
+    expect(await payloadFor({ user: "app", pass: "first" })).toBe("refused");
+    expect(await payloadFor({ user: "app", pass: "second" })).toBe(2000);
   });
 
   test("accepts in-process connections without a socket", async () => {
