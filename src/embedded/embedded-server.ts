@@ -11,7 +11,13 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import { nearestWord } from "../base/nearest-word.ts";
 import { ServerError } from "../base/server-error.ts";
 import { applyFlags, type Flags } from "../config/flags.ts";
-import { type ConfigPorts, type LoadedOptions, loadOptionsFromBoth, loadOptionsFromFile, loadOptionsFromText } from "../config/load.ts";
+import {
+  type ConfigPorts,
+  type LoadedOptions,
+  loadOptionsFromBoth,
+  loadOptionsFromFile,
+  loadOptionsFromText,
+} from "../config/load.ts";
 import type { ClientListenerOptions } from "../config/options/listen-options.ts";
 import { defaultOptions, type Options } from "../config/options/options.ts";
 import { parseDuration } from "../config/syntax/quantity.ts";
