@@ -123,10 +123,16 @@ export class ConfiguredHub implements Disposable {
     this.#security = deps.securityOf(() => this.#remote);
     const line =
       remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy, deps.timers);
-    const secured = beginsSecured(remote)
-      ? securedDialling(line, "leafnode", this.#security)
-      : line;
-    const network = isByWebsocket(remote) ? deps.byWebsocket(secured, remote) : secured;
+    const secured = securedDialling(line, "leafnode", this.#security);
+    // A reload may change the remote's TLS block, so each attempt chooses its transport.
+    const network: Pick<Network, "dial"> = {
+      dial: (...attempt) => {
+        const base = beginsSecured(this.#remote) ? secured : line;
+        return (isByWebsocket(remote) ? deps.byWebsocket(base, this.#remote) : base).dial(
+          ...attempt,
+        );
+      },
+    };
     this.#dialler = new Dialler(
       { ...deps, network },
       {
@@ -268,7 +274,7 @@ export class ConfiguredHub implements Disposable {
       backoffMillis(defaultInfoMillis, maxInfoMillis, lateRounds);
     const handlers = sessions.broker.open(socket, {
       open: (connection) => {
-        const parts = this.#partsFor(account, to);
+        const parts = this.#partsFor(account, to, socket);
         const times = { ...timing(), authTimeoutMillis: infoMillis };
         const session = new DialledLeafnode(sessions, connection, times, parts);
         session.compression = this.#deps.compressionOf(connection, compressionOf(this.#remote));
@@ -279,12 +285,12 @@ export class ConfiguredHub implements Disposable {
     return this.#session === null ? handlers : gateFirstInfo(handlers, this.#session);
   }
 
-  #partsFor(account: Account, to: LinkUrl): DialledContext {
+  #partsFor(account: Account, to: LinkUrl, socket: Socket): DialledContext {
     return {
       remote: this.#remote,
       account,
       security: this.#security,
-      encryption: encryptionOf(this.#remote),
+      encryption: encryptionOf(this.#remote, socket),
       host: to.host,
       introduce: (hub) => this.#introduce(hub, account, to),
       onHubInfo: (hub) => {
@@ -413,8 +419,9 @@ function beginsSecured(remote: LeafnodeRemote): boolean {
     : tls?.handshakeFirst === true;
 }
 
-function encryptionOf(remote: LeafnodeRemote): DialledContext["encryption"] {
-  if (beginsSecured(remote) || isByWebsocket(remote)) {
+/** Only the socket shows whether TLS has started: a reload may have come since it was dialled. */
+function encryptionOf(remote: LeafnodeRemote, socket: Socket): DialledContext["encryption"] {
+  if (socket.tls || isByWebsocket(remote)) {
     return "done";
   }
   // One tls:// URL covers all of them: the URLs that a hub advertises have no scheme.

@@ -1,8 +1,11 @@
 // What a leaf node sends to a hub, and accepts from it, before the TLS handshake; and what link
 // ports log of bad input.
 
-import { describe, expect, spyOn, test } from "bun:test";
+import { describe, expect, mock, spyOn, test } from "bun:test";
+import { accepted } from "../../../../src/base/result.ts";
 import { emptyLinkInfo, linkInfoLine } from "../../../../src/protocol/server-info.ts";
+import { ConfiguredServers, ip } from "../../../simulation/cluster/configured-servers.ts";
+import { PlayedPeer } from "../route/played-peer.ts";
 import { LeafnodeRig, remoteAt } from "./leafnode-rig.ts";
 
 const hubHost = "10.0.0.9";
@@ -58,4 +61,33 @@ test.each([
   expect(peer.isClosed).toBeTrue();
   expect(errors).toHaveBeenCalled();
   expect(errors.mock.calls.join()).not.toContain("s3cret");
+});
+
+describe("a reload that turns handshake_first on", () => {
+  const config = (isFirst: boolean): string =>
+    `leafnodes { remotes: [{ url: "tls://plant:s3cret@${ip(0)}:7422", tls { handshake_first: ${isFirst} } }] }`;
+
+  test.each([
+    ["between two attempts", 0],
+    ["during an attempt", 40],
+  ])("%s starts TLS before CONNECT", async (_, delayMillis) => {
+    const servers = new ConfiguredServers();
+    servers.delay(2, delayMillis);
+    const secure = mock(() => new DisposableStack());
+    const hub = new PlayedPeer("hub", { clientId: 5, infoOnConnect: true, cluster: "" });
+    const { network } = servers.simulation.machine(ip(0)).begin();
+    servers.start(1, config(false), (host) => {
+      Object.assign(host, { tls: { ...host.tls, secure, examine: () => accepted(null) } });
+    });
+    await servers.run(10);
+    servers.reload(1, config(true));
+    network.listen({ host: ip(0), port: 7422 }, (socket) => hub.opened(socket));
+    await servers.millisUntil(() => hub.connections > 0);
+    await servers.run(100);
+    expect(secure).toHaveBeenCalledTimes(delayMillis === 0 ? 1 : 0);
+    hub.send(info);
+    await servers.run(200);
+    expect(secure).toHaveBeenCalledTimes(1);
+    expect(hub.heard()).toEqual([]);
+  });
 });
