@@ -2,9 +2,10 @@
 // subject alternative names, or else by its subject. The first match wins.
 
 import {
-  compareNames,
   domainText,
   formerText,
+  keysOfName,
+  keysOfSubject,
   parseName,
   standardText,
 } from "../formats/distinguished-name.ts";
@@ -16,7 +17,18 @@ interface Named {
   readonly name: string;
 }
 
-/** `users` contains the users allowed for this connection type, by name. */
+/** The user names that are distinguished names, by their keys. The first user with a key wins. */
+interface SubjectIndex {
+  readonly ordered: Map<string, string>;
+  readonly unordered: Map<string, string>;
+}
+
+const indexes: WeakMap<ReadonlyMap<string, Named>, SubjectIndex> = new WeakMap();
+
+/**
+ * `users` contains the users allowed for this connection type, by name. It is indexed on first use,
+ * and must not change afterwards.
+ */
 export function userOfCertificate<User extends Named>(
   certificate: PeerCertificate,
   users: ReadonlyMap<string, User>,
@@ -37,19 +49,29 @@ function userOfSubject<User extends Named>(
   subject: readonly string[],
   users: ReadonlyMap<string, User>,
 ): User | null {
-  let reordered: User | null = null;
-  for (const user of users.values()) {
-    const name = user.name.includes("=") ? parseName(user.name) : null;
-    const likeness = name === null ? "other" : compareNames(name, subject);
-    if (likeness === "same") {
-      return user;
-    }
-    reordered ??= likeness === "reordered" ? user : null;
+  const index = indexes.getOrInsertComputed(users, indexOf);
+  const { ordered, unordered } = keysOfSubject(subject);
+  const indexed = index.ordered.get(ordered) ?? index.unordered.get(unordered);
+  if (indexed !== undefined) {
+    return users.get(indexed) ?? null;
   }
   const text = standardText(subject);
   const named = (name: string): User | undefined =>
     users.get(`${name},${domainText(subject)}`) ?? users.get(name);
-  return reordered ?? named(text) ?? named(formerText(text)) ?? null;
+  return named(text) ?? named(formerText(text)) ?? null;
+}
+
+function indexOf(users: ReadonlyMap<string, Named>): SubjectIndex {
+  const index: SubjectIndex = { ordered: new Map(), unordered: new Map() };
+  for (const { name } of users.values()) {
+    const parts = name.includes("=") ? parseName(name) : null;
+    if (parts !== null) {
+      const { ordered, unordered } = keysOfName(parts);
+      index.ordered.getOrInsert(ordered, name);
+      index.unordered.getOrInsert(unordered, name);
+    }
+  }
+  return index;
 }
 
 /**

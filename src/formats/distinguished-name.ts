@@ -80,20 +80,20 @@ export function parseName(text: string): readonly Part[] | null {
   return text !== "" && parts.every((part) => part.length > 0) ? parts : null;
 }
 
-export type NameMatch = "same" | "reordered" | "other";
+/** Two names have the same key if they have the same RDNs, in the same order or in any. */
+export interface NameKeys {
+  readonly ordered: string;
+  readonly unordered: string;
+}
+
+export function keysOfName(name: readonly Part[]): NameKeys {
+  const keys = name.map(keyOf);
+  return { ordered: keys.join(), unordered: keys.toSorted().join() };
+}
 
 /** A name is written with its RDNs in the reverse of the certificate's order (RFC 2253). */
-export function compareNames(one: readonly Part[], subject: readonly string[]): NameMatch {
-  const mine = one.map(keyOf);
-  const theirs = subject.map((text) => keyOf(partOf(text))).reverse();
-  if (mine.length !== theirs.length) {
-    return "other";
-  }
-  if (mine.every((key, index) => key === theirs[index])) {
-    return "same";
-  }
-  const sorted = theirs.toSorted();
-  return mine.toSorted().every((key, index) => key === sorted[index]) ? "reordered" : "other";
+export function keysOfSubject(subject: readonly string[]): NameKeys {
+  return keysOfName(subject.map(partOf).reverse());
 }
 
 function keyOf(part: Part): string {

@@ -44,3 +44,18 @@ test("a name without the non-standard attributes matches in nats-server's order,
 test("a certificate that matches no user yields no user", () => {
   expect(userAmong("ann", "CN=ann", "example.com", "")).toBeUndefined();
 });
+
+test("the user names are read once, however many certificates are matched", () => {
+  let reads = 0;
+  const user = {
+    get name(): string {
+      reads++;
+      return "O=Midge,CN=ann";
+    },
+  };
+  const users = new Map([["O=Midge,CN=ann", user]]);
+  for (let login = 0; login < 3; login++) {
+    expect(userOfCertificate(certificate, users) === user).toBeTrue();
+  }
+  expect(reads).toBe(1);
+});

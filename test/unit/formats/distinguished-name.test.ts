@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import {
-  compareNames,
   domainText,
+  keysOfName,
+  keysOfSubject,
   parseName,
   standardText,
   subjectText,
@@ -25,7 +26,14 @@ test("attributes without a short name are written as OIDs", () => {
 test("names are compared by their parts", () => {
   const likeness = (text: string): string => {
     const name = parseName(text);
-    return name === null ? "none" : compareNames(name, ["CN=ann", "O=Midge"]);
+    if (name === null) {
+      return "none";
+    }
+    const [mine, theirs] = [keysOfName(name), keysOfSubject(["CN=ann", "O=Midge"])];
+    if (mine.ordered === theirs.ordered) {
+      return "same";
+    }
+    return mine.unordered === theirs.unordered ? "reordered" : "other";
   };
   expect(likeness("O=Midge,CN=ann")).toBe("same");
   expect(likeness("o=Midge, cn=ann")).toBe("same");
