@@ -8,6 +8,10 @@ import { type Claimant, HashChecks, type SecretMatch } from "./hash-checks.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 
+export function isBcryptHash(secret: string): boolean {
+  return bcryptForm.test(secret);
+}
+
 export class Password {
   readonly isBcrypt: boolean;
   readonly #crypto: Crypto;

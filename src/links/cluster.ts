@@ -11,7 +11,7 @@ import { sameValue } from "../config/diff/same-value.ts";
 import { type ClusterOptions, defaultClusterOptions } from "../config/options/cluster-options.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
-import { addressOf } from "../formats/address.ts";
+import { addressOf, hostAndPort } from "../formats/address.ts";
 import { meshVersion } from "../formats/peer-features.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -112,7 +112,7 @@ export class Cluster {
       network: meshDialler(host, deps.tls, {
         kind: "route",
         tls: () => this.#options.tls,
-        configured: deps.options().cluster?.routes ?? [],
+        configured: () => this.#options.routes,
       }),
       options: deps.options,
       resolver: host.network,
@@ -128,7 +128,6 @@ export class Cluster {
       dials: this.#dials,
       identities: deps.identities,
       silentPeers: broker.silentPeers,
-      onNameChanged: deps.onChanged,
       interest: new UndecidedInterest({
         fabric: broker.fabric,
         accounts,
@@ -220,10 +219,7 @@ export class Cluster {
     const { clusterName } = options();
     const next = this.#options;
     const isRenamed = clusterName !== null && clusterName !== name.text;
-    if (clusterName !== null) {
-      name.text = clusterName;
-      name.isDynamic = false;
-    }
+    name.configure(clusterName);
     const hasOtherPermissions = !sameValue(old.permissions, next.permissions);
     const former = this.#permissions;
     if (hasOtherPermissions) {
@@ -245,7 +241,9 @@ export class Cluster {
 
   applyRoutes(added: readonly LinkUrl[], removed: readonly LinkUrl[]): void {
     this.mesh.forget(removed);
-    this.#dials.configure(added);
+    // Two URLs may share an address, as when they have the old and the new password.
+    const touched = new Set([...added, ...removed].map(hostAndPort));
+    this.#dials.configure(this.#options.routes.filter((url) => touched.has(hostAndPort(url))));
     this.#reauthenticate();
   }
 

@@ -71,7 +71,7 @@ export class Gateways implements GatewayGossip, Disposable {
         networkFor: (cluster, configured) =>
           meshDialler(host, server.tls, {
             kind: "gateway",
-            configured,
+            configured: () => configured,
             tls: () => dialTlsOf(this.#options, cluster),
           }),
         open: (cluster, socket, to) => this.#dialled(cluster, socket, to),

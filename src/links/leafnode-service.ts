@@ -47,7 +47,7 @@ import {
   systemRemotes,
 } from "./leafnode/hub-extension.ts";
 import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
-import type { LeafnodeDeps, LeafnodeSession } from "./leafnode/leafnode-session.ts";
+import { type LeafnodeDeps, LeafnodeSession } from "./leafnode/leafnode-session.ts";
 import { Leafnodes } from "./leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
 import { LinkListener } from "./link-listener.ts";
@@ -129,7 +129,7 @@ export class LeafnodeService {
       hasGateways: server.options().gateway !== null,
       isClustered: server.options().cluster !== null,
       streamsOf: (account) => this.#streamsOf(account),
-      isolatesInterest: server.options().leafnodes?.isolatesInterest ?? false,
+      isolatesInterest: () => this.#options.isolatesInterest,
       withHashes: (subjects, hashed) =>
         new AccountHashes(server.host.crypto).inSubjects(subjects, hashed),
       joined: (session) => server.onJoined(session.record()),
@@ -249,6 +249,23 @@ export class LeafnodeService {
     this.#resendInfo();
   }
 
+  /**
+   * Each end of a link learns the other's cluster name once, and relies on it to keep messages from
+   * returning to their cluster. All links therefore reconnect when the name changes. A server
+   * without a cluster name is known by its own name.
+   */
+  onClusterRenamed(former: string): void {
+    const { name, clusterName, broker } = this.#server;
+    if ((former || name) === (clusterName.text || name)) {
+      return;
+    }
+    for (const { session, connection } of [...broker.connections.links]) {
+      if (session instanceof LeafnodeSession) {
+        connection.closeFor(closedReason.clusterNameConflict);
+      }
+    }
+  }
+
   #resendInfo(): void {
     for (const session of this.leafnodes.joined) {
       if (session instanceof AcceptedLeafnode) {
@@ -260,7 +277,6 @@ export class LeafnodeService {
   /** Throws StartError if it cannot listen on the address. */
   start(): void {
     const { listen, remotes } = this.#options;
-    const { timers } = this.#server.host;
     if (listen !== null) {
       const sessions = this.#sessions();
       const { broker } = this.#server;
@@ -277,9 +293,6 @@ export class LeafnodeService {
     this.#listener.warnIfInsecure(remotes);
     for (const remote of remotes) {
       this.#dial(remote);
-    }
-    if (listen !== null || remotes.length > 0) {
-      this.#ticker.repeat(timers, hubCheckMillis, () => this.#checkHubs());
     }
   }
 
@@ -324,6 +337,7 @@ export class LeafnodeService {
       this.#hubs.delete(identity);
     }
     if (what === "added" || what === "disabled") {
+      this.#listener.warnIfInsecure([remote]);
       this.#dial(remote);
     }
     this.#hubs.get(identity)?.apply(remote);
@@ -386,7 +400,7 @@ export class LeafnodeService {
         new DialSecurity(
           host.tls,
           () => this.#server.tls.dialTlsSettings(current().tls),
-          current().urls,
+          () => current().urls,
         ),
       byWebsocket: this.#server.overWebsocket,
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
@@ -401,6 +415,9 @@ export class LeafnodeService {
     };
     const hub = new ConfiguredHub(deps, remote);
     this.#hubs.set(remoteIdentity(remote), hub);
+    if (this.#hubs.size === 1) {
+      this.#ticker.repeat(host.timers, hubCheckMillis, () => this.#checkHubs());
+    }
     hub.begin();
   }
 

@@ -170,7 +170,7 @@ async function findNatsPeers(
     urls: readonly LinkUrl[],
     settings: DialTlsOptions | null,
   ): Promise<string | null>[] => {
-    const dialler = meshDialler(host, tls, { kind, configured: urls, tls: () => settings });
+    const dialler = meshDialler(host, tls, { kind, configured: () => urls, tls: () => settings });
     return urls.map((url) => probe(host, dialler, url));
   };
   const probes = [

@@ -63,6 +63,10 @@ export class Links {
     this.drain = new ShutdownDrain(deps);
     this.routeService = routeService(this.cluster);
     this.gatewayService = gatewayService(this.gateways);
+    deps.clusterName.onChanged = (former): void => {
+      deps.clientInfo.broadcast();
+      this.leafnodes.onClusterRenamed(former);
+    };
   }
 
   onJetStreamChanged(): void {

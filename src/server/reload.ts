@@ -20,6 +20,7 @@ import type { Host } from "../ports/host.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
+import { maybeShared } from "./jetstream-settings.ts";
 import type { ServerParts, Service, Services } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
 
@@ -110,6 +111,10 @@ function prepareAccounts(
 function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): readonly Account[] {
   const { log } = server.host;
   const { next, changes } = prepared;
+  // A server that gets its first remote, or loses its last, starts or stops relaying JetStream
+  // requests, which is done by service imports.
+  const changesRelaying =
+    (server.options.leafnodes === null) !== (next.leafnodes === null) && maybeShared(next);
   const kinds = kindsOf(changes);
   // Five steps can still reject the reload: the operator JWTs, the OIDC key files, the certificate
   // files, the accounts' imports and exports, and the log file (logging then stays as it was).
@@ -150,6 +155,9 @@ function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): re
     server.system?.importIntoAccounts([...accountChanges.added, ...accountChanges.changed]);
     void server.jetStream.applyAccounts(accountChanges);
   }
+  if (next.cluster === null) {
+    server.clusterName.configure(next.clusterName ?? clusterOfLeafnode(next, server.name));
+  }
   for (const change of changes) {
     applyChange(server, change);
     if (change.text !== null) {
@@ -162,7 +170,7 @@ function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): re
     log.notice(`Closed ${unpinned} connections whose certificates are no longer in pinned_certs`);
   }
   server.clientInfo.apply();
-  return accountChanges?.rerouted ?? [];
+  return changesRelaying ? [...server.accounts.all] : (accountChanges?.rerouted ?? []);
 }
 
 /**
@@ -194,14 +202,11 @@ function changesMapping(old: Options, next: Options): boolean {
 
 /** Most changes need no action, because modules read the current options. */
 function applyChange(server: ReloadTarget, change: ConfigChange): void {
-  const { options, broker, clusterName } = server;
-  if (change.kind === "cluster-name") {
-    clusterName.text = options.clusterName ?? clusterOfLeafnode(options, server.name) ?? "";
-  } else if (
+  if (
     change.kind === "log" &&
     (change.setting === "isTrace" || change.setting === "isTraceVerbose")
   ) {
-    broker.applyTracing();
+    server.broker.applyTracing();
   }
   server.services.reload(change);
 }

@@ -117,8 +117,9 @@ export class SystemService implements Service {
   readonly #deps: SystemServiceDeps;
   readonly #resources: DisposableStack = new DisposableStack();
   readonly #statistics: ServerStatistics;
-  /** Null if no links to other servers are configured. */
-  readonly #others: OtherServers | null = null;
+  readonly #parts: SystemParts;
+  /** Null until links to other servers are configured. */
+  #others: OtherServers | null = null;
   /** Null if the resolver stores no JWTs. */
   readonly #claims: ClaimsExchange | null;
 
@@ -131,6 +132,7 @@ export class SystemService implements Service {
     const work = timers.scheduler.requests;
     const replies = new Replies(channel, stamps, host.compression, work);
     const parts = { channel, stamps, replies, ids, view, clock, timers };
+    this.#parts = parts;
     const counts = new AccountCounts(parts);
     this.counts = counts;
     const othersCount = (): number => this.#others?.count ?? 0;
@@ -154,10 +156,7 @@ export class SystemService implements Service {
     this.#claims = this.#shareClaims(channel, replies);
     this.#resources.use(new InfoRequests({ ...parts, systemAccount }));
     broker.listen(this.events);
-    const { cluster, gateway, leafnodes } = view.options();
-    if (cluster !== null || gateway !== null || leafnodes !== null) {
-      this.#others = this.#trackOtherServers(parts);
-    }
+    this.#trackIfLinked();
     broker.traces.accountClient = {
       stamp: () => stamps.next(),
       gzip: (bytes) => host.compression.gzip(bytes),
@@ -180,6 +179,13 @@ export class SystemService implements Service {
     return store.storesJwts
       ? this.#resources.use(new ClaimsExchange({ channel, store, timers, serverId }))
       : null;
+  }
+
+  #trackIfLinked(): void {
+    const { cluster, gateway, leafnodes } = this.#deps.view.options();
+    if (cluster !== null || gateway !== null || leafnodes !== null) {
+      this.#others ??= this.#trackOtherServers(this.#parts);
+    }
   }
 
   #trackOtherServers(parts: SystemParts): OtherServers {
@@ -261,6 +267,10 @@ export class SystemService implements Service {
         }
       }
     }
+  }
+
+  reload(): void {
+    this.#trackIfLinked();
   }
 
   drain(): void {

@@ -63,17 +63,25 @@ export function isAddress(host: string): boolean {
 export class DialSecurity {
   readonly #tls: Tls;
   readonly #terms: () => DialTlsSettings;
-  /**
-   * The first configured host name. Peers advertise bare IP addresses, so their certificates are
-   * checked against this name.
-   */
-  #commonName: string | null;
+  readonly #configured: () => readonly LinkUrl[];
+  /** The common name that a peer's certificate lacked, and the settings in use at the time. */
+  #mismatch: { readonly name: string; readonly settings: TlsSettings } | null = null;
 
-  /** `terms` is called for each handshake, because certificates may have been renewed. */
-  constructor(tls: Tls, terms: () => DialTlsSettings, configured: readonly LinkUrl[]) {
+  /** `terms` and `configured` are called for each handshake, because a reload may change them. */
+  constructor(tls: Tls, terms: () => DialTlsSettings, configured: () => readonly LinkUrl[]) {
     this.#tls = tls;
     this.#terms = terms;
-    this.#commonName = configured.find(({ host }) => !isAddress(host))?.host ?? null;
+    this.#configured = configured;
+  }
+
+  /**
+   * Returns the first configured host name. Peers advertise bare IP addresses, so their
+   * certificates are checked against this name. After a mismatch they are checked against the
+   * address, until the name changes or the certificates are read again.
+   */
+  #commonName(settings: TlsSettings): string | null {
+    const name = this.#configured().find(({ host }) => !isAddress(host))?.host ?? null;
+    return this.#mismatch?.name === name && this.#mismatch.settings === settings ? null : name;
   }
 
   get timeoutMillis(): number {
@@ -83,7 +91,7 @@ export class DialSecurity {
   /** Performs the client handshake with `host`. The callbacks follow the rules of `Tls.secure`. */
   secure(socket: Socket, host: string, open: Open, fail: Fail): Disposable {
     const { settings, timeoutMillis, checkPeer = null } = this.#terms();
-    const common = isAddress(host) ? this.#commonName : null;
+    const common = isAddress(host) ? this.#commonName(settings) : null;
     return this.#tls.secure(
       socket,
       {
@@ -97,7 +105,7 @@ export class DialSecurity {
       requirePinnedKey(() => this.#terms().pinnedKeys, open, fail),
       (error) => {
         if (common !== null && error.code === otherName) {
-          this.#commonName = null;
+          this.#mismatch = { name: common, settings };
         }
         fail(error);
       },

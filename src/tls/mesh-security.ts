@@ -34,7 +34,7 @@ export interface PeerDialling {
   readonly kind: "route" | "gateway";
   /** Returns the current TLS configuration. */
   readonly tls: () => DialTlsOptions | null;
-  readonly configured: readonly LinkUrl[];
+  readonly configured: () => readonly LinkUrl[];
 }
 
 /**

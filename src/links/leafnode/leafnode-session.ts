@@ -102,7 +102,7 @@ export interface LeafnodeDeps extends LinkDeps {
   joined(session: LeafnodeSession): void;
   left(session: LeafnodeSession, reason: ClosedReason): void;
   /** Whether all links of this server are isolated from each other. */
-  readonly isolatesInterest: boolean;
+  readonly isolatesInterest: () => boolean;
   /** Resolves `{{account-hash()}}` and its variants in a remote's deny list. */
   withHashes(subjects: readonly string[], accounts: HashedAccounts): readonly string[];
 }
@@ -314,7 +314,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     { permissions, headers, protocol, isIsolated }: JoiningDetails,
   ): void {
     const { broker } = this.deps;
-    this.isIsolated = isIsolated || this.own.isolatesInterest;
+    this.isIsolated = isIsolated || this.own.isolatesInterest();
     this.#takesHeaders = headers;
     this.remoteProtocol = protocol;
     this.permissions = permissions;

@@ -12,10 +12,27 @@ export class ClusterName {
   text: string;
   /** The name was generated, or adopted from another server. */
   isDynamic: boolean;
+  onChanged: ((former: string) => void) | null = null;
+  readonly #hasCluster: boolean;
 
   constructor(configured: string | null, hasCluster: boolean, random: Random) {
+    this.#hasCluster = hasCluster;
     this.isDynamic = hasCluster && configured === null;
     this.text = configured ?? (hasCluster ? newNuid(random) : "");
+  }
+
+  /** Applies a reload. A cluster whose name was removed keeps it as if it had been generated. */
+  configure(configured: string | null): void {
+    this.isDynamic = this.#hasCluster && configured === null;
+    this.adopt(configured ?? (this.#hasCluster ? this.text : ""));
+  }
+
+  adopt(text: string): void {
+    const former = this.text;
+    this.text = text;
+    if (text !== former) {
+      this.onChanged?.(former);
+    }
   }
 
   /**

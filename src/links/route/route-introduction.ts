@@ -2,7 +2,10 @@
 // one. RouteMesh handles everything after that.
 
 import type { SecretMatch } from "../../auth/hash-checks.ts";
+import { isBcryptHash } from "../../auth/password.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
+import type { ClusterOptions } from "../../config/options/cluster-options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
@@ -17,11 +20,11 @@ const hasWhitespace = /\s/;
 
 export interface IntroductionDeps {
   readonly name: ClusterName;
+  readonly options: () => ClusterOptions;
   /** The INFO that this server sends. */
   readonly ownInfo: () => LinkInfo;
   /** Authenticates an inbound route. */
   readonly isWelcome: (connect: LinkConnect, connection: Connection) => SecretMatch;
-  readonly onNameChanged: () => void;
 }
 
 export class RouteIntroduction {
@@ -35,8 +38,9 @@ export class RouteIntroduction {
   }
 
   /** The CONNECT to send to a dialled server. */
-  connectTo({ url }: RouteDialTarget): LinkConnect {
-    const { name, ownInfo } = this.#deps;
+  connectTo(dialTarget: RouteDialTarget): LinkConnect {
+    const { name, ownInfo, options } = this.#deps;
+    const { user = "", password = "" } = loginFor(dialTarget, options()) ?? {};
     const { serverId, headers, tlsRequired } = ownInfo();
     return {
       ...emptyLinkConnect,
@@ -44,8 +48,8 @@ export class RouteIntroduction {
       headers,
       tlsRequired,
       name: serverId,
-      user: url.user,
-      password: url.password,
+      user,
+      password,
       cluster: name.text,
       clusterDynamic: name.isDynamic,
       takesLeafOrigin: true,
@@ -77,16 +81,36 @@ export class RouteIntroduction {
    * reconnect and learn it.
    */
   agreesOnName(theirs: string, isDynamic: boolean, serverId: string): boolean {
-    const { name, onNameChanged } = this.#deps;
+    const { name } = this.#deps;
     if (theirs === name.text) {
       return true;
     }
     if (!name.yieldsTo(theirs, isDynamic) || hasWhitespace.test(theirs)) {
       return false;
     }
-    name.text = theirs;
-    onNameChanged();
+    name.adopt(theirs);
     this.#closeOthers(serverId);
     return true;
   }
+}
+
+/**
+ * Chooses the credentials for a dialled route. Those of a learned address come from the current
+ * options, so that they follow a reload: from `authorization`, or from a URL in `routes` if the
+ * address was found through such a URL or the password is hashed.
+ */
+function loginFor(
+  { url, isConfigured }: RouteDialTarget,
+  { login, routes }: ClusterOptions,
+): ClusterOptions["login"] {
+  if (isConfigured) {
+    return url;
+  }
+  const named = routes.filter(({ user }) => user !== "");
+  if (url.user === "" && !isBcryptHash(login?.password ?? "")) {
+    return login;
+  }
+  const isSame = ({ user, password }: LinkUrl): boolean =>
+    user === url.user && password === url.password;
+  return named.find(isSame) ?? named[0] ?? login;
 }

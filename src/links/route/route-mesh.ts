@@ -217,9 +217,8 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     for (const { id, info, address } of this.#undialled.filter((one) => earlier.includes(one))) {
       const url = parseLinkUrl(hostAndPort(address), 0);
       if (url !== null) {
-        this.#dial(
+        this.#deps.dials.learn(
           { serverId: id, serverName: info.serverName, url },
-          info.authRequired,
           gossipMode.normal,
         );
       }
@@ -231,15 +230,9 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     for (const server of [...this.#missing.values()].filter(
       ({ serverId }) => !this.#dialledMissing.has(serverId),
     )) {
-      this.#dial(server, true, gossipMode.normal);
+      this.#deps.dials.learn(server, gossipMode.normal);
     }
     this.#dialledMissing = new Set(this.#missing.keys());
-  }
-
-  #dial(server: AnnouncedServer, needsLogin: boolean, mode: number): void {
-    const { login } = this.#deps.options();
-    const { user, password } = (needsLogin ? login : null) ?? { user: "", password: "" };
-    this.#deps.dials.learn({ ...server, url: { ...server.url, user, password } }, mode);
   }
 
   // --- handshake
@@ -516,7 +509,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (isAmong(options().routes, info, url)) {
       dials.dialNow();
     } else {
-      this.#dial({ serverId, serverName, url }, info.authRequired, info.gossipMode);
+      dials.learn({ serverId, serverName, url }, info.gossipMode);
     }
   }
 

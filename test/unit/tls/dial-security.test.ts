@@ -89,36 +89,59 @@ function dial(port: number, security: DialSecurity, host = "127.0.0.1"): Promise
 describe("TLS on outbound connections", () => {
   test("a server is verified by its address or its name", async () => {
     const port = listen("member");
-    const security = new DialSecurity(tls, () => terms, []);
+    const security = new DialSecurity(
+      tls,
+      () => terms,
+      () => [],
+    );
     expect(await dial(port, security)).toBe("hello");
     expect(await dial(port, security, "localhost")).toBe("hello");
   });
 
   test("a certificate for another name is rejected, unless verification is off", async () => {
     const port = listen("other");
-    const security = new DialSecurity(tls, () => terms, []);
+    const security = new DialSecurity(
+      tls,
+      () => terms,
+      () => [],
+    );
     expect(await dial(port, security)).toContain("127.0.0.1");
     const settings = { ...terms.settings, verifiesPeer: false };
-    const trusting = new DialSecurity(tls, () => ({ ...terms, settings }), []);
+    const trusting = new DialSecurity(
+      tls,
+      () => ({ ...terms, settings }),
+      () => [],
+    );
     expect(await dial(port, trusting)).toBe("hello");
   });
 
   test("a discovered address may present a certificate for a configured name", async () => {
-    const security = new DialSecurity(tls, () => terms, [
-      urlOf("127.0.0.1"),
-      urlOf("other.example"),
-    ]);
+    const urls = [urlOf("127.0.0.1")];
+    let current = terms;
+    const security = new DialSecurity(
+      tls,
+      () => current,
+      () => urls,
+    );
+    urls.push(urlOf("other.example"));
     expect(await dial(listen("other"), security)).toBe("hello");
     // From the second attempt on, a certificate for the address itself is accepted too.
     const member = listen("member");
     expect(await dial(member, security)).toContain("other.example");
     expect(await dial(member, security)).toBe("hello");
+    // A reload reads the settings again, and the name is then expected as after a restart.
+    current = { ...terms, settings: { ...terms.settings } };
+    expect(await dial(listen("other"), security)).toBe("hello");
   });
 
   test("only pinned keys are accepted, if any are configured", async () => {
     const port = listen("member");
     const pinned = (owner: string): DialSecurity =>
-      new DialSecurity(tls, () => ({ ...terms, pinnedKeys: [owner] }), []);
+      new DialSecurity(
+        tls,
+        () => ({ ...terms, pinnedKeys: [owner] }),
+        () => [],
+      );
     const key = createPublicKey(meshFiles["member.key"] ?? "");
     const der = key.export({ type: "spki", format: "der" });
     const digest = new Bun.CryptoHasher("sha256").update(der).digest("hex");
