@@ -10,7 +10,7 @@ import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
-import type { ConnectOptions } from "../protocol/connect-options.ts";
+import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { type AuthResult, failed, refusal, violationOf } from "./auth-result.ts";
 import { type ConfiguredCallout, withCalloutSubjectsDenied } from "./callout/configured-callout.ts";
@@ -55,6 +55,9 @@ interface LoginMethod {
   /** Null if the identity does not come from this method. */
   renewed(identity: Identity, transport: TransportInfo): Result<Identity, ClosingViolation> | null;
 }
+
+/** The credentials of a CONNECT that can be checked again without the client. */
+export type KeptCredentials = Pick<ConnectOptions, "user" | "password" | "token">;
 
 const noDeps: AuthenticatorDeps = { jwtUsers: null, callout: null, warn: () => undefined };
 const nonceBytes = 11;
@@ -141,11 +144,7 @@ export class Authenticator {
       firstOf(isDelegated ? this.#methods : [], (method) =>
         method.authenticate(request, transport, signal),
       ) ?? this.#byConfiguration(request, transport, signal);
-    return andThen(decided, (result) =>
-      result.ok && transport.requiresSecret === true && !hasSecret(result.value)
-        ? refusal(request, "anonymous logins are not allowed here", violation.secretRequired)
-        : result,
-    );
+    return andThen(decided, (result) => requiringSecret(result, request, transport));
   }
 
   /** How long `authenticate` may take. An auth callout may use a whole authentication timeout. */
@@ -365,6 +364,22 @@ export class Authenticator {
     return accepted(this.#withoutCalloutAccess(now));
   }
 
+  /**
+   * Checks the credentials of an open connection that `renewed` has not accepted. Only configured
+   * users and secrets apply. Returns a promise only if it must wait for bcrypt.
+   */
+  recheck(
+    kept: KeptCredentials,
+    given: TransportInfo,
+    signal: AbortSignal,
+  ): AuthResult | Promise<AuthResult> {
+    const request = { ...connectDefaults, ...kept };
+    const transport = { ...given, isProbe: true, isRecheck: true };
+    return andThen(this.#byConfiguration(request, transport, signal), (result) =>
+      requiringSecret(result, request, transport),
+    );
+  }
+
   /** Identities that come from a JWT already have these denials. */
   #withoutCalloutAccess(identity: Identity): Identity {
     if (identity.token !== null || !this.hasCalloutIn(identity.account)) {
@@ -391,6 +406,27 @@ export class Authenticator {
 /** A new challenge for INFO. */
 export function makeNonce(random: Random): string {
   return random.bytes(nonceBytes).toBase64({ alphabet: "base64url", omitPadding: true });
+}
+
+/** Returns null if the login does not rest on a configured user name, password or token. */
+export function keptCredentials(
+  { user, password, token, nkey }: ConnectOptions,
+  identity: Identity,
+): KeptCredentials | null {
+  const isConfigured = identity.token === null && identity.oidc === undefined && nkey === "";
+  return isConfigured && (user !== "" || password !== "" || token !== "")
+    ? { user, password, token }
+    : null;
+}
+
+function requiringSecret(
+  result: AuthResult,
+  request: ConnectOptions,
+  transport: TransportInfo,
+): AuthResult {
+  return result.ok && transport.requiresSecret === true && !hasSecret(result.value)
+    ? refusal(request, "anonymous logins are not allowed here", violation.secretRequired)
+    : result;
 }
 
 function firstOf<Outcome>(

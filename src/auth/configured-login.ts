@@ -47,7 +47,7 @@ export class ConfiguredLogin {
     }
     const byName =
       users.hasNames || allowsAnonymousGlobal ? this.#byName(request, transport, claimant) : null;
-    return byName ?? this.#bySingleSecret(request, claimant);
+    return byName ?? this.#bySingleSecret(request, transport, claimant);
   }
 
   /**
@@ -66,9 +66,8 @@ export class ConfiguredLogin {
   }
 
   /**
-   * The current identity of a connection that `former` accepted, or null if it is no longer
-   * accepted. The secrets that clients send are not kept, so a login stays valid only while its
-   * configured secret is unchanged.
+   * The current identity of a connection that `former` accepted. Null if it is no longer accepted,
+   * or if that depends on its secret because the configured one has changed.
    */
   renewed(identity: Identity, former: Realm, transport: TransportInfo): Identity | null {
     const { mappedUsers, hasCredentials } = this.realm;
@@ -194,11 +193,14 @@ export class ConfiguredLogin {
     if (name === "" || (isDefault && user === null)) {
       return null;
     }
-    if (user === null) {
-      return this.#refuseSlowly(request, "unknown user", claimant);
-    }
-    if (!isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType)) {
-      return this.#refuseSlowly(request, "connection type not allowed", claimant);
+    if (
+      user === null ||
+      !isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType)
+    ) {
+      const detail = user === null ? "unknown user" : "connection type not allowed";
+      return transport.isRecheck
+        ? refusal(request, detail)
+        : this.#refuseSlowly(request, detail, claimant);
     }
     if (isDefault || (name === noAuthUser && user.needsCertificate && request.password === "")) {
       return accepted(identityOf(user, "user", "default"));
@@ -220,7 +222,7 @@ export class ConfiguredLogin {
     return afterMatch(request, wasted, () => refusal(request, detail));
   }
 
-  #bySingleSecret(request: ConnectOptions, claimant: Claimant): Login {
+  #bySingleSecret(request: ConnectOptions, transport: TransportInfo, claimant: Claimant): Login {
     const { token, single } = this.realm;
     if (token !== null) {
       const identity = this.#singleIdentity(claimOf(request), "secret");
@@ -230,6 +232,9 @@ export class ConfiguredLogin {
       return refusal(request, "no credentials");
     }
     const isUser = isSameText(single.user, request.user, this.#crypto);
+    if (!isUser && transport.isRecheck) {
+      return refusal(request, "unknown user");
+    }
     return checked(
       request,
       single.password.matchesFor(isUser, request.password, claimant),

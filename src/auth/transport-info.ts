@@ -31,6 +31,11 @@ export interface TransportInfo {
    * and counts as a refusal.
    */
   readonly isProbe?: boolean;
+  /**
+   * The credentials were accepted before a reload. An unknown user is refused at once, because the
+   * peer cannot use the timing to guess names.
+   */
+  readonly isRecheck?: boolean;
 }
 
 export function isMqtt(type: ConnectionType): boolean {

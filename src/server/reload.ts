@@ -62,7 +62,15 @@ export function* reload(
         server,
         commit(server, prepared, () => adopt(next)),
       );
-      server.host.log.notice(`Reloaded server configuration (${next.configDigest})`);
+      // The reload is complete when the clients with wrong passwords have been closed.
+      const confirm = (): void =>
+        server.host.log.notice(`Reloaded server configuration (${next.configDigest})`);
+      const rechecks = server.broker.admissions.whenRechecked();
+      if (rechecks === null) {
+        confirm();
+      } else {
+        void rechecks.then(confirm);
+      }
       return;
     }
   }
@@ -217,6 +225,7 @@ function applyChange(server: ReloadTarget, change: ConfigChange): void {
  */
 export class ReloadQueue implements Service {
   readonly #reload: () => Gradual<void>;
+  readonly #whenRechecked: () => Promise<unknown> | null;
   readonly #turns: JobQueue;
   /** The reload that is running or about to run. */
   #running: Promise<void> | null = null;
@@ -224,7 +233,12 @@ export class ReloadQueue implements Service {
   #next: Promise<void> | null = null;
   #isStopped = false;
 
-  constructor({ timers }: Host, reloadSteps: () => Gradual<void>) {
+  constructor(
+    { timers }: Host,
+    reloadSteps: () => Gradual<void>,
+    whenRechecked: () => Promise<unknown> | null,
+  ) {
+    this.#whenRechecked = whenRechecked;
     this.#reload = reloadSteps;
     this.#turns = timers.scheduler.background;
   }
@@ -241,9 +255,15 @@ export class ReloadQueue implements Service {
   /**
    * Reloads in the background, and rejects where `now` throws. A running reload may have read the
    * files before the caller changed them, so all callers that arrive meanwhile share the next
-   * reload.
+   * reload. The caller also waits for the bcrypt checks of open connections, but the next reload
+   * does not.
    */
-  add(): Promise<void> {
+  async add(): Promise<void> {
+    await this.#enqueue();
+    await this.#whenRechecked();
+  }
+
+  #enqueue(): Promise<void> {
     if (this.#running === null) {
       return this.#run();
     }

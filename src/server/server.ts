@@ -98,7 +98,11 @@ export class Server implements RunningState {
     this.clusterClock = new ClusterClock(host.clock);
     this.#options = options;
     this.#configLoadNanos = host.clock.wallNanos();
-    this.reloads = new ReloadQueue(host, () => this.#reload(readOptions));
+    this.reloads = new ReloadQueue(
+      host,
+      () => this.#reload(readOptions),
+      () => this.broker.admissions.whenRechecked(),
+    );
     const { promise, resolve } = Promise.withResolvers<number>();
     this.whenStopped = promise;
     this.#resolveStopped = resolve;

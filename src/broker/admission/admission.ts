@@ -10,10 +10,15 @@ import {
   subscriptionLimit,
 } from "../../accounts/limits.ts";
 import type { AuthRefusal, AuthResult } from "../../auth/auth-result.ts";
-import type { Authenticator } from "../../auth/authenticator.ts";
+import {
+  type Authenticator,
+  type KeptCredentials,
+  keptCredentials,
+} from "../../auth/authenticator.ts";
 import { claimText } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import type { TransportInfo } from "../../auth/transport-info.ts";
+import { type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AccountLimits } from "../../config/options/options.ts";
 import { setsLimit } from "../../config/options/rate-limit-options.ts";
@@ -72,6 +77,13 @@ export interface AdmissionDeps {
   accountNamed(name: string): Account | null;
   /** 0 cancels the expiry. */
   expireAt(cid: number, wallMillis: number): void;
+  /** The connections that wait for the result of a recheck. Each promise is never rejected. */
+  readonly rechecks: Map<Admission, PendingRecheck>;
+}
+
+interface PendingRecheck {
+  readonly done: Promise<void>;
+  readonly waiting: AbortController;
 }
 
 const noServerLimits: SlotLimits = { maxPayload: 2 ** 30, maxSubscriptions: 0 };
@@ -109,6 +121,8 @@ export class Admission {
   readonly #deps: AdmissionDeps;
   readonly #progress: AuthenticationProgress<AuthResult> = new AuthenticationProgress();
   #identity: Identity | null = null;
+  /** Kept for a reload that changes the configured secret, which may be a new hash of the same. */
+  #credentials: KeptCredentials | null = null;
   #proxy: string | null = "";
   /** The wait for CONNECT, and then for the result of a pending check. */
   #wait: LoginWait | null = null;
@@ -191,6 +205,8 @@ export class Admission {
     const { load } = this.#deps;
     const act = (result: AuthResult): void => {
       if (result.ok) {
+        this.#cancelRecheck();
+        this.#credentials = keptCredentials(request, result.value);
         onAuthenticated(result.value);
       } else {
         const { logText, detail } = result.refusal;
@@ -318,6 +334,8 @@ export class Admission {
   /** Abandons a pending authentication. */
   end(): void {
     this.#progress.end();
+    this.#cancelRecheck();
+    this.#credentials = null;
   }
 
   // --- limits
@@ -429,8 +447,49 @@ export class Admission {
   }
 
   #reviewIdentity(identity: Identity, former: Authenticator): void {
-    const { session } = this;
+    // While a recheck is pending, `former` has not accepted the connection.
+    const isUnproven = this.#cancelRecheck();
     const now = this.#deps.authenticator().renewed(identity, former, this.#transport);
+    const needsRecheck = now.ok ? isUnproven : now.refusal === violation.authorization;
+    if (needsRecheck && this.#credentials !== null) {
+      this.#recheck(identity, this.#credentials);
+    } else {
+      this.#conclude(identity, now);
+    }
+  }
+
+  /** The connection keeps working, with its former identity, while it waits for bcrypt. */
+  #recheck(identity: Identity, credentials: KeptCredentials): void {
+    const waiting = new AbortController();
+    const conclude = (result: AuthResult | null): void => {
+      if (!waiting.signal.aborted) {
+        this.#deps.rechecks.delete(this);
+        const isBusy =
+          result?.ok === false && result.refusal.violation === violation.loginUnavailable;
+        const error = isBusy ? violation.loginUnavailable : violation.authorization;
+        this.#conclude(identity, result?.ok ? result : refused(error));
+      }
+    };
+    const outcome = this.#deps
+      .authenticator()
+      .recheck(credentials, this.#transport, waiting.signal);
+    if (outcome instanceof Promise) {
+      const done = outcome.then(conclude, () => conclude(null));
+      this.#deps.rechecks.set(this, { done, waiting });
+      this.renew(false);
+    } else {
+      conclude(outcome);
+    }
+  }
+
+  /** Returns whether a recheck was pending. */
+  #cancelRecheck(): boolean {
+    this.#deps.rechecks.get(this)?.waiting.abort();
+    return this.#deps.rechecks.delete(this);
+  }
+
+  #conclude(identity: Identity, now: Result<Identity, ClosingViolation>): void {
+    const { session } = this;
     if (!now.ok) {
       const { claim } = identity;
       const userSuffix = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;

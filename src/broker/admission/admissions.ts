@@ -13,7 +13,8 @@ import { Admission, type AdmissionDeps, type AdmittedSession } from "./admission
 import { Expiries } from "./expiries.ts";
 import { LoginLoad } from "./login-load.ts";
 
-export interface AdmissionsDeps extends Omit<AdmissionDeps, "throttle" | "expireAt" | "load"> {
+export interface AdmissionsDeps
+  extends Omit<AdmissionDeps, "throttle" | "expireAt" | "load" | "rechecks"> {
   readonly clock: Clock;
   readonly timers: Timers;
 }
@@ -33,6 +34,7 @@ export class Admissions implements Disposable {
     });
     this.#deps = {
       ...deps,
+      rechecks: new Map(),
       load: new LoginLoad(clock),
       throttle: new LogThrottle(clock),
       expireAt: (cid, wallMillis) => this.#expiries.set(cid, wallMillis),
@@ -68,6 +70,15 @@ export class Admissions implements Disposable {
     for (const admission of this.#in(accounts)) {
       admission.review(former);
     }
+  }
+
+  /**
+   * Resolves when the bcrypt checks that reviews have started so far are over. Null if there are
+   * none.
+   */
+  whenRechecked(): Promise<unknown> | null {
+    const pending = Array.from(this.#deps.rechecks.values(), ({ done }) => done);
+    return pending.length === 0 ? null : Promise.all(pending);
   }
 
   /** Applies the current limits and imports to the slots of the sessions. */

@@ -482,6 +482,32 @@ describe.each([...allKinds])("$name", (kind) => {
       expect(await peer.isOpen()).toBeFalse();
     });
 
+    test("the session stays for as long as its password is right, in whatever form", async () => {
+      const single = (secret: string): string => `authorization { user: a, password: "${secret}" }`;
+      const listed = (secret: string): string =>
+        `authorization { users: [{ user: a, password: "${secret}" }] }`;
+      const [salted, wrong] = ["s3cret", "other"].map((secret) =>
+        Bun.password.hashSync(secret, { algorithm: "bcrypt", cost: 4 }),
+      );
+      await using to = await AdmissionServer.start("");
+      const peer = await connected(kind.connect(to, userA));
+      for (const config of [
+        single("s3cret"),
+        listed("s3cret"),
+        listed(bcrypt),
+        single(`${salted}`),
+      ]) {
+        to.reload(config);
+        await to.server.broker.admissions.whenRechecked();
+        expect(await peer.isOpen()).toBeTrue();
+      }
+      to.reload(listed(`${wrong}`));
+      // The second reload leaves the hash alone, but the first has not finished checking it.
+      to.reload(`${listed(`${wrong}`)}\naccounts { B {} }`);
+      await to.server.reloads.add();
+      expect(await peer.isOpen()).toBeFalse();
+    });
+
     test.each(isMqtt ? [{}] : [{}, { jwt: "x" }])(
       "an anonymous session ends when no_auth_user is removed: %j",
       async (fields) => {
