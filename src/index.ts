@@ -1,14 +1,19 @@
 // Exports the embedding API, which runs complete servers inside a Bun program.
 
 export type {
+  BucketDefinition,
   ClusterMember,
+  ConsumerDefinition,
   CreateClusterOptions,
   CreateServerOptions,
+  Definitions,
   EmbeddedServer,
   InProcessConnection,
   JetStreamSettings,
   JetStreamWishes,
   LocalCluster,
+  ObjectStoreDefinition,
+  StreamDefinition,
   SystemUser,
   TlsFiles,
 } from "../types/index.d.ts";

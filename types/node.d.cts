@@ -3,6 +3,13 @@
 /// <reference lib="esnext.disposable" />
 
 import type {
+  BucketDefinition,
+  ConsumerDefinition,
+  Definitions,
+  ObjectStoreDefinition,
+  StreamDefinition,
+} from "./definitions.cjs";
+import type {
   ClusterMember,
   CreateClusterOptions,
   CreateServerOptions,
@@ -15,12 +22,17 @@ import type {
 } from "./options.cjs";
 
 export type {
+  BucketDefinition,
   ClusterMember,
+  ConsumerDefinition,
   CreateClusterOptions,
   CreateServerOptions,
+  Definitions,
   JetStreamSettings,
   JetStreamWishes,
   LocalCluster,
+  ObjectStoreDefinition,
+  StreamDefinition,
   SystemUser,
   TlsFiles,
 };

@@ -2,6 +2,8 @@
 
 /// <reference lib="esnext.disposable" />
 
+import type { Definitions } from "./definitions.cjs";
+
 /**
  * All options are optional. By default the server listens on a free port of 127.0.0.1, without
  * authentication or logging.
@@ -34,6 +36,12 @@ export interface CreateServerOptions {
    * directory.
    */
   readonly jetStream?: boolean | JetStreamSettings;
+  /**
+   * Streams, consumers and buckets to create if they are missing, or the path of a definitions
+   * file. The start resolves when all of them exist. It enables JetStream unless that is
+   * configured.
+   */
+  readonly definitions?: Definitions | string;
   /** Enables TLS for client connections. Default: as configured. */
   readonly tls?: TlsFiles;
   readonly user?: string;

@@ -50,6 +50,11 @@ export const clusterCommand: Command = {
       help: "configuration for every server, such as accounts",
     },
     {
+      names: ["definitions"],
+      value: "FILE",
+      help: "create the missing streams, consumers and buckets of this file",
+    },
+    {
       names: ["i", "interactive"],
       help: "stop and start single servers by commands on standard input",
     },
@@ -65,9 +70,12 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     Math.max(0, integerFlag(flags, name, -1, maxPort) || otherwise);
   const size = integerFlag(flags, "size", 2, maxClusterSize);
   const gatewayPort = integerFlag(flags, "http_gateway", -1, maxPort);
-  const [host, storeDir, configFile] = ["addr", "store_dir", "config"].map((name) =>
-    flags.get(name),
-  );
+  const [host, storeDir, configFile, definitions] = [
+    "addr",
+    "store_dir",
+    "config",
+    "definitions",
+  ].map((name) => flags.get(name));
   const interrupted = deps.interrupted();
   await using cluster = await createCluster({
     port: portOf("port", defaultPort),
@@ -77,6 +85,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     ...(host && { host }),
     ...(storeDir && { jetStream: { storeDir } }),
     ...(configFile && { configFile }),
+    ...(definitions && { definitions }),
     ...(flags.has("verbose") && { log: "stderr" }),
   });
   const { servers, urls, dashboardUrl, systemUser } = cluster;

@@ -1,6 +1,7 @@
 // Lists the commands, and runs one of them.
 
 import { messageOrRethrow } from "../base/server-error.ts";
+import { applyCommand } from "./apply-command.ts";
 import { clusterCommand } from "./cluster-command.ts";
 import {
   allFlagsOf,
@@ -24,6 +25,7 @@ import { verifyCommand } from "./verify-command.ts";
 
 export const commands: readonly Command[] = [
   clusterCommand,
+  applyCommand,
   configCommand,
   doctorCommand,
   importCommand,

@@ -23,7 +23,7 @@ import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import { system } from "../host/system/system.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
-import { loadRequestCode } from "../server/on-demand.ts";
+import { loadDefinitionsReader, loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import type { Command } from "./command.ts";
@@ -121,7 +121,7 @@ function check(flags: Flags, reloadTo: string | undefined): number {
     return fail(warnings.join("\n"));
   }
   // Some errors are only detected when the accounts' imports and exports are connected.
-  const server = makeServer(loaded, null);
+  const server = makeServer(loaded, null, flags.definitions);
   const obstacles =
     reloadTo === undefined ? [] : reloadObstacles(server, { ...flags, config: reloadTo });
   if (obstacles.length > 0) {
@@ -154,9 +154,17 @@ function reloadObstacles(server: Server, flags: Flags): readonly string[] {
  * Throws ServerError. Account errors are prefixed with the location of the accounts in the
  * configuration file.
  */
-function makeServer(loaded: LoadedOptions, reread: (() => Gradual<Options>) | null): Server {
+function makeServer(
+  loaded: LoadedOptions,
+  reread: (() => Gradual<Options>) | null,
+  definitionsFile = "",
+): Server {
+  const definitions =
+    definitionsFile === ""
+      ? null
+      : loadDefinitionsReader().readDefinitionsFile(definitionsFile, ports);
   try {
-    return new Server(loaded.options, host, reread);
+    return new Server(loaded.options, host, reread, definitions);
   } catch (failure) {
     const location = loaded.accountsLocation;
     if (failure instanceof ServerError && failure.code === "accounts" && location !== null) {
@@ -190,7 +198,7 @@ async function serve(flags: Flags): Promise<number> {
     writeToStandardError(`${warning}\n`);
   }
   preloadUnlessCompiled(loadRequestCode);
-  const server = makeServer(loaded, () => readAgain(flags));
+  const server = makeServer(loaded, () => readAgain(flags), flags.definitions);
   openLog(loaded.options.log);
   for (const note of [...loaded.notes, jitWarning()].filter((text) => text !== null)) {
     host.log.warn(note);

@@ -8,16 +8,23 @@ import type { ClientConnection, Request } from "./client-connection.ts";
 
 /** The values of `err_code` that callers handle. */
 export const apiErrorCode = {
+  noPeers: 10_005,
   unavailable: 10_008,
+  notLeader: 10_009,
   noConsumer: 10_014,
+  insufficientResources: 10_023,
   tooManyStreams: 10_027,
   noMessage: 10_037,
   notEnabled: 10_039,
+  streamNameInUse: 10_058,
   noStream: 10_059,
   subjectOverlap: 10_065,
   wrongLastSequence: 10_071,
   storeFailed: 10_077,
+  streamOffline: 10_118,
+  consumerOffline: 10_119,
   restoredNameInUse: 10_130,
+  consumerExists: 10_148,
   incrementMissing: 10_169,
 } as const;
 

@@ -70,6 +70,8 @@ export interface Flags extends ClusterFlags {
   readonly storeDir?: string;
   /** --default_store_dir: applies only if neither -sd nor the file sets a store directory. */
   readonly defaultStoreDir?: string;
+  /** --definitions: a file of streams to create at startup. It is not part of the options. */
+  readonly definitions?: string;
   /** --profile: the port of nats-server's Go profiler. It has no effect. */
   readonly profilePort?: number;
 }
@@ -163,6 +165,11 @@ export const flagSections: Readonly<Record<string, readonly FlagDefinition[]>> =
       "default_store_dir DIR",
       "storage directory if neither -sd nor the configuration sets one",
       "defaultStoreDir",
+    ),
+    option(
+      "definitions FILE",
+      "create the missing streams, consumers and buckets of this file",
+      "definitions",
     ),
   ],
   Logging: [

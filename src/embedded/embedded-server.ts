@@ -22,13 +22,15 @@ import type { ClientListenerOptions } from "../config/options/listen-options.ts"
 import { defaultOptions, type Options } from "../config/options/options.ts";
 import { parseDuration } from "../config/syntax/quantity.ts";
 import { validateOptions } from "../config/validate.ts";
+import type { AccountDefinitions } from "../definitions/definition.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { SilentLog } from "../host/logging/silent-log.ts";
 import { connectInProcess } from "../host/network/in-process-connection.ts";
-import { mayBeClustered } from "../server/jetstream-settings.ts";
-import { loadRequestCode } from "../server/on-demand.ts";
+import type { Host } from "../ports/host.ts";
+import { mayBeClustered, storeDirectoryOf } from "../server/jetstream-settings.ts";
+import { loadDefinitionsReader, loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
@@ -42,7 +44,51 @@ export interface StartedServer {
  * the configuration is invalid.
  */
 export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
-  return (await startEmbedded(wanted, (options) => options)).embedded;
+  const { embedded, server } = await startEmbedded(wanted, (options) => options);
+  try {
+    await whenDefined(server);
+  } catch (failure) {
+    await embedded.stop();
+    throw failure;
+  }
+  return embedded;
+}
+
+/** A member of a cluster keeps trying to create its definitions for this long. */
+const maxDefineMillis = 30_000;
+
+/** Resolves when everything that the server's definitions list exists. Rejects with ServerError. */
+export async function whenDefined({ definitions, host }: Server): Promise<void> {
+  if (definitions === null) {
+    return;
+  }
+  const late = Promise.withResolvers<boolean>();
+  using _timer = host.timers.after(maxDefineMillis, () => late.resolve(true));
+  const isLate = await Promise.race([definitions.whenDone, late.promise]);
+  const errors = [...definitions.errors, ...definitions.retried];
+  if (isLate || errors.length > 0) {
+    throw new ServerError(
+      "definitions",
+      errors.join("\n") || "cannot create the definitions: there is no meta leader",
+    );
+  }
+}
+
+function definitionsOf(
+  { definitions }: CreateServerOptions,
+  host: Host,
+): AccountDefinitions | null {
+  if (!definitions) {
+    return null;
+  }
+  const reader = loadDefinitionsReader();
+  return typeof definitions === "string"
+    ? reader.readDefinitionsFile(definitions, portsOf(host))
+    : reader.readDefinitionsObject(definitions, portsOf(host));
+}
+
+function portsOf({ disk, process, crypto }: Host): ConfigPorts {
+  return { disk, environment: (name) => process.environment(name), crypto };
 }
 
 /** `adjust` changes the options whenever they have been read. */
@@ -57,13 +103,13 @@ export async function startEmbedded(
   const options = atOnce(read());
   // The log still writes to stderr here, so the warnings also reach the author of a program with a
   // silent server.
-  for (const warning of warningsAbout(wanted, options)) {
+  for (const warning of warningsAbout(wanted, options, host)) {
     host.log.warn(warning);
   }
   const isLogged = wanted.log === undefined ? options.log.file !== null : wanted.log === "stderr";
   const log = isLogged ? host.log : new SilentLog();
   preloadUnlessCompiled(loadRequestCode);
-  const server = new Server(options, withLog(host, log), read);
+  const server = new Server(options, withLog(host, log), read, definitionsOf(wanted, host));
   const cleanUp = (): void => {
     log.configure(defaultOptions.log);
     store[Symbol.dispose]();
@@ -130,6 +176,7 @@ const serverKeys: Record<keyof CreateServerOptions, true> = {
   config: true,
   configFile: true,
   jetStream: true,
+  definitions: true,
   tls: true,
   user: true,
   password: true,
@@ -151,7 +198,11 @@ const jetStreamKeys: Record<keyof JetStreamSettings, true> = {
 };
 
 /** Finds the mistakes that would otherwise go unnoticed in a program without type checks. */
-function* warningsAbout(wanted: CreateServerOptions, { authorization }: Options): Iterable<string> {
+function* warningsAbout(
+  wanted: CreateServerOptions,
+  { authorization, jetStream }: Options,
+  host: Host,
+): Iterable<string> {
   for (const [prefix, given, keys] of [
     ["", wanted, serverKeys],
     ["tls.", wanted.tls, tlsKeys],
@@ -167,6 +218,9 @@ function* warningsAbout(wanted: CreateServerOptions, { authorization }: Options)
   }
   if (wanted.password && !authorization.user) {
     yield 'The option "password" is ignored without "user", so clients do not have to send it: set "user" too, or use "token"';
+  }
+  if (jetStream.isEnabled && !jetStream.isInMemory && jetStream.storeDir === null) {
+    yield `JetStream has no store directory, so this server shares its data with earlier and later ones in ${storeDirectoryOf(jetStream, host).path}: pass "jetStream: true" to start empty, or set a store directory`;
   }
 }
 
@@ -194,12 +248,9 @@ function* readOptions(
   host: BunHost,
   adjust: (options: Options) => Options,
 ): Gradual<Options> {
-  const configured = yield* configuredOptions(wanted, {
-    disk: host.disk,
-    environment: (name) => host.process.environment(name),
-    crypto: host.crypto,
-  });
-  const jetStream = jetStreamOf(wanted.jetStream, configured.jetStream);
+  const configured = yield* configuredOptions(wanted, portsOf(host));
+  const isImplied = Boolean(wanted.definitions) && !configured.jetStream.isEnabled;
+  const jetStream = jetStreamOf(wanted.jetStream ?? (isImplied || undefined), configured.jetStream);
   const options = adjust({ ...configured, jetStream });
   validateOptions(options);
   return options;

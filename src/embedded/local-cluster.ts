@@ -16,7 +16,7 @@ import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import type { Host } from "../ports/host.ts";
-import { type StartedServer, startEmbedded } from "./embedded-server.ts";
+import { type StartedServer, startEmbedded, whenDefined } from "./embedded-server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
 export const maxClusterSize = 9;
@@ -42,14 +42,14 @@ interface MemberPorts {
  * running.
  */
 export async function createCluster(wanted: CreateClusterOptions = {}): Promise<LocalCluster> {
-  const { size = defaultSize, ...shared } = wanted;
+  const { size = defaultSize, definitions, ...shared } = wanted;
   if (!Number.isInteger(size) || size < 2 || size > maxClusterSize) {
     throw new ServerError("config", `the size of a cluster must be from 2 to ${maxClusterSize}`);
   }
   const members = new Members(size, shared);
   const stop = (): Promise<void> => members.stop();
   try {
-    const servers = await members.start();
+    const servers = await members.start(definitions);
     const dashboardUrl = servers[0]?.monitorUrl ?? "";
     return {
       servers,
@@ -99,11 +99,17 @@ class Members {
       : this.#systemLogin;
   }
 
-  async start(): Promise<readonly ClusterMember[]> {
+  /** Only the last member gets the definitions, so that all others can host their streams. */
+  async start(definitions: CreateServerOptions["definitions"]): Promise<readonly ClusterMember[]> {
+    const last = this.#ports.length - 1;
     for (const at of this.#ports.keys()) {
-      await this.#startMember(at);
+      await this.#startMember(at, at === last && definitions ? { definitions } : {});
     }
     await this.#settle();
+    if (definitions) {
+      await whenDefined(required(this.#running.get(last), "the last member").server);
+      await this.#settle();
+    }
     return Array.from(this.#running, ([at, started]) => this.#memberOf(at, started));
   }
 
@@ -147,13 +153,13 @@ class Members {
     return done;
   }
 
-  async #startMember(at: number): Promise<void> {
+  async #startMember(at: number, own: CreateServerOptions = {}): Promise<void> {
     if (this.#isStopped) {
       throw new ServerError("ended", "the cluster has been stopped");
     }
     if (!this.#running.has(at)) {
       const { port, httpPort } = required(this.#ports[at], "the ports of a member");
-      const wanted = { ...this.#shared, port, httpPort, name: `n${at + 1}` };
+      const wanted = { ...this.#shared, ...own, port, httpPort, name: `n${at + 1}` };
       this.#running.set(at, await startEmbedded(wanted, (options) => this.#clustered(options, at)));
     }
   }

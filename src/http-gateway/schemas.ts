@@ -1,5 +1,6 @@
 // Defines the JSON Schemas of the gateway's bodies and events.
 
+import { maxHistory } from "../client/bucket-config.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 
 export type SchemaName =
@@ -37,8 +38,6 @@ function object(required: JsonObject, optional: JsonObject = {}): JsonObject {
 export function schemaReference(name: SchemaName): JsonObject {
   return { $ref: `#/components/schemas/${name}` };
 }
-
-export const maxHistory = 64;
 
 const objectStoreSettings: JsonObject = {
   description: { ...string, maxLength: 4096 },

@@ -19,6 +19,14 @@ export function loadClusterQueries(): typeof import("../dashboard/cluster/cluste
   return require("../dashboard/cluster/cluster-queries.ts");
 }
 
+export function loadDefinitionsReader(): typeof import("../definitions/read-definitions.ts") {
+  return require("../definitions/read-definitions.ts");
+}
+
+export function loadDefinitionsService(): typeof import("./definitions-service.ts") {
+  return require("./definitions-service.ts");
+}
+
 export function loadMqttBroker(): typeof import("../mqtt/mqtt-broker.ts") {
   return require("../mqtt/mqtt-broker.ts");
 }

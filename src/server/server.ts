@@ -16,6 +16,7 @@ import { MemoryWatch } from "../broker/memory-watch.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/options/feature-flags.ts";
 import type { Options } from "../config/options/options.ts";
+import type { AccountDefinitions } from "../definitions/definition.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
 import type { LeafnodeService } from "../links/leafnode-service.ts";
@@ -34,6 +35,7 @@ import { WasmFabric } from "../wasm/wasm-fabric.ts";
 import { AccountSource } from "./account-source.ts";
 import { ClientInfoService } from "./client-info.ts";
 import { TcpClients, WebsocketClients } from "./client-listeners.ts";
+import type { DefinitionsService } from "./definitions-service.ts";
 import { DiscoveryFiles } from "./discovery-files.ts";
 import type { HoldingService } from "./holding-service.ts";
 import { HttpGatewayService } from "./http-gateway-service.ts";
@@ -44,6 +46,7 @@ import type { Links } from "./link-services.ts";
 import { loadLinkServices } from "./links-on-demand.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
+import { loadDefinitionsService } from "./on-demand.ts";
 import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
@@ -70,6 +73,7 @@ export class Server implements RunningState {
   readonly system: SystemService | null;
   readonly mqtt: MqttService = new MqttService(this);
   readonly httpGateway: HttpGatewayService = new HttpGatewayService(this);
+  readonly definitions: DefinitionsService | null;
   readonly reloads: ReloadQueue;
   readonly services: Services;
   readonly host: Host;
@@ -90,10 +94,15 @@ export class Server implements RunningState {
   #isStopping = false;
 
   /**
-   * Throws StartError if the configured accounts are invalid. `readOptions` is called on every
-   * reload.
+   * Throws StartError if the configured accounts are invalid, or the definitions cannot be used.
+   * `readOptions` is called on every reload.
    */
-  constructor(options: Options, host: Host, readOptions: (() => Gradual<Options>) | null = null) {
+  constructor(
+    options: Options,
+    host: Host,
+    readOptions: (() => Gradual<Options>) | null = null,
+    definitions: AccountDefinitions | null = null,
+  ) {
     this.host = host;
     this.clusterClock = new ClusterClock(host.clock);
     this.#options = options;
@@ -138,6 +147,8 @@ export class Server implements RunningState {
     });
     this.tls.revocation.onEvent = (event) => this.system?.events.announceAdvisory(event);
     this.accountSource.join(this);
+    this.definitions =
+      definitions && new (loadDefinitionsService().DefinitionsService)(this, definitions);
     this.services = this.#listServices();
   }
 
@@ -162,6 +173,7 @@ export class Server implements RunningState {
       [{ start: () => this.#startHolding(), close: () => this.#links?.holding.close() }, "storage"],
       [new ImportService(this), "storage"],
       [this.jetStream, "storage"],
+      [this.definitions ?? {}, "background"],
       [this.clientInfo, "cluster"],
       [this.mqtt, "clients"],
       [this.#websocketClients, "clients"],

@@ -90,6 +90,11 @@ export const layers: readonly Layer[] = [
     responsibility: "parses the configuration into Options and compares two of them",
   },
   {
+    name: "definitions",
+    mayImport: ["base", "ports", "formats", "client", "config"],
+    responsibility: "reads a definitions file, and creates or updates its streams through the API",
+  },
+  {
     name: "accounts",
     mayImport: ["base", "ports", "subjects", "config"],
     responsibility: "permissions, limits, mappings, imports and exports",
@@ -250,6 +255,7 @@ export const layers: readonly Layer[] = [
       "storage",
       "replication",
       "config",
+      "definitions",
       "accounts",
       "auth",
       "broker",
@@ -279,7 +285,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "embedded",
-    mayImport: ["base", "ports", "formats", "config", "server", "host"],
+    mayImport: ["base", "ports", "formats", "config", "definitions", "server", "host"],
     responsibility: "servers and local clusters inside a program",
   },
   {
@@ -292,6 +298,7 @@ export const layers: readonly Layer[] = [
       "client",
       "migrate",
       "config",
+      "definitions",
       "auth",
       "monitor",
       "server",
@@ -322,6 +329,7 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
     `wasm/${name}.wasm`,
     `wasm/${name}.scalar.wasm`,
   ]),
+  definitions: ["types/index.d.ts"],
   embedded: ["types/index.d.ts"],
   "index.ts": ["types/index.d.ts"],
   protocol: ["package.json"],

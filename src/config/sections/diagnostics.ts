@@ -1,6 +1,7 @@
 // Collects the errors and warnings of a configuration, so that they can all be reported at once.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { nearestWord } from "../../base/nearest-word.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { ConfigError } from "../config-error.ts";
 import { type ConfigEntries, type ConfigNode, locationOf } from "../syntax/tree.ts";
@@ -36,6 +37,12 @@ export interface FoundError {
    * True for an unknown key. Unlike an invalid value, it loses nothing that other checks depend on.
    */
   readonly isUnknownKey: boolean;
+}
+
+/** Returns the reason, followed by a suggested spelling if there is a close one. */
+export function reasonWithHint({ reason, spelling }: FoundError): string {
+  const meant = spelling && nearestWord(spelling.written, spelling.known);
+  return meant === null ? reason : `${reason} (did you mean ${JSON.stringify(meant)}?)`;
 }
 
 export class Diagnostics {

@@ -49,6 +49,7 @@ const freeBlocks: ReadonlySet<string> = new Set([
   "headers",
   "mappings",
   "maps",
+  "metadata",
   "server_metadata",
 ]);
 

@@ -141,9 +141,6 @@ async function create(kind: BucketKind, call: Call): Promise<Reply> {
     num_replicas: settings.integer("replicas", 1),
     compression: settings.boolean("compression", false) ? "s2" : "none",
     metadata: settings.object("metadata"),
-    discard: "new",
-    allow_direct: true,
-    allow_rollup_hdrs: true,
     ...kind.configOf(call.text("bucket"), settings),
   };
   if (settings.problem !== null) {

@@ -1,5 +1,6 @@
 // Implements the routes of key-value buckets. A key's ETag is its revision.
 
+import { keyValueConfig, maxHistory } from "../../client/bucket-config.ts";
 import type { JsonObject } from "../../formats/json-fields.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
@@ -18,7 +19,6 @@ import {
 import { messageHeaders } from "../messages.ts";
 import { checkWrite, isNotModified, tagsIn } from "../preconditions.ts";
 import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
-import { maxHistory } from "../schemas.ts";
 import {
   type BucketKind,
   bucketOf,
@@ -43,10 +43,9 @@ const kind: BucketKind = {
       throw new HttpFailure(400, `history must be from 1 to ${maxHistory}`);
     }
     return {
-      subjects: [`$KV.${bucket}.>`],
+      ...keyValueConfig(bucket),
       max_msgs_per_subject: history,
       max_msg_size: settings.integer("max_value_size", -1),
-      deny_delete: true,
     };
   },
   filtersOf: ({ filters }, stored) =>

@@ -1,5 +1,6 @@
 // Implements the routes of object stores.
 
+import { objectStoreConfig } from "../../client/bucket-config.ts";
 import { httpDate } from "../../formats/http-date.ts";
 import { Fields } from "../../formats/json-fields.ts";
 import type { Call } from "../call.ts";
@@ -21,7 +22,7 @@ const kind: BucketKind = {
     if (settings.has("history") || settings.has("max_value_size")) {
       throw new HttpFailure(400, "an object store has no history or max_value_size");
     }
-    return { subjects: [`$O.${bucket}.C.>`, `$O.${bucket}.M.>`] };
+    return objectStoreConfig(bucket);
   },
   filtersOf: (call, stored) => {
     if (!["", ">"].includes(call.text("filter"))) {

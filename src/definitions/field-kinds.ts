@@ -1,0 +1,230 @@
+// Defines the kinds of value in a definitions file. Each kind reads a value as people write it,
+// and prints a value of the JetStream API in one form, by which two values are also compared.
+
+import { bigNanosPerMilli, bigNanosPerSecond } from "../base/time-units.ts";
+import { type Diagnostics, WrongType } from "../config/sections/diagnostics.ts";
+import { booleanOf, choiceOf, entriesOf, stringOf, textsOf } from "../config/sections/expect.ts";
+import { wrongValue } from "../config/sections/wrong-value.ts";
+import { type ConfigEntries, type ConfigNode, takeText } from "../config/syntax/tree.ts";
+import { exactInteger } from "../formats/exact-json.ts";
+import { isStatusKey } from "../formats/extension-keys.ts";
+import { goDuration, goTime, parseGoDuration, parseGoTime } from "../formats/go-time.ts";
+import { isJsonObject, type JsonObject } from "../formats/json-fields.ts";
+import { parseInteger } from "../formats/sized-integer.ts";
+
+export interface FieldKind {
+  /**
+   * Returns the value for the API, or undefined if it leaves the choice to the server. Throws
+   * WrongType.
+   */
+  read(node: ConfigNode, diagnostics: Diagnostics): unknown;
+  /** Equivalent values print alike. The API omits zero values, so `value` may be undefined. */
+  print(value: unknown): string;
+}
+
+export type FieldKinds = Readonly<Record<string, FieldKind>>;
+
+const none = "none";
+const hoursPerDay = 24;
+const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
+const sizeUnits = ["", "KB", "MB", "GB", "TB"];
+
+/** Returns an integer of the API exactly, also one that is too large for a double. */
+export function integerIn(value: unknown): bigint {
+  const digits = JSON.stringify(value ?? 0);
+  return /^-?\d+$/.test(digits) ? BigInt(digits) : 0n;
+}
+
+/** Decodes the entries that `kinds` lists, and reports the others. */
+export function readFields(
+  entries: ConfigEntries,
+  kinds: FieldKinds,
+  diagnostics: Diagnostics,
+): Record<string, unknown> {
+  const fields: Record<string, unknown> = {};
+  for (const node of entries) {
+    const kind = Object.hasOwn(kinds, node.key) ? kinds[node.key] : undefined;
+    if (kind === undefined) {
+      diagnostics.unknownField(node, node.key, Object.keys(kinds));
+    }
+    diagnostics.guard(() => {
+      const value = kind?.read(node, diagnostics);
+      if (value !== undefined) {
+        fields[node.key] = value;
+      }
+    });
+  }
+  return fields;
+}
+
+/** A single value stands for a list of one. */
+export function itemsIn(node: ConfigNode): readonly ConfigNode[] {
+  const { content } = node;
+  if (content.kind === "array") {
+    return content.items;
+  }
+  return content.kind === "null" ? [] : [node];
+}
+
+export const text: FieldKind = {
+  read: (node) => (node.content.kind === "null" ? "" : stringOf(node)),
+  print: (value) => (value ? JSON.stringify(value) : none),
+};
+
+export const flag: FieldKind = { read: booleanOf, print: (value) => String(value === true) };
+
+export const count: FieldKind = {
+  read: (node) => exactInteger(quantityOf(node, "a whole number")),
+  print: (value) => String(integerIn(value)),
+};
+
+export const size: FieldKind = {
+  read: (node) => exactInteger(quantityOf(node, 'a size like "1GB", or a number of bytes')),
+  print: (value) => {
+    let [amount, unit] = [integerIn(value), 0];
+    while (amount > 0n && amount % 1024n === 0n && unit < sizeUnits.length - 1) {
+      amount /= 1024n;
+      unit++;
+    }
+    return `${amount}${sizeUnits[unit]}`;
+  },
+};
+
+export const duration: FieldKind = {
+  read: (node) => exactInteger(nanosOf(node)),
+  print: (value) => {
+    const nanos = integerIn(value);
+    const [days, rest] = [nanos / nanosPerDay, nanos % nanosPerDay];
+    const short = goDuration(Number(rest)).replace(/m0s$/, "m").replace(/h0m$/, "h");
+    return `${days > 0n ? `${days}d` : ""}${rest === 0n ? "" : short}` || none;
+  },
+};
+
+export const time: FieldKind = {
+  read: (node) => {
+    const written = takeText(node) ?? "";
+    if (node.content.kind !== "null" && parseGoTime(written) === null) {
+      throw new WrongType(node, wrongValue(node, 'a time like "2030-01-31T12:00:00Z"'));
+    }
+    return written || undefined;
+  },
+  print: (value) => {
+    const nanos = typeof value === "string" ? parseGoTime(value) : null;
+    return nanos === null ? none : goTime(nanos);
+  },
+};
+
+/** The keys that servers maintain are dropped, so that a pasted configuration does not differ. */
+export const metadata: FieldKind = {
+  read: (node, diagnostics) =>
+    node.content.kind === "null" ? undefined : ownMetadata(textsOf(node, diagnostics)),
+  print: (value) => JSON.stringify(ownMetadata(value)),
+};
+
+export function ownMetadata(value: unknown): JsonObject {
+  const entries = Object.entries(isJsonObject(value) ? value : {});
+  return Object.fromEntries(
+    entries.filter(([key]) => !key.startsWith("_nats.") && !isStatusKey(key)),
+  );
+}
+
+/** The first word is the one that the API may omit. */
+export function oneOf(...words: readonly string[]): FieldKind {
+  return { read: (node) => choiceOf(node, words), print: (value) => String(value || words[0]) };
+}
+
+/** The server stores 0 and all negative numbers as -1. */
+export function limit(kind: FieldKind): FieldKind {
+  return {
+    read: (node, diagnostics) => {
+      const value = kind.read(node, diagnostics);
+      return integerIn(value) > 0n ? value : -1;
+    },
+    print: (value) => (integerIn(value) > 0n ? kind.print(value) : "unlimited"),
+  };
+}
+
+/** The server replaces the zero value with a default, so that value counts as not given. */
+export function defaulted(kind: FieldKind): FieldKind {
+  return {
+    ...kind,
+    read: (node, diagnostics) => {
+      const value = kind.read(node, diagnostics);
+      return kind.print(value) === kind.print(undefined) ? undefined : value;
+    },
+  };
+}
+
+export function listOf(kind: FieldKind, order: "ordered" | "unordered"): FieldKind {
+  return {
+    read: (node, diagnostics) => itemsIn(node).map((item) => kind.read(item, diagnostics)),
+    print: (value) => {
+      const items = Array.isArray(value) ? value.map((item) => kind.print(item)) : [];
+      return items.length === 0
+        ? none
+        : `[${(order === "ordered" ? items : items.sort()).join(", ")}]`;
+    },
+  };
+}
+
+export function blockOf(kinds: FieldKinds): FieldKind {
+  return {
+    read: (node, diagnostics) =>
+      node.content.kind === "null" ? null : readFields(entriesOf(node), kinds, diagnostics),
+    print: (value) => {
+      const parts = Object.entries(kinds).flatMap(([key, kind]) => {
+        const printed = kind.print(isJsonObject(value) ? value[key] : undefined);
+        return printed === kind.print(undefined) ? [] : [`${key}: ${printed}`];
+      });
+      return parts.length === 0 ? none : `{ ${parts.join(", ")} }`;
+    },
+  };
+}
+
+function quantityOf(node: ConfigNode, takes: string): bigint {
+  const { content } = node;
+  if (content.kind === "integer") {
+    return content.value;
+  }
+  if (
+    content.kind === "float" &&
+    Number.isSafeInteger(content.value) &&
+    !isGrouped(content.written)
+  ) {
+    return BigInt(content.value);
+  }
+  const written = content.kind === "string" ? content.text.trim() : "";
+  // A fraction needs a unit, as in 1.5GB.
+  const [, whole, fraction = "", unit] = /^(\d+)\.(\d{1,2}) ?([a-z]+)$/i.exec(written) ?? [];
+  const parsed = parseInteger(whole === undefined ? written : `${whole}${fraction}${unit}`);
+  if (!parsed.ok) {
+    throw new WrongType(node, wrongValue(node, takes));
+  }
+  return parsed.value / 10n ** BigInt(fraction.length);
+}
+
+/** 10.000 may mean ten thousand, and reading it as 10 would discard messages. */
+function isGrouped(written: string | null): boolean {
+  return /\.\d{3}$/.test(written ?? "");
+}
+
+/** The configuration syntax reads an unquoted 5m as five million, so this uses the source text. */
+function nanosOf(node: ConfigNode): bigint {
+  const written = (takeText(node) ?? "").replaceAll(" ", "");
+  const isNumber = node.content.kind === "float" || /^\d+$/.test(written);
+  const nanos = isNumber
+    ? quantityOf(node, "whole nanoseconds")
+    : parseGoDuration(
+        written.replace(/^(?:(\d+)w)?(?:(\d+(?:\.\d+)?)d)?/, (all, weeks = 0, days = 0) =>
+          all === "" ? "" : `${(Number(weeks) * 7 + Number(days)) * hoursPerDay}h`,
+        ),
+      );
+  if (nanos === null || nanos < 0n) {
+    throw new WrongType(node, wrongValue(node, 'a duration like "30s", "1h30m" or "7d"'));
+  }
+  if (isNumber && nanos > 0n && nanos < bigNanosPerMilli) {
+    const reason = `"${node.key}" would be ${nanos} nanoseconds: add a unit, as in "${nanos}s"`;
+    throw new WrongType(node, reason);
+  }
+  return nanos;
+}

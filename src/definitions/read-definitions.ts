@@ -1,0 +1,300 @@
+// Reads and validates definitions, from a file in JSON or the configuration syntax, or from an
+// object. All errors are reported at once.
+
+import { atOnce, type Gradual } from "../base/gradual.ts";
+import { pushAll } from "../base/lists.ts";
+import { keyValueConfig, maxHistory, objectStoreConfig } from "../client/bucket-config.ts";
+import { protocolWord } from "../client/client-connection.ts";
+import { ConfigError } from "../config/config-error.ts";
+import type { ConfigPorts } from "../config/load.ts";
+import { Diagnostics, reasonWithHint, WrongType } from "../config/sections/diagnostics.ts";
+import { entriesOf } from "../config/sections/expect.ts";
+import { ConfigSources, type SourceFile } from "../config/syntax/include.ts";
+import { parseText } from "../config/syntax/parser.ts";
+import {
+  type ConfigEntries,
+  type ConfigNode,
+  locationOf,
+  valueUnder,
+} from "../config/syntax/tree.ts";
+import { extensionKeys } from "../formats/extension-keys.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import type { AccountDefinitions, Definition } from "./definition.ts";
+import {
+  type FieldKind,
+  type FieldKinds,
+  integerIn,
+  itemsIn,
+  ownMetadata,
+  readFields,
+  text,
+} from "./field-kinds.ts";
+import { consumerFields, streamFields } from "./fields.ts";
+
+type Ports = Pick<ConfigPorts, "disk" | "environment">;
+
+/** Describes one of the top-level lists. */
+interface ListKind {
+  readonly noun: string;
+  readonly fields: FieldKinds;
+  /** The names that the client libraries use, with the fields that they stand for. */
+  readonly synonyms: Readonly<Record<string, keyof typeof streamFields>>;
+  initial(name: string): JsonObject;
+}
+
+/** A list that has a reader of its own. */
+const nested: FieldKind = { read: () => undefined, print: () => "" };
+const { subjects: _subjects, mirror: _mirror, sources: _sources, ...bucketFields } = streamFields;
+const storeSynonyms = { bucket: "name", ttl: "max_age", replicas: "num_replicas" } as const;
+
+const lists: ReadonlyMap<string, ListKind> = new Map([
+  [
+    "streams",
+    { noun: "stream", fields: streamFields, synonyms: {}, initial: (name) => ({ name }) },
+  ],
+  [
+    "buckets",
+    {
+      noun: "bucket",
+      fields: bucketFields,
+      synonyms: {
+        ...storeSynonyms,
+        history: "max_msgs_per_subject",
+        max_value_size: "max_msg_size",
+      },
+      initial: keyValueConfig,
+    },
+  ],
+  [
+    "object_stores",
+    {
+      noun: "object store",
+      fields: bucketFields,
+      synonyms: storeSynonyms,
+      initial: objectStoreConfig,
+    },
+  ],
+] satisfies [string, ListKind][]);
+
+/** Throws ConfigError, with a line for each error. */
+export function readDefinitionsFile(path: string, ports: Ports): AccountDefinitions {
+  if (/\.ya?ml$/i.test(path)) {
+    throw new ConfigError(`${path}: YAML is not supported: use JSON or the configuration syntax`);
+  }
+  return read(path, ports, locationOf, (sources) =>
+    sources.withFile(path, (file) => parseWhole(file, sources)),
+  );
+}
+
+function* parseWhole(file: SourceFile, sources: ConfigSources): Gradual<ConfigEntries> {
+  if (file.text.trimStart().startsWith("[")) {
+    throw new ConfigError('the file must be an object, as in {"streams": [...]}');
+  }
+  const entries = yield* parseText(file, sources);
+  if (entries.length === 0) {
+    throw new ConfigError("the file defines nothing");
+  }
+  return entries;
+}
+
+/** Throws ConfigError, with a line for each error. */
+export function readDefinitionsObject(object: object, ports: Ports): AccountDefinitions {
+  const file = { path: "definitions", text: JSON.stringify(object) };
+  return read(
+    file.path,
+    ports,
+    () => file.path,
+    (sources) => parseText(file, sources),
+  );
+}
+
+function read(
+  path: string,
+  { disk, environment }: Ports,
+  locate: (node: ConfigNode) => string,
+  parse: (sources: ConfigSources) => Gradual<ConfigEntries>,
+): AccountDefinitions {
+  const diagnostics = new Diagnostics();
+  const sources = new ConfigSources(disk, environment);
+  // The parser keeps only the last of equal keys. The lists of included files must add up instead.
+  const listNodes = new Set<ConfigNode>();
+  sources.onValue = (node, former) => {
+    if (lists.has(node.key) && (node.content.kind === "array" || node.content.kind === "map")) {
+      listNodes.add(node);
+    } else if (former !== undefined) {
+      diagnostics.error(node, `${JSON.stringify(node.key)} is set twice`);
+    }
+  };
+  const entries = entriesFrom(path, parse(sources));
+  const topFields = Object.fromEntries([...lists.keys()].map((key) => [key, nested]));
+  const { account } = readFields(entries, { account: text, ...topFields }, diagnostics);
+  const assets: Definition[] = [];
+  const names = new Set<string>();
+  for (const list of new Set([...listNodes, ...entries])) {
+    const kind = lists.get(list.key);
+    for (const node of kind === undefined ? [] : itemsIn(list)) {
+      pushAll(
+        assets,
+        diagnostics.guard(() => kind && readStream(node, kind, names, diagnostics)) ?? [],
+      );
+    }
+  }
+  if (diagnostics.hasErrors) {
+    const lines = diagnostics.errors.map(
+      (error) => `${locate(error.node)}: ${reasonWithHint(error)}`,
+    );
+    throw new ConfigError(lines.join("\n"));
+  }
+  return { account: account ? String(account) : null, assets };
+}
+
+/** Syntax errors name only a line, and a server reads two files. */
+function entriesFrom(path: string, parsing: Gradual<ConfigEntries>): ConfigEntries {
+  try {
+    return atOnce(parsing);
+  } catch (failure) {
+    throw failure instanceof ConfigError && !failure.message.includes(path)
+      ? new ConfigError(`${path}: ${failure.message}`, { cause: failure })
+      : failure;
+  }
+}
+
+/** Returns the stream and its consumers. `names` collects those of all definitions. */
+function readStream(
+  node: ConfigNode,
+  kind: ListKind,
+  names: Set<string>,
+  diagnostics: Diagnostics,
+): readonly Definition[] {
+  const entries = entriesOf(node);
+  const { name: written, first_seq, ...given } = streamFieldsIn(entries, kind, diagnostics);
+  const name = nameOf(node, kind.noun, written);
+  if (kind.noun !== "stream" && !/^[\w-]+$/.test(name)) {
+    throw new WrongType(
+      startOf(node),
+      `the name of a ${kind.noun} may contain only a-z, A-Z, 0-9, "-" and "_"`,
+    );
+  }
+  const history = integerIn(given["max_msgs_per_subject"] ?? 1);
+  if (kind.noun === "bucket" && (history < 1n || history > maxHistory)) {
+    diagnostics.error(
+      valueUnder("history", entries) ?? startOf(node),
+      `the history must be from 1 to ${maxHistory}`,
+    );
+  }
+  const initial: JsonObject = { ...kind.initial(name), first_seq };
+  const stream = String(initial["name"]);
+  const definition = { label: `${kind.noun} ${name}`, stream, consumer: null, given, initial };
+  claimName(node, definition, names);
+  const consumers = valueUnder("consumers", entries);
+  const consumerAt = (item: ConfigNode): Definition =>
+    claimName(item, readConsumer(item, stream, diagnostics), names);
+  return [
+    definition,
+    ...(consumers ? itemsIn(consumers) : []).flatMap(
+      (item) => diagnostics.guard(() => consumerAt(item)) ?? [],
+    ),
+  ];
+}
+
+function streamFieldsIn(
+  entries: ConfigEntries,
+  { fields, synonyms }: ListKind,
+  diagnostics: Diagnostics,
+): JsonObject {
+  const pairs = Object.entries(synonyms);
+  const synonymFields = Object.fromEntries(
+    pairs.map(([synonym, key]) => [synonym, streamFields[key]]),
+  );
+  const values = readFields(
+    entries,
+    { ...fields, ...synonymFields, consumers: nested },
+    diagnostics,
+  );
+  for (const [synonym, key] of pairs) {
+    const node = valueUnder(synonym, entries);
+    if (node !== undefined && key in values) {
+      diagnostics.error(node, `"${synonym}" and "${key}" are the same setting: remove one`);
+    } else if (synonym in values) {
+      values[key] = values[synonym];
+    }
+    delete values[synonym];
+  }
+  return values;
+}
+
+function readConsumer(node: ConfigNode, stream: string, diagnostics: Diagnostics): Definition {
+  const entries = entriesOf(node);
+  const {
+    name: written,
+    durable_name,
+    pause_until,
+    dead_letter_subject,
+    ...given
+  } = readFields(entries, consumerFields, diagnostics);
+  const name = nameOf(node, "consumer", written || durable_name);
+  if (durable_name && durable_name !== name) {
+    diagnostics.error(startOf(node), '"name" and "durable_name" must be equal');
+  }
+  const [firstBackoff]: unknown[] = Array.isArray(given["backoff"]) ? given["backoff"] : [];
+  if (
+    firstBackoff !== undefined &&
+    integerIn(given["ack_wait"] ?? firstBackoff) !== integerIn(firstBackoff)
+  ) {
+    diagnostics.error(
+      valueUnder("ack_wait", entries) ?? node,
+      'the first value of "backoff" replaces "ack_wait": remove "ack_wait"',
+    );
+  }
+  if (dead_letter_subject !== undefined) {
+    // The server reports this field in the metadata.
+    given["metadata"] = {
+      ...ownMetadata(given["metadata"]),
+      [extensionKeys.consumer.deadLetterSubject]: dead_letter_subject,
+    };
+  }
+  // A consumer has one of the two fields, so setting either clears the other.
+  const hasFilter = "filter_subject" in given || "filter_subjects" in given;
+  return {
+    label: `consumer ${stream} > ${name}`,
+    stream,
+    consumer: name,
+    given: { ...(hasFilter && { filter_subject: "", filter_subjects: [] }), ...given },
+    initial: {
+      name,
+      durable_name: name,
+      ack_policy: "explicit",
+      deliver_policy: "all",
+      pause_until,
+    },
+  };
+}
+
+/** A name becomes one token of an API subject. */
+function nameOf(node: ConfigNode, noun: string, name: unknown): string {
+  if (typeof name !== "string" || name === "") {
+    throw new WrongType(startOf(node), `the ${noun} has no "name"`);
+  }
+  if (!protocolWord.test(name) || /[.*>/\\]/.test(name)) {
+    throw new WrongType(
+      startOf(node),
+      `the ${noun} name ${JSON.stringify(name)} must not contain whitespace, ".", "*", ">", "/" or "\\"`,
+    );
+  }
+  return name;
+}
+
+function claimName(node: ConfigNode, definition: Definition, names: Set<string>): Definition {
+  const key = `${definition.stream}.${definition.consumer ?? ""}`;
+  if (names.has(key)) {
+    throw new WrongType(startOf(node), `${definition.label} is defined twice`);
+  }
+  names.add(key);
+  return definition;
+}
+
+/** A block in a list has the location of its end, so errors point at its name or first field. */
+function startOf(node: ConfigNode): ConfigNode {
+  const entries = entriesOf(node);
+  return valueUnder("name", entries) ?? entries[0] ?? node;
+}

@@ -1,0 +1,153 @@
+// Tests definitions: the `apply` command, `--definitions` at startup, and the embedding option.
+
+import { expect, test } from "bun:test";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import { createCluster, createServer } from "../../src/index.ts";
+import { apply, checkApply } from "../support/apply-scenario.ts";
+import { freePorts } from "../support/held-ports.ts";
+import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
+import { runProgram, ServerProcess } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+const limitMillis = 60_000;
+const accounts = "accounts { APP { jetstream: enabled, users: [{ user: app, password: a }] } }";
+
+async function clientOf(servers: string, login: object = {}) {
+  const connection = await connect({ servers, ...login });
+  const { streams, consumers } = await jetstreamManager(connection, { checkAPI: false });
+  const publish = async (subject: string): Promise<number> =>
+    (await jetstream(connection).publish(subject)).seq;
+  return { streams, consumers, publish, [Symbol.asyncDispose]: () => connection.close() };
+}
+
+test(
+  "apply creates, updates and protects the streams of one server",
+  async () => {
+    await using server = await createServer({ jetStream: true });
+    await checkApply(server.url, 1);
+  },
+  limitMillis,
+);
+
+test(
+  "apply does the same in a cluster",
+  async () => {
+    await using cluster = await createCluster();
+    await checkApply(cluster.urls[0] ?? "", 3);
+  },
+  limitMillis,
+);
+
+test("a change to interest retention keeps the messages for a consumer of the same file", async () => {
+  await using server = await createServer({ definitions: { streams: [{ name: "S" }] } });
+  await using client = await clientOf(server.url);
+  await client.publish("S");
+  const withFilter = (filter_subject: string) =>
+    ({
+      streams: [{ name: "S", retention: "interest", consumers: [{ name: "c", filter_subject }] }],
+    }) as const;
+  expect(await apply(server.url, withFilter("S"), "--force")).toEndWith("exit 0");
+  expect(await apply(server.url, withFilter("other"))).toContain("(can discard messages)");
+  expect((await client.streams.info("S")).state.messages).toBe(1);
+});
+
+test("apply names a wrong account, and a server without JetStream", async () => {
+  await using server = await createServer();
+  const streams = [{ name: "S" }];
+  expect(await apply(server.url, { account: "APP", streams })).toContain(
+    'is for the account "APP"',
+  );
+  expect(await apply(server.url, { streams })).toMatch(/-js.*exit 1$/s);
+});
+
+test(
+  "a starting server creates what is missing in the named account, and only logs what differs",
+  async () => {
+    using directory = temporaryDirectory();
+    const start = (streams: string): Promise<ServerProcess> =>
+      ServerProcess.start({
+        config: `jetstream { store_dir: "${directory.path.replaceAll("\\", "/")}" }\n${accounts}`,
+        files: { "d.conf": `account: APP\nstreams: [${streams}]` },
+        flags: ["--definitions", "d.conf"],
+      });
+    const login = { user: "app", pass: "a" };
+    {
+      await using server = await start("{ name: S, max_age: 7d }");
+      expect(server.log()).toMatch(/created stream S.*Listening for client connections/s);
+    }
+    await using server = await start(
+      "{ name: S, max_age: 1h, consumers: [{ name: c }] }, { name: R, num_replicas: 3 }",
+    );
+    await using client = await clientOf(server.url, login);
+    expect(server.log()).toContain("stream S differs: max_age is 7d, not 1h");
+    expect(server.log()).toContain("cannot create stream R");
+    expect((await client.streams.info("S")).config.max_age).toBe(7 * 86_400e9);
+    expect((await client.consumers.info("S", "c")).config.durable_name).toBe("c");
+  },
+  limitMillis,
+);
+
+test("a server does not start with a file that it cannot read", async () => {
+  using directory = temporaryDirectory();
+  const { stderr, code } = await runProgram(
+    ["-js", "-a", "127.0.0.1", "-p", "-1", "--definitions", "missing.json"],
+    directory.path,
+  );
+  expect([code, stderr]).toEqual([1, expect.stringContaining("missing.json")]);
+});
+
+test(
+  "a member without a quorum is ready, and all members may have the file",
+  async () => {
+    const ports = freePorts(3);
+    const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join();
+    const start = (name: string, at: number): Promise<ServerProcess> =>
+      ServerProcess.start({
+        config: `server_name: ${name}, jetstream { store_dir: js }
+        cluster { name: c, listen: "127.0.0.1:${ports[at]}", routes: [${routes}] }`,
+        files: { "d.conf": "streams: [{ name: S, num_replicas: 3, consumers: [{ name: c }] }]" },
+        flags: ["--definitions", "d.conf"],
+      });
+    await using first = await start("a", 0);
+    await using client = await clientOf(first.url);
+    await using second = await start("b", 1);
+    await using third = await start("c", 2);
+    await waitUntil(
+      "the consumer",
+      () => [first, second, third].some((one) => one.log().includes("created consumer S > c")),
+      limitMillis,
+    );
+    expect(await client.publish("S")).toBe(1);
+    expect([first, second, third].map((one) => one.log()).join()).not.toContain(
+      "[ERR] Definitions",
+    );
+  },
+  limitMillis,
+);
+
+test(
+  "an embedded cluster resolves when its replicated definitions exist",
+  async () => {
+    await using cluster = await createCluster({
+      definitions: { streams: [{ name: "S", num_replicas: 3, consumers: [{ name: "c" }] }] },
+    });
+    await using client = await clientOf(cluster.urls[0] ?? "");
+    await client.publish("S");
+    expect((await client.consumers.info("S", "c")).cluster?.replicas).toHaveLength(2);
+  },
+  limitMillis,
+);
+
+test.each([
+  [
+    { definitions: { streams: [{ name: "S", num_replicas: 3 }] } },
+    "cannot create stream S: replicas > 1",
+  ],
+  [{ definitions: { streams: [{ name: "S", max_age: "soon" }] } }, 'definitions: "max_age" takes'],
+  [{ definitions: { account: "APP" } }, 'the account "APP", which the configuration does not have'],
+  [{ definitions: { streams: [{ name: "S" }] }, config: accounts }, 'set "account"'],
+  [{ definitions: {}, jetStream: false }, "definitions need JetStream"],
+])("an embedded server rejects %j", async (options, message) => {
+  expect(await createServer(options).then((server) => server.stop(), String)).toContain(message);
+});

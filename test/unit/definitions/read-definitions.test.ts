@@ -1,0 +1,94 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { consumerFields, streamFields } from "../../../src/definitions/fields.ts";
+import {
+  readDefinitionsFile,
+  readDefinitionsObject,
+} from "../../../src/definitions/read-definitions.ts";
+import { decodeText } from "../../../src/formats/decode-text.ts";
+import { memoryPorts } from "../config/loading.ts";
+
+function read(text: string, others: Record<string, string> = {}) {
+  return readDefinitionsFile("d.conf", memoryPorts({ "d.conf": text, ...others }));
+}
+
+const givenIn = (fields: string): string =>
+  JSON.stringify(read(`streams: [{ name: S, ${fields} }]`).assets[0]?.given);
+
+test.each([
+  ["max_age: 5m", '{"max_age":300000000000}'],
+  ['max_age: "1w2d12h"', '{"max_age":820800000000000}'],
+  ["max_age: 1.5d", '{"max_age":129600000000000}'],
+  ["max_age: 365d", '{"max_age":31536000000000000}'],
+  ["max_age: 31536000000000001", '{"max_age":31536000000000001}'],
+  ["max_age: 6.048e+14", '{"max_age":604800000000000}'],
+  ["max_bytes: 1GB", '{"max_bytes":1073741824}'],
+  ['max_bytes: "1.5 KiB"', '{"max_bytes":1536}'],
+  ["max_msgs: 0, num_replicas: 0", '{"max_msgs":-1}'],
+  ["subjects: a.b, description: 12", '{"subjects":["a.b"],"description":"12"}'],
+  ['metadata { "include": "x", "_nats.ver": "2" }', '{"metadata":{"include":"x"}}'],
+])("%s is sent as %s", (fields, sent) => {
+  expect(givenIn(fields)).toBe(sent);
+});
+
+test.each([
+  [
+    "streams: [{ name: S\n max_ag: 1h }]",
+    'd.conf:2:2: unknown field "max_ag" (did you mean "max_age"?)',
+  ],
+  ["stream: []", 'd.conf:1:0: unknown field "stream" (did you mean "streams"?)'],
+  ["streams: [{ name: S, placement { tag: a } }]", 'unknown field "tag"'],
+  ["streams: [{ name: S, consumers: [{ name: c, ack_wait: 30 }] }]", "would be 30 nanoseconds"],
+  ["streams: [{ name: S, max_age: 1month }]", '"max_age" takes a duration'],
+  ["streams: [{ name: S, max_msgs: 10.000 }]", '"max_msgs" takes a whole number'],
+  ["streams: [{ name: S, max_age: 1h, max_age: 2h }]", '"max_age" is set twice'],
+  ['streams: [{ name: "a b" }]', "must not contain whitespace"],
+  ["streams: [\n{ subjects: a\n}]", 'd.conf:2:3: the stream has no "name"'],
+  ["streams: [{ name: KV_b }], buckets: [{ name: b }]", "bucket b is defined twice"],
+  ["buckets: [{ name: b, history: 65 }]", "the history must be from 1 to 64"],
+  ["buckets: [{ name: b, ttl: 1h, max_age: 1h }]", "are the same setting"],
+  ["streams: [", "d.conf: Parse error on line 1"],
+  ["", "d.conf: the file defines nothing"],
+  ['[{ "name": "S" }]', 'd.conf: the file must be an object, as in {"streams": [...]}'],
+])("%j is rejected", (text, message) => {
+  expect(() => read(text)).toThrow(message);
+});
+
+test("the lists of included files add up", () => {
+  const { assets } = read("include a.conf\nstreams: [{ name: B }]", {
+    "a.conf": "streams: [{ name: A }]",
+  });
+  expect(assets.map(({ stream }) => stream)).toEqual(["A", "B"]);
+});
+
+test("the manual's example means the same as an object, and as Windows saves it", () => {
+  const [, json = ""] =
+    /```json\n(.*?)```/s.exec(readFileSync("docs/definitions.md", "utf8")) ?? [];
+  const expected = readDefinitionsObject(JSON.parse(json), memoryPorts({}));
+  expect(expected.assets.map(({ label }) => label)).toEqual([
+    "stream ORDERS",
+    "consumer ORDERS > billing",
+    "bucket carts",
+    "object store invoices",
+  ]);
+  const saved = `\ufeff// Orders\r\n${json.replaceAll("\n", "\r\n").replaceAll('" }]', '", },]')}`;
+  for (const encoding of ["utf8", "utf16le"] as const) {
+    expect(read(decodeText(Buffer.from(saved, encoding)))).toEqual(expected);
+  }
+});
+
+test("the tables have every field of the JetStream API that a user may set", () => {
+  const fieldsIn = (path: string, start: string): string[] => {
+    const source = readFileSync(`src/jetstream/${path}-config-json.ts`, "utf8");
+    const table = source.slice(source.indexOf(start)).split("\n}")[0] ?? "";
+    return [...table.matchAll(/: (?:field|optional)\("(\w+)"/g)]
+      .map(([, name = ""]) => name)
+      .sort();
+  };
+  expect(Object.keys(streamFields).sort()).toEqual(
+    fieldsIn("stream/config/stream", "const streamFields"),
+  );
+  expect([...Object.keys(consumerFields), "direct", "sourcing"].sort()).toEqual(
+    fieldsIn("consumer/config/consumer", "const configRecord"),
+  );
+});
