@@ -108,24 +108,6 @@ export function closeExcessClients(broker: ReloadingDeps): void {
 }
 
 /**
- * Closes the newest local clients of an account that exceeds its connection limit, counting its
- * clients on other servers too.
- */
-export function closeExcessAccountClients(broker: ReloadingDeps, account: Account): void {
-  const { maxConnections } = account.limits;
-  const surplus = account.connections + account.remoteClients - maxConnections;
-  if (maxConnections < 0 || surplus <= 0) {
-    return;
-  }
-  const own = broker.connections
-    .connectedClients()
-    .filter(({ session }) => session.account === account && session.isAnnounced);
-  for (const { connection } of own.slice(-surplus)) {
-    connection.sendViolation(violation.maxAccountConnections);
-  }
-}
-
-/**
  * Returns the sessions of every kind in these accounts. The list of accounts is usually empty, and
  * then the scan is skipped.
  */

@@ -116,4 +116,5 @@ export const linkFields = {
   systemGateway: ["midge_system_gateway", false],
   moves: ["midge_moves", false],
   imports: ["midge_imports", false],
+  importToken: ["midge_import_token", ""],
 } as const;

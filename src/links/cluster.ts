@@ -33,14 +33,17 @@ import { MissingLinkLog } from "./missing-links.ts";
 import type { PeerIdentities } from "./peer-identities.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
 import { isLoopback } from "./route/gossip.ts";
+import { ImportGroup } from "./route/import-group.ts";
 import { RouteDials } from "./route/route-dials.ts";
 import { RouteMesh } from "./route/route-mesh.ts";
+import { routePermissions } from "./route/route-permissions.ts";
 import { RouteSession } from "./route/route-session.ts";
 import type { RouteDialTarget } from "./route/route-target.ts";
 import { subjectListsJson } from "./subject-lists.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";
 
 export interface ClusterDeps {
+  readonly id: string;
   readonly host: Host;
   readonly broker: Broker;
   readonly tls: ServerTls;
@@ -59,6 +62,9 @@ export interface ClusterDeps {
   readonly wantAccount: (name: string) => void;
   /** Called when a server has joined or left the cluster. */
   readonly onServersChanged: () => void;
+  /** Called when the last route to a server has closed. */
+  readonly onServerLost: (serverId: string) => void;
+  readonly onImportGroupRenamed: (isNew: boolean) => void;
   readonly identities: PeerIdentities;
   readonly gateways: GatewayGossip;
   readonly stores: () => JetStreamInfo;
@@ -83,6 +89,7 @@ export interface ConnectUrls {
 
 export class Cluster {
   readonly mesh: RouteMesh;
+  readonly importGroup: ImportGroup;
   /** Counts the times that a server has joined or left. */
   serverChanges = 0;
   readonly #deps: ClusterDeps;
@@ -120,7 +127,10 @@ export class Cluster {
       onProgress: () => this.#missingLog.update(),
       open: (socket, dialTarget) => this.#open(socket, dialTarget, null),
     });
+    this.importGroup = openImportGroup(deps);
     this.mesh = new RouteMesh({
+      importGroup: this.importGroup,
+      onServerLost: deps.onServerLost,
       accounts,
       fabric: broker.fabric,
       random: host.random,
@@ -297,13 +307,7 @@ export class Cluster {
 
   #applyPermissions(): void {
     const { permissions } = this.#options;
-    this.#permissions = this.#permissionSets.acquire(
-      permissions && {
-        publish: permissions.import,
-        subscribe: permissions.export,
-        responses: null,
-      },
-    );
+    this.#permissions = this.#permissionSets.acquire(permissions && routePermissions(permissions));
   }
 
   #slotOptions(): Partial<SlotOptions> {
@@ -357,6 +361,7 @@ export class Cluster {
       takesLeafOriginBack: true,
       leafnodeUrls: this.#deps.leafnodeUrls(),
       meshVersion,
+      importToken: this.importGroup.token,
       routePoolSize: Math.max(0, poolSize),
       gatewayUrl: this.#deps.gateways.url,
     };
@@ -394,6 +399,23 @@ export class Cluster {
       websockets: [...new Set([...(own?.websockets ?? []), ...websockets])],
     };
   }
+}
+
+function openImportGroup({
+  host,
+  id,
+  name,
+  options,
+  onImportGroupRenamed,
+}: ClusterDeps): ImportGroup {
+  return new ImportGroup({
+    ...host,
+    serverId: id,
+    clusterName: () => name.text,
+    isJetStreamMember: () =>
+      options().jetStream.isEnabled && (options().cluster?.routes.length ?? 0) > 0,
+    onRenamed: onImportGroupRenamed,
+  });
 }
 
 /**

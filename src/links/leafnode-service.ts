@@ -128,6 +128,7 @@ export class LeafnodeService {
       isSystemAccount: (account) => accounts.isSystem(account),
       hasGateways: server.options().gateway !== null,
       isClustered: server.options().cluster !== null,
+      importGroup: () => server.cluster.importGroup.name,
       streamsOf: (account) => this.#streamsOf(account),
       isolatesInterest: () => this.#options.isolatesInterest,
       withHashes: (subjects, hashed) =>
@@ -263,6 +264,13 @@ export class LeafnodeService {
       if (session instanceof LeafnodeSession) {
         connection.closeFor(closedReason.clusterNameConflict);
       }
+    }
+  }
+
+  /** `isNew`: the group has no other member that a hub could serve meanwhile. */
+  onImportGroupRenamed(isNew: boolean): void {
+    for (const session of this.leafnodes.toHubs) {
+      session.followImportGroup(isNew);
     }
   }
 

@@ -96,10 +96,12 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly gossipMode: number;
   /** Midge only: the route protocol extensions that the server supports. See `hasMeshFeature`. */
   readonly meshVersion: number;
-  /** Midge only: this INFO carries nothing but `peers`. */
+  /** Midge only: this INFO carries nothing but `peers` and `importToken`. */
   readonly isPeerList: boolean;
   /** The servers that the sender has routes to. See route/gossip.ts. */
   readonly peers: readonly string[];
+  /** Midge only: names the sender's import group. See route/import-group.ts. */
+  readonly importToken: string;
   readonly gatewayUrl: string;
   readonly leafnodeUrls: readonly string[];
   readonly gateway: string;
@@ -180,6 +182,7 @@ const table: WireTable<ServerInfo & LinkInfo> = {
   meshVersion: linkFields.mesh,
   isPeerList: linkFields.peerList,
   peers: linkFields.peers,
+  importToken: linkFields.importToken,
   gatewayUrl: ["gateway_url", ""],
   leafnodeUrls: ["leafnode_urls", []],
   gateway: ["gateway", ""],

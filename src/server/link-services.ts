@@ -114,6 +114,7 @@ function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
 function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentities): Cluster {
   const { host, broker, accounts, accountSource, tls, clientInfo } = deps;
   return new Cluster({
+    id: deps.id,
     host,
     broker,
     accounts,
@@ -128,6 +129,8 @@ function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentit
       deps.system?.announce();
       deps.leafnodes.advertiseUrls();
     },
+    onServerLost: (serverId) => deps.system?.onServerLost(serverId),
+    onImportGroupRenamed: (isNew) => deps.leafnodes.onImportGroupRenamed(isNew),
     onChanged: () => clientInfo.broadcast(),
     gateways,
     identities,

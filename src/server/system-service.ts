@@ -6,8 +6,8 @@ import { globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
+import { AccountSurplus } from "../broker/account-surplus.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
-import { closeExcessAccountClients } from "../broker/reloading.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { relayedRequests } from "../jetstream/public/api-routing.ts";
@@ -191,22 +191,29 @@ export class SystemService implements Service {
   #trackOtherServers(parts: SystemParts): OtherServers {
     const { host, broker, accounts, view } = this.#deps;
     const { timers, log } = host;
+    const surplus = this.#resources.use(new AccountSurplus(host, broker.connections));
     const others = new OtherServers({
       ...parts,
       log,
       serverId: view.identity().id,
       accounts: {
         isKnown: (name) => (accounts.find(name) ?? null) !== null,
+        isLimited: (name) => limitsConnections(accounts.find(name)),
         count: (name, serverId, clients, leafnodes) => {
           const account = accounts.find(name) ?? null;
           account?.setRemoteCounts(serverId, clients, leafnodes);
           if (account !== null) {
-            closeExcessAccountClients(broker, account);
+            surplus.check(account);
           }
         },
       },
       onNew: (other) => {
         this.#statistics.broadcast();
+        this.counts.announceToNewServer(() =>
+          [...accounts.all]
+            .filter((account) => account.connections > 0 && limitsConnections(account))
+            .map(({ name }) => name),
+        );
         if (runsJetStreamInOtherCluster(view, other)) {
           // The server may be discovered before a gateway has reported whether its cluster shares
           // our meta group.
@@ -244,6 +251,11 @@ export class SystemService implements Service {
   announce(): void {
     this.#statistics.start();
     this.#claims?.catchUpSoon();
+  }
+
+  /** Called when the last route to a server has closed. */
+  onServerLost(serverId: string): void {
+    this.#others?.onLost(serverId);
   }
 
   /** Requests an account JWT from other servers. Returns null if there is no server to ask. */
@@ -284,6 +296,11 @@ export class SystemService implements Service {
   close(): void {
     this.#resources.dispose();
   }
+}
+
+function limitsConnections(account: Account | null): boolean {
+  const { maxConnections = -1, maxLeafnodes = -1 } = account?.limits ?? {};
+  return maxConnections >= 0 || maxLeafnodes >= 0;
 }
 
 /** Whether a server in another cluster also runs JetStream, in the same domain. */

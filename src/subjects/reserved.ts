@@ -22,14 +22,13 @@ export const calloutSubject = "$SYS.REQ.USER.AUTH";
  * allow `_INBOX.>` can reply.
  */
 export const calloutReplyPrefix = "_INBOX.$AUTH.";
-/**
- * All auth callout traffic. The last pattern is where a nats-server in the same cluster receives
- * its replies.
- */
+/** Where a nats-server in the same cluster receives its auth callout replies. */
+export const natsCalloutReplies = "$SYS._INBOX.>";
+/** All auth callout traffic. */
 export const calloutSubjects: readonly string[] = [
   calloutSubject,
   `${calloutReplyPrefix}>`,
-  "$SYS._INBOX.>",
+  natsCalloutReplies,
 ];
 /** The stream that stores an account's MQTT sessions. */
 export const mqttLogStream = "$MQTT_log";

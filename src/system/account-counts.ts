@@ -3,6 +3,7 @@
 
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { PendingTable } from "../base/pending-table.ts";
+import { Timer } from "../base/timer.ts";
 import type { MessageCount } from "../broker/connection/connection-record.ts";
 import { goJson } from "../formats/go-json.ts";
 import { goTime } from "../formats/go-time.ts";
@@ -11,6 +12,8 @@ import type { SystemParts } from "./replies.ts";
 import type { AccountTraffic, LinkGroup } from "./server-stats.ts";
 
 const heartbeatMillis = 30_000;
+/** Gives the subscriptions of a new server time to arrive, and serves several servers at once. */
+const newServerDelayMillis = 250;
 const eventType = "io.nats.server.advisory.v1.account_connections";
 
 export type AccountCountDeps = Omit<SystemParts, "replies">;
@@ -18,6 +21,7 @@ export type AccountCountDeps = Omit<SystemParts, "replies">;
 export class AccountCounts implements Disposable {
   readonly #deps: AccountCountDeps;
   readonly #heartbeats = new PendingTable<string, true>();
+  readonly #newServerTimer = new Timer();
 
   constructor(deps: AccountCountDeps) {
     this.#deps = deps;
@@ -25,6 +29,18 @@ export class AccountCounts implements Disposable {
 
   [Symbol.dispose](): void {
     this.#heartbeats.takeAll();
+    this.#newServerTimer.close();
+  }
+
+  /**
+   * A new server may have admitted clients before it could ask for the counts of these accounts.
+   */
+  announceToNewServer(accounts: () => Iterable<string>): void {
+    this.#newServerTimer.ensure(this.#deps.timers, newServerDelayMillis, () => {
+      for (const account of accounts()) {
+        this.announceChange(account);
+      }
+    });
   }
 
   /** Called when the account's connection count changes or its heartbeat is due. */

@@ -1,5 +1,6 @@
 // Tracks the other servers, as learned from their system events, and each account's connection
 // count on them. A server is forgotten when it announces its shutdown or stays silent for too long.
+// Its connections stop counting against limits much earlier, as soon as it seems to be down.
 
 import { utf8Text } from "../base/bytes.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -9,7 +10,12 @@ import type { Log } from "../ports/log.ts";
 import { accountField } from "../protocol/account-field.ts";
 import type { SystemParts } from "./replies.ts";
 
-const sweepMillis = 90_000;
+const sweepMillis = 5000;
+/**
+ * A server that has missed a heartbeat is asked for its counts. They are released if it is still
+ * silent at the next sweep.
+ */
+const askAfterMillis = 12_000;
 const maxSilenceMillis = 150_000;
 /** Events from servers beyond this number are ignored. */
 const maxServers = 10_000;
@@ -30,11 +36,15 @@ interface TrackedServer extends OtherServer {
   lastSeenMillis: number;
   /** Accounts that have connections on that server. */
   readonly accounts: Set<string>;
+  /** "released": its connections do not count against limits until it sends another event. */
+  state: "up" | "asked" | "released";
 }
 
 /** Receives the accounts' connection counts on other servers. */
 export interface RemoteAccountCounts {
   isKnown(account: string): boolean;
+  /** Whether the account limits the number of its clients or leaf nodes. */
+  isLimited(account: string): boolean;
   /** Records the account's current counts on that server. */
   count(account: string, serverId: string, clients: number, leafnodes: number): void;
 }
@@ -62,7 +72,7 @@ export class OtherServers implements Disposable {
     this.#on("$SYS.SERVER.*.LAMEDUCK", (message) => this.#left(message));
     this.#on("$SYS.SERVER.ACCOUNT.*.CONNS", ({ body }) => this.#onConnectionCount(body));
     this.#on(this.#answers, ({ body }) => this.#onConnectionCount(body));
-    this.#resources.use(deps.timers.every(sweepMillis, () => this.#sweep()));
+    this.#resources.use(deps.timers.every(sweepMillis, () => this.#sweep(), "shared"));
   }
 
   [Symbol.dispose](): void {
@@ -93,6 +103,42 @@ export class OtherServers implements Disposable {
     });
   }
 
+  /** The server has crashed or is cut off. Its clients need room on the other servers. */
+  onLost(serverId: string): void {
+    const server = this.#servers.get(serverId);
+    if (server !== undefined) {
+      this.#release(server);
+    }
+  }
+
+  #release(server: TrackedServer): void {
+    server.state = "released";
+    for (const account of this.#limitedAccountsOf(server)) {
+      this.#deps.accounts.count(account, server.id, 0, 0);
+    }
+  }
+
+  #limitedAccountsOf({ accounts }: TrackedServer): readonly string[] {
+    return [...accounts].filter((account) => this.#deps.accounts.isLimited(account));
+  }
+
+  #onAlive(server: TrackedServer): void {
+    const wasReleased = server.state === "released";
+    server.state = "up";
+    for (const account of wasReleased ? this.#limitedAccountsOf(server) : []) {
+      this.askFor(account);
+    }
+  }
+
+  /** A new id under a known name is a restart, which has ended the earlier connections. */
+  #releaseFormer({ name, cluster, domain }: OtherServer): void {
+    for (const other of this.#servers.values()) {
+      if (other.name === name && other.cluster === cluster && other.domain === domain) {
+        this.#release(other);
+      }
+    }
+  }
+
   #on(subject: string, onMessage: (message: PassingMessage) => void): void {
     const deliver = (message: PassingMessage): void => {
       if (message.origin !== fromInside) {
@@ -118,6 +164,7 @@ export class OtherServers implements Disposable {
       }
       known.sequence = sequence;
       known.lastSeenMillis = lastSeenMillis;
+      this.#onAlive(known);
       return known;
     }
     if (this.#servers.size >= maxServers) {
@@ -132,7 +179,9 @@ export class OtherServers implements Disposable {
       sequence,
       lastSeenMillis,
       accounts: new Set(),
+      state: "up",
     };
+    this.#releaseFormer(tracked);
     this.#servers.set(id, tracked);
     this.#deps.onNew(tracked);
     return tracked;
@@ -147,7 +196,11 @@ export class OtherServers implements Disposable {
     const server = this.#onMessage(new Fields(parsed.object("server") ?? {}));
     if (server !== null) {
       const [clients, leafnodes] = [parsed.integer("conns", 0), parsed.integer("leafnodes", 0)];
-      server.accounts.add(account);
+      if (clients + leafnodes > 0) {
+        server.accounts.add(account);
+      } else {
+        server.accounts.delete(account);
+      }
       this.#deps.accounts.count(account, server.id, clients, leafnodes);
     }
   }
@@ -168,11 +221,23 @@ export class OtherServers implements Disposable {
 
   #sweep(): void {
     const now = this.#deps.clock.monotonicMillis();
+    const asked = new Set<string>();
     for (const server of this.#servers.values()) {
       if (now - server.lastSeenMillis > maxSilenceMillis) {
         this.#deps.log.debug(`Detected orphan remote server: "${server.id}"`);
         this.#forget(server);
+      } else if (server.state === "asked") {
+        this.#release(server);
+      } else if (server.state === "up" && now - server.lastSeenMillis > askAfterMillis) {
+        const [account] = this.#limitedAccountsOf(server);
+        if (account !== undefined) {
+          server.state = "asked";
+          asked.add(account);
+        }
       }
+    }
+    for (const account of asked) {
+      this.askFor(account);
     }
   }
 }

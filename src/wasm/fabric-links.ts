@@ -213,6 +213,8 @@ export interface Links {
    * the source of a mapping.
    */
   advertiseMapping(slot: SlotIndex, subject: string): void;
+  /** Changes `LinkOptions.importGroup` of an open link. Advertises nothing. */
+  nameImportGroup(slot: SlotIndex, name: string): void;
   /** Applies an interest line that the fabric left to the session. Returns 0 if out of memory. */
   subscribe(interest: LinkInterest): SubscriptionRef;
   /** Removes the interest, if it exists. */

@@ -70,7 +70,11 @@ export class WasmLinks implements Links {
     this.#exports.makeLink(slot, options.kind, flags, start | 0, length);
     const peer = this.#stage.text(options.peer ?? "");
     this.#exports.namePeer(slot, peer.start | 0, peer.length);
-    const group = this.#stage.text(labelField(options.importGroup ?? ""));
+    this.nameImportGroup(slot, options.importGroup ?? "");
+  }
+
+  nameImportGroup(slot: SlotIndex, name: string): void {
+    const group = this.#stage.text(labelField(name));
     this.#exports.nameImportGroup(slot, group.start | 0, group.length);
     this.#stage.clear();
   }

@@ -643,6 +643,11 @@ export class PlainLinks implements Links {
     };
   }
 
+  nameImportGroup(slot: SlotIndex, name: string): void {
+    // The advertising state refers to the same object.
+    Object.assign(this.#linkAt(slot), { importGroup: labelField(inward(name)) });
+  }
+
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void {
     this.#state.gatewayReplies.name = [clusterHash, serverHash];
     this.advertising.introduction = inward(accountIntroduction(cluster));

@@ -141,6 +141,11 @@ export class ServiceImports implements SharedServiceState {
     this.info.forgetAll();
   }
 
+  /** The subjects on which the account imports services, including those of the system account. */
+  subjectsOf(account: Account): readonly string[] {
+    return this.#open.get(account)?.forwarders.map(({ taken }) => taken.from) ?? [];
+  }
+
   /** Call this before the account is closed in the fabric. */
   dropAccount(account: Account): void {
     const opened = this.#open.get(account);

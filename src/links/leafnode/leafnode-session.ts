@@ -31,12 +31,7 @@ import {
   type PermissionsRef,
   type SlotIndex,
 } from "../../wasm/fabric-handles.ts";
-import {
-  importGroupPrefix,
-  type LinkMessage,
-  type LinkOptions,
-  linkKind,
-} from "../../wasm/fabric-links.ts";
+import { type LinkMessage, type LinkOptions, linkKind } from "../../wasm/fabric-links.ts";
 import { labelField } from "../../wasm/field-guard.ts";
 import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
 import {
@@ -98,6 +93,8 @@ export interface LeafnodeDeps extends LinkDeps {
   readonly hasGateways: boolean;
   /** The server may have routes, so it may be one of several that are linked to the same hub. */
   readonly isClustered: boolean;
+  /** The current name of the queue group that this server shares with its routed peers. */
+  importGroup(): string;
   /** Called when a link has joined its account. */
   joined(session: LeafnodeSession): void;
   left(session: LeafnodeSession, reason: ClosedReason): void;
@@ -320,7 +317,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.permissions = permissions;
     // Only a Midge hub always picks the same member of the group; any other would reorder messages.
     if (this.isSpoke && this.own.isClustered && this.peerNegotiatesImports) {
-      this.#importGroup = `${importGroupPrefix}${this.own.info().cluster}`;
+      this.#importGroup = this.own.importGroup();
     }
     this.#openLink();
     this.account = account;
@@ -351,6 +348,34 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       exporterAtPeer: (exporter, subject) => this.#exporterAtPeer(exporter, subject),
       onChanged: () => this.applySlotOptions(this.#slotOptions(account)),
     });
+  }
+
+  /**
+   * Moves the link into the server's current import group. The hub has sent the messages in flight
+   * for the old group. If the new group has other members, they got these messages too. If it
+   * `isNew`, this server must still apply them, until a PONG shows that the hub knows the new name.
+   */
+  followImportGroup(isNew: boolean): void {
+    const [imports, name] = [this.#imports, this.own.importGroup()];
+    if (imports === null || this.#importGroup === "" || this.connection.isClosed) {
+      return;
+    }
+    const { links } = this.deps.broker.fabric;
+    const former = this.#importGroup;
+    links.nameImportGroup(this.connection.slot, name);
+    imports.advertiseGroup();
+    if (isNew) {
+      links.nameImportGroup(this.connection.slot, former);
+      this.flush(() => {
+        this.followImportGroup(false);
+        if (name !== this.#importGroup) {
+          imports.withdrawGroup(name);
+        }
+      });
+    } else if (name !== former) {
+      this.#importGroup = name;
+      imports.withdrawGroup(former);
+    }
   }
 
   /** The other links that this server has dialled to the same cluster. */

@@ -67,6 +67,25 @@ export class LinkImports implements Disposable {
     this.negotiate();
   }
 
+  /** Advertises the service imports and mappings in the link's import group, after a rename. */
+  advertiseGroup(): void {
+    for (const subject of this.#groupSubjects) {
+      this.#broker.fabric.links.advertiseMapping(this.#link.slot, subject);
+    }
+    this.#broker.flushList.want();
+  }
+
+  withdrawGroup(name: string): void {
+    for (const subject of this.#groupSubjects) {
+      this.#link.send(`LS- ${subject} ${name}`);
+    }
+  }
+
+  get #groupSubjects(): ReadonlySet<string> {
+    const imported = this.#broker.imports.services.subjectsOf(this.#link.account);
+    return new Set([...imported, ...this.#mappingSources]);
+  }
+
   /**
    * Takes an `IMPORT` line from the peer. Many may arrive together, so they take effect at the end
    * of the turn.

@@ -37,6 +37,7 @@ import {
   readPeerList,
   writePeerList,
 } from "./gossip.ts";
+import type { ImportGroup } from "./import-group.ts";
 import type { AnnouncedServer, RouteDials } from "./route-dials.ts";
 import { type IntroductionDeps, RouteIntroduction } from "./route-introduction.ts";
 import type { RouteManager, RoutePoolSlot, RouteSession } from "./route-session.ts";
@@ -59,6 +60,7 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly timers: Timers;
   readonly dials: RouteDials;
   readonly identities: PeerIdentities;
+  readonly importGroup: ImportGroup;
   readonly silentPeers: SilentPeers;
   /** True if the address is this server's route listener itself, not a proxy in front of it. */
   readonly isOwnListener: (host: string, port: number) => boolean;
@@ -69,6 +71,8 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly wantAccount: (name: string) => void;
   /** Called when a server has joined, left or entered lame duck mode. */
   readonly onServersChanged: () => void;
+  /** Called when the last route to a server has closed. */
+  readonly onServerLost: (serverId: string) => void;
   /** The hash that routes gateway replies to a server of this cluster. */
   readonly hashOf: (serverId: string) => string;
   /** One INFO for each cluster that this server has a gateway to. */
@@ -174,11 +178,15 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (this.#isStopped) {
       return;
     }
-    const { dials, ownInfo, timers } = this.#deps;
+    const { dials, ownInfo, timers, importGroup } = this.#deps;
+    importGroup.update(
+      [...this.#servers.values()].filter(sharesImports).map((server) => server.importToken),
+    );
     const own = ownInfo();
+    const { serverId, importToken } = own;
     this.#missing = missingServers(this.#servers, own);
     const peers = writePeerList(this.#servers.values());
-    const text = peers.join();
+    const text = [importToken, ...peers].join();
     for (const server of this.#servers.values()) {
       const route = server.shared.find(({ isProven }) => isProven);
       if (
@@ -187,7 +195,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
         server.sentPeers !== text
       ) {
         server.sentPeers = text;
-        route.sendInfo({ ...emptyLinkInfo, serverId: own.serverId, isPeerList: true, peers });
+        route.sendInfo({ ...emptyLinkInfo, serverId, isPeerList: true, peers, importToken });
       }
     }
     this.#dialledMissing = new Set([...this.#dialledMissing].filter((id) => this.#missing.has(id)));
@@ -471,6 +479,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (info.isPeerList) {
       if (server !== undefined) {
         server.peers = readPeerList(info.peers);
+        server.importToken = info.importToken;
         this.#update();
       }
     } else if (info.routeAccountRequestId !== "") {
@@ -642,6 +651,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       server.sentPeers = "";
       if (server.routes.length === 0) {
         this.#servers.delete(server.id);
+        this.#deps.onServerLost(server.id);
         this.#deps.onServersChanged();
       }
       if (isProven) {
@@ -658,8 +668,19 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#isStopped = true;
     this.#missingTimer.close();
     this.#stalledTimer.close();
+    this.#deps.importGroup[Symbol.dispose]();
     this.#deps.dials[Symbol.dispose]();
   }
+}
+
+/**
+ * nats-server applies imports to its own copy of a hub's message. A server that keeps rejecting
+ * this one is admitted for a moment at each attempt, but passes nothing on.
+ */
+function sharesImports({ info, routes }: RoutedServer): boolean {
+  const isAccepted = ({ isProven, dialTarget }: RouteSession): boolean =>
+    isProven || dialTarget?.target.isRefusing !== true;
+  return !info.go.startsWith("go") && routes.some(isAccepted);
 }
 
 /** True if the server that answered listens on another address than the one that was dialled. */

@@ -18,6 +18,8 @@ export class RoutedServer {
   readonly address: Pick<LinkUrl, "host" | "port">;
   /** The servers that it has routes to, as it reported last. */
   peers: readonly AnnouncedServer[] = [];
+  /** The token of its import group, as it reported last. */
+  importToken: string;
   /** The peer list that it was sent last. */
   sentPeers = "";
   readonly #shared: (RouteSession | undefined)[] = [];
@@ -34,6 +36,7 @@ export class RoutedServer {
     this.address = address;
     this.id = info.serverId;
     this.info = info;
+    this.importToken = info.importToken;
     this.hasPool = hasPool;
     this.#poolSize = poolSize;
   }

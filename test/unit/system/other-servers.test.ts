@@ -26,6 +26,7 @@ describe("other servers", () => {
       serverId: "NID",
       accounts: {
         isKnown: (account) => account === "A",
+        isLimited: () => true,
         count: (...told) => counted.push(told.join(" ")),
       },
       onNew: () => {

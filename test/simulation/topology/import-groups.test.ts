@@ -1,0 +1,124 @@
+// Tests that a hub's message passes the mappings and service imports of each set of routed leaf
+// nodes exactly once, while the routes between servers of one cluster name come and go.
+
+import { expect, test } from "bun:test";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
+
+const hub = 0;
+const accounts = `accounts {
+  UP { mappings { old: new }, imports: [{ service: { account: APP, subject: ask } }]
+    users: [{ user: UP, password: UP }] }
+  APP { users: [{ user: APP, password: APP }], exports: [{ service: ask }] }
+}\n`;
+
+function edge(routedTo: readonly number[]): string {
+  const routes = routedTo.map((index) => `nats://${ip(index)}:6222`);
+  return `${accounts}cluster { name: fleet, port: 6222, routes: [${routes}] }
+    leafnodes { remotes: [{ url: "nats://${ip(hub)}:7422", account: UP }] }`;
+}
+
+class Fleet {
+  readonly servers = new ConfiguredServers();
+  readonly #publisher = this.servers.client(hub);
+  readonly #received: Map<number, readonly number[][]> = new Map();
+  #sent = 0;
+
+  /** Each entry lists the routes of one leaf node. They are 20 ms from the hub. */
+  constructor(routes: readonly (readonly number[])[]) {
+    this.servers.start(hub, "leafnodes { port: 7422 }");
+    this.servers.delay(routes.length + 1, 1);
+    routes.forEach((routedTo, at) => {
+      const conditions = { delayMillis: 20 };
+      Object.assign(this.servers.simulation.network.link(ip(hub), ip(at + 1)), conditions);
+      Object.assign(this.servers.simulation.network.link(ip(at + 1), ip(hub)), conditions);
+      this.servers.start(at + 1, edge(routedTo));
+      this.#received.set(at + 1, [
+        this.#collect(at + 1, "UP", "new"),
+        this.#collect(at + 1, "APP", "ask"),
+      ]);
+    });
+  }
+
+  #collect(index: number, user: string, subject: string): number[] {
+    const numbers: number[] = [];
+    this.servers.client(index, user).subscribe(subject, ({ body }) => numbers.push(Number(body)));
+    return numbers;
+  }
+
+  /** Publishes every 10 ms, and expects each message once and in order on these servers. */
+  async expectAll(indexes: readonly number[], millis: number, act?: () => void): Promise<void> {
+    const sent: number[] = [];
+    for (let spent = 0; spent < millis; spent += 10) {
+      sent.push(++this.#sent);
+      this.#publisher.publish("old", `${this.#sent}`);
+      this.#publisher.publish("ask", `${this.#sent}`);
+      await this.servers.run(10);
+      if (spent === 100) {
+        act?.();
+      }
+    }
+    await this.servers.run(100);
+    for (const numbers of indexes.flatMap((index) => this.#received.get(index) ?? [])) {
+      expect(numbers.filter((number) => number >= (sent[0] ?? 0))).toEqual(sent);
+    }
+  }
+}
+
+test.each([
+  ["no routes", [[], [], []]],
+  ["routes to themselves", [[1], [2], [3]]],
+  ["two routed pairs", [[], [1], [4], [3]]],
+  ["a routed pair and a single server", [[2], [], []]],
+])("leaf nodes with one cluster name and %s each get a broadcast once", async (_, routes) => {
+  const fleet = new Fleet(routes);
+  await fleet.servers.run(1000);
+  await fleet.expectAll(
+    routes.map((_one, at) => at + 1),
+    50,
+  );
+});
+
+test("a server that is added by a reload joins the group without a loss or a duplicate elsewhere", async () => {
+  const fleet = new Fleet([[], [1], []]);
+  await fleet.servers.run(1000);
+  await fleet.expectAll([1, 2], 500, () => fleet.servers.reload(3, edge([1])));
+  await fleet.expectAll([1, 2, 3], 50);
+});
+
+test("a server that is cut off from its cluster gets its own copy until the routes return", async () => {
+  const fleet = new Fleet([[], [1], [1]]);
+  const { network } = fleet.servers.simulation;
+  await fleet.servers.run(1000);
+  for (const other of [2, 3]) {
+    network.breakConnections(ip(1), ip(other));
+    network.cut(ip(1), ip(other));
+  }
+  await fleet.servers.run(3500);
+  await fleet.expectAll([1, 2, 3], 50);
+  network.healAll();
+  await fleet.servers.run(3000);
+  await fleet.expectAll([1, 2, 3], 50);
+});
+
+test("the remaining server of a pair misses nothing while the other is away and returns", async () => {
+  const fleet = new Fleet([[2], [1]]);
+  await fleet.servers.run(1000);
+  fleet.servers.kill(2);
+  await fleet.servers.run(200);
+  await fleet.expectAll([1], 4000);
+  await fleet.expectAll([1], 1000, () => fleet.servers.start(2));
+  await fleet.expectAll([1, 2], 50);
+});
+
+test("servers that reject each other's routes share no group", async () => {
+  const fleet = new Fleet([[], []]);
+  const secured = (password: string, routes: readonly number[]): string =>
+    edge(routes).replace(
+      "port: 6222",
+      `port: 6222, authorization { user: r, password: ${password} }`,
+    );
+  fleet.servers.reload(1, secured("one", []));
+  fleet.servers.reload(2, secured("other", [1]));
+  await fleet.servers.run(5000);
+  await fleet.expectAll([1, 2], 2500);
+});
