@@ -217,12 +217,3 @@ export function dialError(to: LinkUrl, { code, message }: NetworkError): string 
   }
   return `dial tcp ${hostAndPort(to)}: ${words[code] ?? message}`;
 }
-
-/** Returns the addresses in random order, so that servers do not all dial the same one first. */
-export function shuffled(
-  urls: readonly LinkUrl[],
-  { random }: Pick<DiallerDeps, "random">,
-): readonly LinkUrl[] {
-  const left = [...urls];
-  return urls.flatMap(() => left.splice(random.below(left.length), 1));
-}

@@ -65,6 +65,7 @@ export class Gateways implements GatewayGossip, Disposable {
     this.mesh = new GatewayMesh({
       dials: {
         ...host,
+        resolver: host.network,
         options: () => server.options,
         broker: server.broker,
         silentPeers: server.broker.silentPeers,

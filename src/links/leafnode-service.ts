@@ -229,12 +229,14 @@ export class LeafnodeService {
   /** The leaf node addresses of all servers in the cluster, to which a leaf node can fail over. */
   get #allUrls(): readonly string[] {
     const others = [...this.#server.cluster.mesh.servers].flatMap(({ info }) => info.leafnodeUrls);
-    return [...new Set([...this.#ownUrls, ...others])];
+    return [...new Set([...this.advertisedUrls, ...others])];
   }
 
   get #allWebsocketUrls(): readonly string[] {
     const { websockets } = this.#server.cluster.connectUrls(false);
-    return [...new Set([...this.#server.websocketUrls(), ...websockets])];
+    return this.#options.noAdvertise
+      ? []
+      : [...new Set([...this.#server.websocketUrls(), ...websockets])];
   }
 
   /**
@@ -399,6 +401,7 @@ export class LeafnodeService {
     const { reconnectMillis, dialTimeoutMillis } = this.#options;
     const deps: HubDeps = {
       ...host,
+      resolver: host.network,
       reconnectMillis,
       dialTimeoutMillis,
       sessions: this.#deps,

@@ -280,8 +280,11 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#inbound.add(gateway);
     gateway.receive(info);
     this.learn(info);
+    // Only clusters that are up are announced. Servers would otherwise teach each other a retired
+    // one after every restart.
     for (const cluster of this.#clusters.values()) {
-      if (cluster.name !== info.gateway && cluster.urls.length > 0) {
+      const isUp = cluster.session?.isRegistered === true || this.hasInbound(cluster);
+      if (cluster.name !== info.gateway && isUp) {
         gateway.sendInfo(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
       }
     }

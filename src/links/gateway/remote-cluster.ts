@@ -4,31 +4,29 @@
 import type { Broker } from "../../broker/broker.ts";
 import type { SilentPeers } from "../../broker/connection/silent-peers.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
-import { parseLinkUrl } from "../../config/options/link-url.ts";
 import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
+import { DialOrder } from "../dial-order.ts";
 import {
   Dialler,
   type DiallerDeps,
   dialError,
-  shuffled,
   slowRetryMillis,
   stableMillis,
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import { LinkMove } from "../link-move.ts";
+import { NameDialler, type NameDiallerDeps } from "../name-dialler.ts";
 import { SilentFailover } from "../silent-failover.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
-/** Further advertised addresses of a cluster are ignored. */
-const maxUrls = 256;
 
-export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
+export interface ClusterDialDeps extends Omit<DiallerDeps & NameDiallerDeps, "network"> {
   /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
@@ -54,14 +52,15 @@ export class RemoteCluster implements Disposable {
   /** The outbound connection, which may still be in its handshake. */
   session: GatewaySession | null = null;
   /** Dials with the TLS settings for this cluster. */
-  readonly network: DiallerDeps["network"];
+  readonly network: NameDialler;
   readonly #deps: ClusterDialDeps;
   readonly #owner: ClusterOwner;
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
   readonly #move: LinkMove;
-  /** In the order in which they are dialled. */
-  #urls: readonly LinkUrl[];
+  readonly #order: DialOrder;
+  /** The latest connection has been registered. */
+  #hasJoined = false;
   #wasConnected = false;
   /** When the last outbound gateway was registered, which precedes its authentication. */
   #connectedMillis = Number.NEGATIVE_INFINITY;
@@ -79,18 +78,22 @@ export class RemoteCluster implements Disposable {
     this.name = name;
     this.hash = hash;
     this.configured = configured;
-    this.#urls = configured;
+    this.#order = new DialOrder({ random: deps.random, configured, isFixed: false });
     this.#aliveMillis = deps.clock.monotonicMillis();
-    const network = deps.networkFor(name, configured);
+    const network = new NameDialler({ ...deps, network: deps.networkFor(name, configured) });
     this.network = network;
     this.#dialler = new Dialler(
       { ...deps, network },
       {
-        addresses: () => this.#urls,
+        addresses: () => this.#order.urls,
         dialTimeoutMillis,
         maxWaitMillis: (rounds) => this.#maxWaitMillis(rounds),
         trying: (to, round) => this.#report("Connecting to", to, round, "", "notice"),
-        open: (socket, to) => deps.open(this, socket, to),
+        open: (socket, to) => {
+          this.#order.current = to;
+          this.#hasJoined = false;
+          return deps.open(this, socket, to);
+        },
         failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
@@ -99,7 +102,7 @@ export class RemoteCluster implements Disposable {
       ...deps,
       network,
       link: () => this.session,
-      addresses: () => this.#urls,
+      order: this.#order,
       open: (socket, to) => this.#dialler.adopt(socket, to),
     });
   }
@@ -110,11 +113,10 @@ export class RemoteCluster implements Disposable {
 
   /** The addresses in the form that is gossiped to other servers. */
   get urls(): readonly string[] {
-    return this.#urls.map(hostAndPort);
+    return this.#order.urls.map(hostAndPort);
   }
 
   dial(): void {
-    this.#urls = shuffled(this.#urls, this.#deps);
     this.#dialler.dial();
   }
 
@@ -124,7 +126,7 @@ export class RemoteCluster implements Disposable {
    */
   dialAgain(isIncompatible = false): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
-    this.#urls = shuffled(this.#urls, this.#deps);
+    this.#order.ended(this.#hasJoined && this.#aliveMillis - this.#connectedMillis >= stableMillis);
     this.#dialler.redial(isIncompatible ? slowRetryMillis : 0);
   }
 
@@ -140,25 +142,21 @@ export class RemoteCluster implements Disposable {
 
   connected(gateway: GatewaySession): void {
     this.#move.onJoined(gateway);
+    this.#hasJoined = true;
     this.#wasConnected = true;
     this.#connectedMillis = this.#deps.clock.monotonicMillis();
   }
 
   /** Adds advertised addresses. With `isAll`, they replace those learned earlier. */
   learn(advertised: readonly string[], isAll: boolean): void {
-    const known = isAll ? this.configured : this.#urls;
-    const names = new Set(known.map(hostAndPort));
-    const others = advertised.map((text) => parseLinkUrl(text, 0));
-    const fresh = others.filter(
-      (url) => url !== null && url.host !== "" && url.port > 0 && !names.has(hostAndPort(url)),
-    );
-    this.#urls = [...known, ...fresh.filter((url) => url !== null)].slice(0, maxUrls);
+    this.#order.learn(advertised, isAll);
   }
 
   [Symbol.dispose](): void {
     this.#dialler[Symbol.dispose]();
     this.#failover[Symbol.dispose]();
     this.#move[Symbol.dispose]();
+    this.network[Symbol.dispose]();
   }
 
   #report(what: string, to: LinkUrl, round: number, why: string, level: "notice" | "error"): void {
@@ -174,7 +172,7 @@ export class RemoteCluster implements Disposable {
   }
 
   #failed(to: LinkUrl, round: number, why: string): void {
-    this.#move.onDialFailed(this.#urls.length);
+    this.#move.onDialFailed(this.#order.urls.length);
     this.#report("Error connecting to", to, round, `: ${why}`, "error");
     if (!this.isConfigured && this.#silentMillis >= forgetAfterMillis) {
       this.#owner.forget(this);

@@ -10,7 +10,6 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import { ignoringHandlers } from "../../broker/connection/connection-opener.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/options/link-options.ts";
-import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type SignedNonce, signNonce } from "../../formats/nonce-signature.ts";
@@ -20,17 +19,18 @@ import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type DialSecurity, securedDialling } from "../../tls/dial-security.ts";
 import type { LinkCompression } from "../compression/link-compression.ts";
+import { DialOrder } from "../dial-order.ts";
 import {
   Dialler,
   type DiallerDeps,
   firstRetryMillis,
-  shuffled,
   stableMillis,
   steadyRetryMillis,
 } from "../dialler.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { LinkMove } from "../link-move.ts";
 import type { LinkTiming } from "../link-session.ts";
+import { NameDialler, type NameDiallerDeps } from "../name-dialler.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { SilentFailover } from "../silent-failover.ts";
 import { type DialledContext, DialledLeafnode, gateFirstInfo } from "./dialled-leafnode.ts";
@@ -47,9 +47,8 @@ const maxInfoMillis = 8000;
 /** Failed attempts are logged as errors at first, and then only occasionally. */
 const errorsAtFirst = 1;
 const errorsEvery = 3600;
-const firstProtocol = 0;
 
-export interface HubDeps extends DiallerDeps, CredentialDeps {
+export interface HubDeps extends DiallerDeps, NameDiallerDeps, CredentialDeps {
   readonly sessions: LeafnodeDeps;
   readonly reconnectMillis: number;
   /** 0 selects the default. */
@@ -95,10 +94,8 @@ export class ConfiguredHub implements Disposable {
   readonly #dialler: Dialler;
   readonly #failover: SilentFailover;
   readonly #move: LinkMove;
-  /**
-   * The configured URLs and those advertised by the hub. The one in use, or tried last, is first.
-   */
-  #urls: readonly LinkUrl[];
+  readonly #order: DialOrder;
+  readonly #names: NameDialler;
   #session: DialledLeafnode | null = null;
   /** The hub's latest INFO. */
   #lastInfo: LinkInfo | null = null;
@@ -119,24 +116,18 @@ export class ConfiguredHub implements Disposable {
     this.#deps = deps;
     this.#remote = remote;
     this.#lostMillis = deps.sessions.clock.monotonicMillis();
-    this.#urls = remote.noRandomize ? remote.urls : shuffled(remote.urls, deps);
+    this.#order = new DialOrder({ ...deps, configured: remote.urls, isFixed: remote.noRandomize });
     this.#security = deps.securityOf(() => this.#remote);
-    const line =
-      remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy, deps.timers);
-    const secured = securedDialling(line, "leafnode", this.#security);
-    // A reload may change the remote's TLS block, so each attempt chooses its transport.
-    const network: Pick<Network, "dial"> = {
-      dial: (...attempt) => {
-        const base = beginsSecured(this.#remote) ? secured : line;
-        return (isByWebsocket(remote) ? deps.byWebsocket(base, this.#remote) : base).dial(
-          ...attempt,
-        );
-      },
-    };
+    // With a proxy, this server resolves the proxy's name, and the proxy those of the hub.
+    const { proxy } = remote;
+    const direct = proxy === null ? this.#transport(deps.network) : deps.network;
+    this.#names = new NameDialler({ ...deps, network: direct });
+    const network =
+      proxy === null ? this.#names : this.#transport(throughProxy(this.#names, proxy, deps.timers));
     this.#dialler = new Dialler(
       { ...deps, network },
       {
-        addresses: () => this.#urls,
+        addresses: () => this.#order.urls,
         dialTimeoutMillis: remote.dialTimeoutMillis || deps.dialTimeoutMillis || defaultDialMillis,
         // A `reconnect` above the default asks for fewer attempts, so it turns the fast first
         // retries off.
@@ -155,9 +146,27 @@ export class ConfiguredHub implements Disposable {
       silentPeers: deps.sessions.broker.silentPeers,
       log: deps.sessions.log,
       link: () => this.#session,
-      addresses: () => this.#urls,
+      order: this.#order,
+      isProxied: proxy !== null,
       open: (socket, to) => this.#dialler.adopt(socket, to),
     });
+  }
+
+  /** A reload may change the remote's TLS block, so each attempt chooses its transport. */
+  #transport(line: Pick<Network, "dial">): Pick<Network, "dial"> {
+    const secured = securedDialling(line, "leafnode", this.#security);
+    return {
+      dial: (address, open, fail) => {
+        const remote = this.#remote;
+        const base = beginsSecured(remote) ? secured : line;
+        const network = isByWebsocket(remote) ? this.#deps.byWebsocket(base, remote) : base;
+        return network.dial(address, open, fail);
+      },
+    };
+  }
+
+  get #serverCount(): number {
+    return this.#names.countServers(this.#order.urls);
   }
 
   get remote(): LeafnodeRemote {
@@ -198,7 +207,7 @@ export class ConfiguredHub implements Disposable {
     }
     if (this.#lastInfo.jetstream) {
       this.#skippedServers = 0;
-    } else if (this.extension === "coming" && this.#skippedServers < this.#urls.length - 1) {
+    } else if (this.extension === "coming" && this.#skippedServers < this.#serverCount - 1) {
       this.#skippedServers++;
       this.#deps.sessions.log.notice(
         `JetStream has stopped on hub server ${goQuote(this.#lastInfo.serverName)}: reconnecting the leaf node`,
@@ -239,6 +248,7 @@ export class ConfiguredHub implements Disposable {
     this.#dialler[Symbol.dispose]();
     this.#failover[Symbol.dispose]();
     this.#move[Symbol.dispose]();
+    this.#names[Symbol.dispose]();
   }
 
   /** Stops dialling and closes the link. */
@@ -249,7 +259,7 @@ export class ConfiguredHub implements Disposable {
 
   #reportFailure(to: LinkUrl, error: NetworkError, tries: number): void {
     const { log } = this.#deps.sessions;
-    this.#move.onDialFailed(this.#urls.length);
+    this.#move.onDialFailed(this.#order.urls.length);
     const level = tries <= errorsAtFirst || tries % errorsEvery === 0 ? "error" : "debug";
     const where = JSON.stringify(hostAndPort(to));
     log[level](
@@ -259,6 +269,7 @@ export class ConfiguredHub implements Disposable {
 
   #open(socket: Socket, to: LinkUrl): SocketHandlers {
     const { sessions, timing } = this.#deps;
+    this.#order.current = to;
     const account = this.#deps.accountNamed(this.#remote.account);
     if (account === null) {
       sessions.log.error(
@@ -268,7 +279,7 @@ export class ConfiguredHub implements Disposable {
       this.#reconnect(0, false);
       return ignoringHandlers;
     }
-    const lateRounds = Math.floor(this.#lateInfos / this.#urls.length);
+    const lateRounds = Math.floor(this.#lateInfos / this.#serverCount);
     const infoMillis =
       Math.max(this.#remote.firstInfoTimeoutMillis, 0) ||
       backoffMillis(defaultInfoMillis, maxInfoMillis, lateRounds);
@@ -327,9 +338,8 @@ export class ConfiguredHub implements Disposable {
     const isRejected =
       !isOutdated && now - (this.#session?.connection.startMillis ?? now) < stableMillis;
     const isMoving = this.#move.isActive && this.isJoined && pauseMillis === 0;
+    this.#order.ended(this.isJoined && !isRejected && this.#skippedServers === 0);
     this.#session = null;
-    const [current, ...others] = this.#urls;
-    this.#urls = current === undefined ? others : [...others, current];
     if (!this.#isDisposed) {
       this.#dialler.redial(isRejected || pauseMillis > 0 ? reconnectMillis + pauseMillis : 0);
       if (isMoving) {
@@ -382,25 +392,11 @@ export class ConfiguredHub implements Disposable {
     };
   }
 
-  /**
-   * Merges the URLs that the hub advertises. Configured URLs are kept, and the one in use stays
-   * first.
-   */
   #learn({ leafnodeUrls, websocketConnectUrls }: LinkInfo): void {
     const urls = isByWebsocket(this.#remote) ? websocketConnectUrls : leafnodeUrls;
-    if (this.#remote.ignoresDiscovered || urls.length === 0) {
-      return;
+    if (!this.#remote.ignoresDiscovered && urls.length > 0) {
+      this.#order.learn(urls, true);
     }
-    const known = new Set(this.#remote.urls.map(hostAndPort));
-    const advertised = urls
-      .map((url) => parseLinkUrl(url, firstProtocol))
-      .filter((url) => url !== null && url.port > 0 && !known.has(hostAndPort(url)))
-      .filter((url) => url !== null);
-    const [current] = this.#urls;
-    const all = [...this.#remote.urls, ...advertised];
-    const isCurrent = (url: LinkUrl): boolean =>
-      current !== undefined && hostAndPort(url) === hostAndPort(current);
-    this.#urls = [...all.filter(isCurrent), ...all.filter((url) => !isCurrent(url))];
   }
 }
 

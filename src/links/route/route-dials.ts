@@ -8,10 +8,10 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import type { Log } from "../../ports/log.ts";
-import type { Network } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { isAddress } from "../../tls/dial-security.ts";
 import { type DialUrl, dialError, steadyRetryMillis } from "../dialler.ts";
+import { HostName, isIpv6 } from "../host-name.ts";
 import { addressOfTarget, RouteTarget, type RouteTargetDeps } from "./route-target.ts";
 
 /** Further learned addresses are ignored. */
@@ -31,10 +31,8 @@ export interface AnnouncedServer {
 
 /** How often a name is resolved while all of its servers are connected. */
 const settledResolveMillis = 5000;
-const maxAddressesPerName = 256;
 
-interface ConfiguredRouteDeps {
-  readonly resolver: Pick<Network, "resolve">;
+interface ConfiguredRouteDeps extends Pick<RouteTargetDeps, "resolver"> {
   readonly timers: Timers;
   readonly log: Log;
   readonly options: () => Options;
@@ -126,7 +124,7 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
    * The IPv4 and the IPv6 addresses of a name lead to the same servers, so one family is enough.
    */
   #someFamily(route: ConfiguredRoute, condition: (targets: RouteTarget[]) => boolean): boolean {
-    const families = Map.groupBy(this.#targetsOf(route), ({ url }) => url.ip?.includes(":"));
+    const families = Map.groupBy(this.#targetsOf(route), ({ url }) => isIpv6(url.ip ?? ""));
     return [...families.values()].some(condition);
   }
 
@@ -292,13 +290,14 @@ class ConfiguredRoute implements Disposable {
   readonly #deps: ConfiguredRouteDeps;
   readonly #owner: ConfiguredRouteOwner;
   readonly #timer = new Timer();
-  #lookup: Disposable | null = null;
+  readonly #name: HostName;
   #failures = 0;
 
   constructor(deps: ConfiguredRouteDeps, owner: ConfiguredRouteOwner, url: LinkUrl) {
     this.#deps = deps;
     this.#owner = owner;
     this.url = url;
+    this.#name = new HostName(deps.resolver, url.host);
     this.addresses = isAddress(url.host) ? [url] : [];
   }
 
@@ -313,19 +312,15 @@ class ConfiguredRoute implements Disposable {
 
   /** Resolves the name now, unless a lookup is in progress. */
   resolve(): void {
-    if (isAddress(this.url.host) || this.#lookup !== null) {
+    if (isAddress(this.url.host) || this.#name.isResolving) {
       return;
     }
     this.#timer.stop();
-    this.#lookup = this.#deps.resolver.resolve(
-      this.url.host,
-      (found) => this.#resolved(found),
-      (error) => this.#failed(error),
-    );
+    this.#name.resolve((error) => (error === null ? this.#resolved() : this.#failed(error)));
   }
 
-  #resolved(found: readonly string[]): void {
-    const ips = [...new Set(found)].sort().slice(0, maxAddressesPerName);
+  #resolved(): void {
+    const ips = this.#name.addresses.toSorted();
     const isChanged = ips.join() !== this.addresses.map(({ ip }) => ip).join();
     this.#failures = 0;
     this.addresses = ips.map((ip) => ({ ...this.url, ip }));
@@ -348,12 +343,11 @@ class ConfiguredRoute implements Disposable {
 
   #resolveLater(): void {
     const millis = this.#owner.isConnected(this) ? settledResolveMillis : steadyRetryMillis;
-    this.#lookup = null;
     this.#timer.start(this.#deps.timers, millis, () => this.resolve());
   }
 
   [Symbol.dispose](): void {
     this.#timer.stop();
-    this.#lookup?.[Symbol.dispose]();
+    this.#name[Symbol.dispose]();
   }
 }

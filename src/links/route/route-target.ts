@@ -18,6 +18,7 @@ import {
   steadyRetryMillis,
 } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
+import { NameDialler, type NameDiallerDeps } from "../name-dialler.ts";
 
 const dialTimeoutMillis = 1000;
 /** A load balancer is dialled until this many consecutive connections have found no new server. */
@@ -67,7 +68,7 @@ export interface MeshView {
   isMissing(serverId: string | null): boolean;
 }
 
-export interface RouteTargetDeps extends DiallerDeps {
+export interface RouteTargetDeps extends DiallerDeps, NameDiallerDeps {
   readonly log: Log;
   readonly options: () => Options;
   readonly mesh: () => MeshView;
@@ -96,6 +97,8 @@ export class RouteTarget implements Disposable {
   /** Different servers answer at this address. */
   isBalanced = false;
   readonly #deps: RouteTargetDeps;
+  /** A learned address may be a host name. Configured names have a target for each address. */
+  readonly #names: NameDialler;
   readonly #diallers: Map<string, Dialler> = new Map();
   /** Accounts whose connection is open and has not completed the handshake. */
   readonly #joining: Set<string> = new Set();
@@ -115,6 +118,7 @@ export class RouteTarget implements Disposable {
 
   constructor(deps: RouteTargetDeps, url: DialUrl) {
     this.#deps = deps;
+    this.#names = new NameDialler(deps);
     this.url = url;
     this.#aliveMillis = deps.clock.monotonicMillis();
   }
@@ -293,7 +297,8 @@ export class RouteTarget implements Disposable {
       return known;
     }
     const { log, open } = this.#deps;
-    const dialler = new Dialler(this.#deps, {
+    const deps = { ...this.#deps, network: this.#names };
+    const dialler = new Dialler(deps, {
       addresses: () => [this.url],
       dialTimeoutMillis,
       maxWaitMillis: (rounds) => this.#maxWaitMillis(rounds),
@@ -345,6 +350,7 @@ export class RouteTarget implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#names[Symbol.dispose]();
     for (const dialler of this.#diallers.values()) {
       dialler[Symbol.dispose]();
     }
