@@ -229,8 +229,12 @@ export function infoJson(info: ServerInfo): string {
   return escapedForHtml(writeRecord<ServerInfo>(table, info, alwaysSent));
 }
 
+/** Older versions of nats-server take a hub's INFO without `leafnode_urls` for a wrong port. */
+const alwaysSentByHubs: ReadonlySet<keyof LinkInfo> = new Set([...alwaysSent, "leafnodeUrls"]);
+
 export function linkInfoLine(info: LinkInfo): Uint8Array {
-  return utf8Bytes(`INFO ${writeRecord<LinkInfo>(linkTable, info, alwaysSent)}\r\n`);
+  const always = info.infoOnConnect ? alwaysSentByHubs : alwaysSent;
+  return utf8Bytes(`INFO ${writeRecord<LinkInfo>(linkTable, info, always)}\r\n`);
 }
 
 /** An error message quotes at most a field name. */

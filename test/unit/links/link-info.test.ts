@@ -23,6 +23,11 @@ describe("INFO between servers", () => {
     );
   });
 
+  test("of a hub has a list of leaf node URLs even if it is empty", () => {
+    const info = { ...emptyLinkInfo, infoOnConnect: true };
+    expect(text(linkInfoLine(info))).toContain('"leafnode_urls":[]');
+  });
+
   test("round-trips", () => {
     const lists = { allow: ["a"], deny: ["b.>"] };
     const info = {
