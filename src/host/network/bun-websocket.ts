@@ -66,11 +66,13 @@ function packingUpTo(longestBytes: () => number): MessageCompression {
   return {
     longestBytes,
     deflate: (bytes) => {
-      const packed = Bun.deflateSync(bytes as Uint8Array<ArrayBuffer>, { level: 1 });
-      // The output ends with a final block, after which RFC 7692 requires one more zero byte.
-      const whole = new Uint8Array(packed.length + 1);
-      whole.set(packed);
-      return whole;
+      const { constants, deflateRawSync } = loadZlib();
+      return deflateRawSync(bytes, {
+        level: 1,
+        // RFC 7692 also allows a final block, but Node.js and Safari read nothing after one.
+        finishFlush: constants.Z_SYNC_FLUSH,
+        chunkSize: bytes.length + constants.Z_MIN_CHUNK,
+      }).subarray(0, -emptyBlock.length);
     },
     inflate: (packed, maxOutputLength) => {
       const { constants, inflateRawSync } = loadZlib();

@@ -50,6 +50,8 @@ export class WebsocketRequester implements SocketHandlers {
     const lines = [
       `GET ${request.path} HTTP/1.1`,
       `Host: ${request.host}`,
+      // Common web application firewalls reject a request without this header.
+      "User-Agent: Midge",
       "Upgrade: websocket",
       "Connection: Upgrade",
       `Sec-WebSocket-Key: ${this.#key}`,

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
 import { NetworkError } from "../../../../src/base/server-error.ts";
+import { BunNetwork } from "../../../../src/host/network/bun-network.ts";
 import { BunWebsockets, HeadReader } from "../../../../src/host/network/bun-websocket.ts";
 import type {
   UpgradeRequest,
@@ -294,9 +295,11 @@ describe("messages", () => {
     await waitUntil("both", () => peer.frames.length === 2);
     const [packed, plain] = peer.frames;
     expect([packed?.isCompressed, plain?.isCompressed]).toEqual([true, false]);
-    const tail = Buffer.from([0, 0, 0xff, 0xff, 1, 0, 0, 0xff, 0xff]);
-    const inflated = inflateRawSync(Buffer.concat([packed?.body ?? Buffer.alloc(0), tail]));
-    expect(inflated.toString()).toBe("a".repeat(1000));
+    // Node.js inflates all messages as one stream, which a final block would end.
+    const message = Buffer.concat([packed?.body ?? Buffer.alloc(0), Uint8Array.of(0, 0, 255, 255)]);
+    const options = { finishFlush: constants.Z_SYNC_FLUSH };
+    const inflated = inflateRawSync(Buffer.concat([message, message]), options);
+    expect(inflated.toString()).toBe("a".repeat(2000));
     peer[Symbol.dispose]();
   });
 
@@ -446,6 +449,23 @@ describe("a close", () => {
     expect(await peer.untilClosed()).toStartWith("1001");
     expect(kept.heard).toEqual(["still here", "<close>"]);
   });
+});
+
+test("an outgoing upgrade request has a User-Agent, which web firewalls require", async () => {
+  const agent = Promise.withResolvers<string | null>();
+  const websockets = new BunWebsockets();
+  using listener = websockets.serve(serving, (received) => {
+    agent.resolve(received.header("user-agent"));
+    return { kind: "refused", status: 403, headers: {}, body: "" };
+  });
+  const address = { host: "127.0.0.1", port: listener.port, timeoutMillis: 10_000 };
+  const request = { ...serving, ...address, path: "/", isUnmasked: false };
+  new BunNetwork().dial(
+    address,
+    (socket) => websockets.ask(socket, request, () => new Kept(), agent.reject),
+    agent.reject,
+  );
+  expect(await agent.promise).toBe("Midge");
 });
 
 function headerIn(line: string): string | number | undefined {
