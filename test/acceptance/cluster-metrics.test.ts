@@ -12,6 +12,7 @@ interface AccountReport {
   readonly storage: number;
   readonly stream_detail: readonly {
     readonly consumer_detail?: readonly { readonly num_pending: number }[];
+    readonly consumer_raft_groups?: readonly { readonly raft_group: string }[];
   }[];
 }
 
@@ -36,7 +37,9 @@ test("a consumer's lag is counted once, and every server reports the account's w
   const reports = await waitUntil(
     "the usage of both replicas",
     async () => {
-      const pages = await Promise.all(servers.map((server) => server.page("/jsz?consumers=1")));
+      const pages = await Promise.all(
+        servers.map((server) => server.page("/jsz?consumers=1&raft=1")),
+      );
       const accounts = pages.flatMap((page) => page["account_details"] as AccountReport[]);
       return accounts.every(({ storage }) => storage === 2 * bytes) ? accounts : null;
     },
@@ -44,6 +47,9 @@ test("a consumer's lag is counted once, and every server reports the account's w
   );
   const listed = reports.flatMap(({ stream_detail: [one] }) => one?.consumer_detail ?? []);
   expect(listed.map((consumer) => consumer.num_pending).sort()).toEqual([0, 4, 5]);
+  // `nats server consumer-check` tells consumers apart by these names.
+  const groups = reports.flatMap(({ stream_detail: [one] }) => one?.consumer_raft_groups ?? []);
+  expect([groups.length, new Set(groups.map((one) => one.raft_group)).size]).toEqual([3, 2]);
 
   const scrapes = await Promise.all(
     servers.map(async ({ monitoringPort }) => {

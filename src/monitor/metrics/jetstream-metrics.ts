@@ -306,7 +306,7 @@ function* originMetrics(
   rows: readonly StreamRow[],
   statusOf: (stream: ApiStream) => readonly SourceStatus[],
 ): Generator<string> {
-  type Origin = readonly [status: SourceStatus, of: StreamRow];
+  type Origin = readonly [status: SourceStatus, labels: Labels];
   const prefix = `${scrape.jetStream}_stream_${kind}_`;
   const columns: Columns<Origin> = {
     lag: [
@@ -318,16 +318,23 @@ function* originMetrics(
       ([{ activeNanos }]) => Number(activeNanos ?? -1n),
     ],
   };
-  const origins = below(rows, (row) => statusOf(row.stream).map((status): Origin => [status, row]));
-  const listed = scrape.limited(`${kind}s`, origins);
-  yield* scrape.exposition.table(prefix, columns, listed, ([status, row]) => {
-    const origin = labelled({
-      [`${kind}_name`]: status.name,
-      [`${kind}_api`]: status.external?.api ?? "",
-      [`${kind}_deliver`]: status.external?.deliver ?? "",
-    });
-    return `${row.labels},${origin}`;
-  });
+  function* originsOf(row: StreamRow): Generator<Origin> {
+    const counts = new Map<Labels, number>();
+    for (const status of statusOf(row.stream)) {
+      const origin = labelled({
+        [`${kind}_name`]: status.name,
+        [`${kind}_api`]: status.external?.api ?? "",
+        [`${kind}_deliver`]: status.external?.deliver ?? "",
+      });
+      const earlier = counts.get(origin) ?? 0;
+      counts.set(origin, earlier + 1);
+      // The first source of an origin has only the labels of the Prometheus exporter for NATS.
+      const index = earlier === 0 ? "" : `,${kind}_index="${earlier}"`;
+      yield [status, `${row.labels},${origin}${index}`];
+    }
+  }
+  const listed = scrape.limited(`${kind}s`, below(rows, originsOf));
+  yield* scrape.exposition.table(prefix, columns, listed, ([, labels]) => labels);
 }
 
 /** Yields each stream's items, followed by a null at which the work can be interrupted. */

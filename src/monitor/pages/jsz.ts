@@ -315,8 +315,18 @@ function streamBody(
     consumer_raft_groups:
       group === undefined
         ? undefined
-        : omitEmpty(listed.map(({ name }) => ({ name, raft_group: group }))),
+        : omitEmpty(
+            listed.map(({ name }) => ({ name, raft_group: consumerGroupName(group, name) })),
+          ),
   };
+}
+
+/**
+ * A consumer shares its stream's Raft group, but `nats server consumer-check` identifies a consumer
+ * by the name of its group, and splits that name at "/" and "|".
+ */
+function consumerGroupName(streamGroup: string, consumer: string): string {
+  return `${streamGroup}.${consumer.replace(/[%/|]/g, encodeURIComponent)}`;
 }
 
 /**

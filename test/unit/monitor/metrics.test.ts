@@ -123,6 +123,23 @@ describe("/metrics", () => {
     expect(families.get("midge_stream_damaged_segments")?.type).toBe("counter");
   });
 
+  test("further sources of one origin have an index, so that no series is repeated", () => {
+    const sources = ["O a", "P a", "O b"].map((text) => ({
+      name: text.slice(0, 1),
+      filterSubject: text.slice(2),
+      optStartSequence: 0n,
+      optStartTimeNanos: null,
+      subjectTransforms: [],
+      external: null,
+      consumer: null,
+    }));
+    rig.create({ sources });
+    const rows = samples(read(), "jetstream_stream_source_lag").map(
+      ({ labels }) => `${labels["source_name"]} ${labels["source_index"]}`,
+    );
+    expect(rows.sort()).toEqual(["O 1", "O undefined", "P undefined"]);
+  });
+
   test("rows of each kind are limited, and the omitted ones are counted", () => {
     for (let number = 0; number < 5; number++) {
       rig.create({ name: `S${number}`, subjects: [`s${number}`] });
