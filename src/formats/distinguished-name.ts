@@ -1,6 +1,6 @@
 // Parses, formats and compares the X.509 distinguished names of certificate subjects.
 
-import { utf8Bytes } from "../base/text.ts";
+import { textOfBytes, textOfCodePoints, utf8Bytes } from "../base/text.ts";
 import { trimEnd } from "../base/trim.ts";
 
 /** One attribute: ["CN", "ann"]. */
@@ -141,9 +141,16 @@ function plain(value: string): string {
   const backslashes = length - trimEnd(started.slice(0, length), "\\").length;
   return started
     .slice(0, length + (backslashes % 2))
-    .replace(/\\([0-9a-fA-F]{2}|.)/g, (_, sign: string) =>
-      sign.length === 2 ? String.fromCharCode(Number.parseInt(sign, 16)) : sign,
+    .replace(/((?:\\[0-9a-fA-F]{2})+)|\\(.)/g, (_, hex: string | undefined, sign: string) =>
+      hex === undefined ? sign : textOfEscapes(hex),
     );
+}
+
+/** Decodes escaped bytes such as `\C3\BC` as UTF-8 (RFC 4514), or else as Latin-1. */
+function textOfEscapes(escapes: string): string {
+  const bytes = Uint8Array.fromHex(escapes.replaceAll("\\", ""));
+  const text = textOfBytes(bytes);
+  return text.isWellFormed() ? text : textOfCodePoints(bytes);
 }
 
 function escaped(value: string): string {

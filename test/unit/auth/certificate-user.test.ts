@@ -59,3 +59,12 @@ test("the user names are read once, however many certificates are matched", () =
   }
   expect(reads).toBe(1);
 });
+
+test.each(["O=M\\C3\\BCller", "O=M\\FCller", "O=Müller"])(
+  "the user %s matches a non-ASCII subject",
+  (name) => {
+    const users = new Map([[name, { name }]]);
+    expect(userOfCertificate({ ...certificate, subject: ["O=Müller"] }, users)?.name).toBe(name);
+    expect(userOfCertificate({ ...certificate, subject: ["O=Möller"] }, users)).toBeNull();
+  },
+);
