@@ -1,6 +1,7 @@
 // Maps a client certificate to a configured user: by an email address, DNS name or URI among its
 // subject alternative names, or else by its subject. The first match wins.
 
+import { alternativeNames } from "../formats/alternative-names.ts";
 import {
   domainText,
   formerText,
@@ -72,24 +73,4 @@ function indexOf(users: ReadonlyMap<string, Named>): SubjectIndex {
     }
   }
   return index;
-}
-
-/**
- * Parses a list such as "DNS:a.example, email:ann@example.com". A name with special characters is
- * quoted as a JSON string.
- */
-export function alternativeNames(text: string): readonly (readonly [string, string])[] {
-  const found = text.matchAll(/(?:^|, )([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,]*)/g);
-  return Array.from(found, ([, kind = "", name = ""]) => [kind, unquoted(name)] as const);
-}
-
-function unquoted(name: string): string {
-  if (!name.startsWith('"')) {
-    return name;
-  }
-  try {
-    return String(JSON.parse(name));
-  } catch {
-    return name;
-  }
 }

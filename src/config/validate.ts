@@ -366,8 +366,8 @@ function httpGatewayError(options: Options): string | null {
   if (tls && (tls.verifiesClients || tls.verifiesIfGiven || tls.pinnedKeys.length > 0)) {
     return "http_gateway cannot verify client certificates";
   }
-  if (tls && (tls.certificates.length !== 1 || tls.curves.length > 0)) {
-    return "the tls block of http_gateway takes one certificate and no curve_preferences";
+  if (tls && (tls.certificates.length === 0 || tls.curves.length > 0)) {
+    return "the tls block of http_gateway needs a certificate, and takes no curve_preferences";
   }
   if (noAuthUser !== null && options.tls?.verifiesClients) {
     return "http_gateway cannot have a no_auth_user while clients must present certificates";

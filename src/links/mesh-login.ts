@@ -1,11 +1,12 @@
 // Authenticates a server that connects to the route or gateway port, by its certificate or by the
 // configured user and password.
 
-import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
+import { userOfCertificate } from "../auth/certificate-user.ts";
 import type { SecretMatch } from "../auth/hash-checks.ts";
 import { type CurrentPassword, isSameText } from "../auth/password.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
+import { dnsNamesIn, matchesHostName } from "../formats/alternative-names.ts";
 import type { Host } from "../ports/host.ts";
 import type { PeerCertificate } from "../ports/tls-session.ts";
 import { violation } from "../protocol/violation.ts";
@@ -73,23 +74,12 @@ export function isKnownCertificate(
   if (certificate === null) {
     return false;
   }
-  const names = alternativeNames(certificate.alternativeNames);
-  const isForUrl = names.some(
-    ([kind, name]) => kind === "DNS" && urls.some(({ host }) => isFor(name, host)),
+  const isForUrl = dnsNamesIn(certificate.alternativeNames).some((name) =>
+    urls.some(({ host }) => matchesHostName(name, host)),
   );
   if (tlsChecksKnownUrls && isForUrl) {
     return true;
   }
   const users = new Map(login === null ? [] : [[login.user, { name: login.user }] as const]);
   return mapsUsers && userOfCertificate(certificate, users) !== null;
-}
-
-/** A `*` matches exactly the first label. */
-function isFor(name: string, host: string): boolean {
-  const labels = name.toLowerCase().split(".");
-  const wanted = host.toLowerCase().split(".");
-  return (
-    labels.length === wanted.length &&
-    labels.every((label, index) => label === wanted[index] || (index === 0 && label === "*"))
-  );
 }

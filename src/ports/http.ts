@@ -34,6 +34,12 @@ export interface HttpResponse {
 /** A response, or a promise of one. A pending response does not block other requests. */
 export type HttpReply = HttpResponse | Promise<HttpResponse>;
 
+/**
+ * One entry for each certificate. A client gets the first one that covers the name in its SNI, or
+ * else the first of all.
+ */
+export type HttpsSettings = readonly [TlsSettings, ...TlsSettings[]];
+
 export interface HttpListener extends Disposable {
   readonly host: string;
   readonly port: number;
@@ -41,7 +47,7 @@ export interface HttpListener extends Disposable {
    * Replaces the TLS settings for new connections. The listener must have been started with TLS.
    * Throws NetworkError if its address cannot be bound again.
    */
-  renewTls(settings: TlsSettings): void;
+  renewTls(settings: HttpsSettings): void;
 }
 
 export interface HttpAddress {
@@ -51,7 +57,7 @@ export interface HttpAddress {
    * Null serves plaintext. Client certificates are not requested, and curve preferences are
    * ignored.
    */
-  readonly tls: TlsSettings | null;
+  readonly tls: HttpsSettings | null;
 }
 
 export interface WebRequest {

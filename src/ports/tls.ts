@@ -28,7 +28,7 @@ export interface TlsSettings {
   /** With `verifiesPeer`, a server also accepts a client that presents no certificate. */
   readonly isCertificateOptional?: boolean;
   readonly minVersion: "1.2" | "1.3";
-  /** The cipher suites allowed below TLS 1.3, by OpenSSL name. If absent, safe defaults apply. */
+  /** The cipher suites allowed below TLS 1.3, by OpenSSL name. If absent, the runtime chooses. */
   readonly ciphers?: readonly string[];
   /** The key exchange groups in order of preference. If absent, safe defaults apply. */
   readonly curves?: readonly string[];
@@ -40,6 +40,13 @@ export interface CertificateInfo {
   /** Why peers may reject the certificate, and how to reissue it. */
   readonly warning: string | null;
   isFor(hostName: string): boolean;
+}
+
+export interface SettingsInfo {
+  /** Null if the settings have no certificate. */
+  readonly certificate: CertificateInfo | null;
+  /** The lines of `authorities` on which damaged certificates begin. Those are not trusted. */
+  readonly damagedAuthorityLines: readonly number[];
 }
 
 /**
@@ -67,10 +74,9 @@ export interface Handshake {
 
 export interface Tls {
   /**
-   * Validates the settings, and returns information about the certificate if there is one. A
-   * refusal describes the problem without revealing key material.
+   * Validates the settings. A refusal describes the problem without revealing key material.
    */
-  examine(settings: TlsSettings): Result<CertificateInfo | null, string>;
+  examine(settings: TlsSettings): Result<SettingsInfo, string>;
   /**
    * Upgrades `socket` to TLS. The connection continues as a new socket; the old one accepts no more
    * writes and emits no more events. The socket must not be paused or have unwritten data. Exactly

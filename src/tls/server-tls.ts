@@ -3,12 +3,13 @@
 
 import { failureOf } from "../base/server-error.ts";
 import { sameValue } from "../config/diff/same-value.ts";
+import { defaultCiphers } from "../config/options/cipher-suites.ts";
 import type { DialTlsOptions } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
-import type { HttpListener } from "../ports/http.ts";
-import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
+import type { HttpListener, HttpsSettings } from "../ports/http.ts";
+import type { TlsSettings } from "../ports/tls.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Renewable } from "./certificate-watch.ts";
 import type { DialTlsSettings } from "./dial-security.ts";
@@ -137,15 +138,15 @@ export class ServerTls implements Renewable {
   }
 
   /** The settings for the monitoring endpoints, which do not require client certificates. */
-  get pages(): TlsSettings | null {
-    return this.clients.credentials?.credentials[0]?.settings ?? null;
+  get pages(): HttpsSettings | null {
+    return httpsSettingsOf(this.clients);
   }
 
-  get httpGatewaySettings(): TlsSettings | null {
-    return this.httpGateway.credentials?.credentials[0]?.settings ?? null;
+  get httpGatewaySettings(): HttpsSettings | null {
+    return httpsSettingsOf(this.httpGateway);
   }
 
-  #renewHttp(name: string, listener: HttpListener | null, settings: TlsSettings | null): void {
+  #renewHttp(name: string, listener: HttpListener | null, settings: HttpsSettings | null): void {
     const failure = failureOf(() => {
       if (settings) {
         listener?.renewTls(settings);
@@ -166,21 +167,19 @@ export class ServerTls implements Renewable {
     return prepared.isOther;
   }
 
-  get #certificates(): readonly CertificateInfo[] {
+  get #credentials(): readonly ClientCredential[] {
     const ofListeners = this.#listeners.flatMap(
       ({ credentials }) => credentials?.credentials ?? [],
     );
-    return [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap(
-      (credential) => credential?.details ?? [],
-    );
+    return [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap((one) => one ?? []);
   }
 
   get warnings(): ReadonlySet<string> {
-    return new Set(this.#certificates.flatMap(({ warning }) => warning ?? []));
+    return new Set(this.#credentials.flatMap(({ warnings }) => warnings));
   }
 
   get earliestExpiryMillis(): number | null {
-    const all = this.#certificates;
+    const all = this.#credentials.flatMap(({ details }) => details ?? []);
     return all.length === 0
       ? null
       : Math.min(...all.map((certificate) => certificate.expiresAtMillis));
@@ -222,6 +221,7 @@ const trustsAnyCertificate: TlsSettings = {
   authorities: null,
   verifiesPeer: true,
   minVersion: "1.2",
+  ciphers: defaultCiphers,
 };
 
 function readAll(options: Options, host: Host): Read {
@@ -240,6 +240,11 @@ function readAll(options: Options, host: Host): Read {
     resolver: readClientCredential(operatorMode?.resolverTls ?? null, host),
     dialled: readDialCredentials(options, host),
   };
+}
+
+function httpsSettingsOf({ credentials }: ListenerSecurity): HttpsSettings | null {
+  const [first, ...others] = credentials?.credentials.map(({ settings }) => settings) ?? [];
+  return first === undefined ? null : [first, ...others];
 }
 
 function settingsOf(dialled: DialCredentials): readonly TlsSettings[] {

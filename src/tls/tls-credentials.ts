@@ -4,14 +4,14 @@
 import { assert } from "../base/assert.ts";
 import { DiskError } from "../base/server-error.ts";
 import { StartError } from "../base/start-error.ts";
+import { defaultCiphers } from "../config/options/cipher-suites.ts";
 import type { DialTlsOptions } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { CertificateFiles, TlsOptions } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
 
-export interface Credential {
-  readonly settings: TlsSettings;
+export interface Credential extends ClientCredential {
   readonly details: CertificateInfo;
 }
 
@@ -19,6 +19,8 @@ export interface Credential {
 export interface ClientCredential {
   readonly settings: TlsSettings;
   readonly details: CertificateInfo | null;
+  /** Problems with the files that do not prevent their use. */
+  readonly warnings: readonly string[];
 }
 
 export interface TlsCredentials {
@@ -41,9 +43,9 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   };
   const credentials = certificates.map((files, index): Credential => {
     const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
-    const { settings, details: certificate } = readPair(options, host, common, files, which);
-    assert(certificate !== null, "the key pair has no certificate");
-    return { settings, details: certificate };
+    const { details, ...pair } = readPair(options, host, common, files, which);
+    assert(details !== null, "the key pair has no certificate");
+    return { ...pair, details };
   });
   return { options, credentials };
 }
@@ -88,7 +90,8 @@ export function dialKey(tls: DialTlsOptions): string {
 }
 
 function commonSettings(options: TlsOptions, host: Sources, verifiesPeer: boolean): TlsSettings {
-  const { authorityFile, minVersion, ciphers, curves } = options;
+  const { authorityFile, minVersion, curves } = options;
+  const ciphers = options.ciphers.length > 0 ? options.ciphers : defaultCiphers;
   const authorities = authorityFile === null ? null : textOf(options, host, authorityFile, "");
   return { certificate: null, key: null, authorities, verifiesPeer, minVersion, ciphers, curves };
 }
@@ -111,9 +114,14 @@ function readPair(
     const isOfPair = !examined.refusal.includes("root ca");
     throw errorAt(options, `${isOfPair ? prefix : ""}${examined.refusal}`);
   }
-  const details = examined.value;
-  const warning = details?.warning && `TLS certificate ${files?.certificate} ${details.warning}`;
-  return { settings, details: warning ? { ...details, warning } : details };
+  const { certificate: details, damagedAuthorityLines } = examined.value;
+  const warnings = damagedAuthorityLines.map(
+    (line) => `TLS CA file ${options.authorityFile}: skipped a damaged certificate at line ${line}`,
+  );
+  if (details?.warning) {
+    warnings.push(`TLS certificate ${files?.certificate} ${details.warning}`);
+  }
+  return { settings, details, warnings };
 }
 
 function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: string): string {

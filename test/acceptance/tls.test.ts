@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { connect as connectTls, type TLSSocket } from "node:tls";
+import { type ConnectionOptions, connect as connectTls, type TLSSocket } from "node:tls";
 import { connect, type NatsConnection, type TlsOptions } from "@nats-io/transport-node";
 import { authority, client, stranger } from "../contract/host/certificates.ts";
 import { der, extension, issueCertificate } from "../support/certificate-authority.ts";
@@ -210,8 +210,12 @@ describe("the diagnosis reports", () => {
 });
 
 /** Returns the name in the certificate that the server presents for this SNI server name. */
-async function shownTo({ port }: { readonly port: number }, servername: string): Promise<string> {
-  const socket: TLSSocket = connectTls({ port, servername, rejectUnauthorized: false });
+async function shownTo(
+  { port }: { readonly port: number },
+  servername: string,
+  options: ConnectionOptions = {},
+): Promise<string> {
+  const socket: TLSSocket = connectTls({ port, servername, rejectUnauthorized: false, ...options });
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   socket.on("secureConnect", () => resolve(String(socket.getPeerCertificate().subject.CN)));
   socket.on("error", reject);
@@ -222,14 +226,72 @@ async function shownTo({ port }: { readonly port: number }, servername: string):
   }
 }
 
-test("each client gets the certificate for the server name it requested", async () => {
-  const pairs = ["stranger", "server"].map(
-    (name) => `{ cert_file: "${name}.pem", key_file: "${name}.key" }`,
+/** Starts a server whose client, monitoring and HTTP gateway ports share one tls block. */
+async function startWithHttps(block: string, own: Readonly<Record<string, string>>) {
+  const server = await ServerProcess.start({
+    files: own,
+    config: `https: "127.0.0.1:-1"
+      tls { ${block}, handshake_first: true }
+      http_gateway { listen: "127.0.0.1:-1", tls { ${block} } }`,
+  });
+  const gateway = await waitUntil("the gateway", () =>
+    /gateway requests on https:\S+:(\d+)/.exec(server.log()),
   );
-  const config = `tls { certs: [${pairs.join(", ")}], handshake_first: true }`;
-  await using server = await ServerProcess.start({ files, config });
-  expect(await shownTo(server, "localhost")).toBe("localhost");
-  expect(await shownTo(server, "example.com")).toBe("ann");
+  const ports = [server.port, server.monitoringPort, Number(gateway[1])];
+  return { server, ports };
+}
+
+test("each client gets the certificate for the server name it requested, also over HTTPS", async () => {
+  const names = {
+    first: ["DNS:*.a.test"],
+    second: ["DNS:x.a.test", "DNS:B.test", "DNS:*.internal"],
+  };
+  const own = Object.entries(names).flatMap(([subject, list]) => {
+    const { certificate, key } = issueCertificate({ subject, names: list });
+    return [
+      [`${subject}.pem`, certificate],
+      [`${subject}.key`, key],
+    ];
+  });
+  const pairs = Object.keys(names).map(
+    (name) => `{ cert_file: ${name}.pem, key_file: ${name}.key }`,
+  );
+  const started = await startWithHttps(`certs: [${pairs.join(", ")}]`, Object.fromEntries(own));
+  await using _server = started.server;
+  for (const port of started.ports) {
+    const requested = ["x.a.test", "b.test", "hub.internal", "example.com"];
+    const shown = await Promise.all(requested.map((name) => shownTo({ port }, name)));
+    expect(shown).toEqual(["first", "second", "second", "first"]);
+  }
+});
+
+test.each([
+  ["", false],
+  [
+    ', cipher_suites: ["TLS_RSA_WITH_AES_128_GCM_SHA256"], allow_insecure_cipher_suites: true',
+    true,
+  ],
+])("RSA key exchange is accepted only if it is configured%s", async (setting, isAccepted) => {
+  const { certificate, key } = issueCertificate({ subject: "a", hasRsaKey: true });
+  const own = { "a.pem": certificate, "a.key": key };
+  const started = await startWithHttps(`cert_file: a.pem, key_file: a.key${setting}`, own);
+  await using _server = started.server;
+  for (const port of started.ports) {
+    const options = { maxVersion: "TLSv1.2", ciphers: "AES128-GCM-SHA256" } as const;
+    expect(await shownTo({ port }, "a", options).then(Boolean, () => false)).toBe(isAccepted);
+  }
+});
+
+test("a damaged certificate in the CA file is skipped with a warning", async () => {
+  const damaged = "# old\n-----BEGIN CERTIFICATE-----\nAAAA\n";
+  await using server = await ServerProcess.start({
+    files: { ...files, "ca.pem": damaged + authority },
+    config: `tls { ${serverFiles}, verify: true }`,
+  });
+  await (await dial(server, ann)).close();
+  await waitUntil("the warning", () =>
+    server.log().includes("ca.pem: skipped a damaged certificate at line 2"),
+  );
 });
 
 test("websockets with a tls block are encrypted, while other listeners stay plaintext", async () => {

@@ -1,7 +1,7 @@
 // Issues X.509 certificates with any subject, names, dates and extensions, so that tests need
 // neither openssl nor fixtures.
 
-import { generateKeyPairSync, type KeyObject, sign } from "node:crypto";
+import { createPublicKey, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 
 export interface CertificateRequest {
   /** The issuing CA. If omitted, the certificate is self-signed. */
@@ -14,6 +14,8 @@ export interface CertificateRequest {
   readonly names?: readonly string[];
   /** The default key is ECDSA with P-256. Only a certificate that issues no others may use RSA. */
   readonly hasRsaKey?: boolean;
+  /** A certificate whose key is reused, as in a renewal. */
+  readonly renews?: Issued;
   readonly isSignedWithSha1?: boolean;
   readonly isCa?: boolean;
   readonly maxPathLength?: number;
@@ -72,9 +74,12 @@ export function extension(id: string, value: Uint8Array, isCritical = false): Ui
 
 export function issueCertificate(request: CertificateRequest): Issued {
   const { issuer, validForMillis = dayMillis } = request;
-  const { publicKey, privateKey } = request.hasRsaKey
-    ? generateKeyPairSync("rsa", { modulusLength: 2048 })
-    : generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const { privateKey } =
+    request.renews ??
+    (request.hasRsaKey
+      ? generateKeyPairSync("rsa", { modulusLength: 2048 })
+      : generateKeyPairSync("ec", { namedCurve: "P-256" }));
+  const publicKey = createPublicKey(privateKey.export({ type: "pkcs8", format: "pem" }));
   const subject = subjectOf(request.subject);
   const [hash, algorithmId] = request.isSignedWithSha1
     ? ["sha1", "2a8648ce3d0401"]

@@ -154,7 +154,13 @@ function tlsOf({ caFile }: OidcKeySource, deps: KeySourceDeps): Result<TlsSettin
     minVersion: "1.2",
   };
   const examined = deps.tls.examine(settings);
-  return examined.ok ? accepted(settings) : refused(`ca_file ${caFile}: ${examined.refusal}`);
+  if (!examined.ok) {
+    return refused(`ca_file ${caFile}: ${examined.refusal}`);
+  }
+  const [line] = examined.value.damagedAuthorityLines;
+  return line === undefined
+    ? accepted(settings)
+    : refused(`ca_file ${caFile}: damaged certificate at line ${line}`);
 }
 
 function readFile(key: string, path: string, { disk }: KeySourceDeps): Result<string, string> {

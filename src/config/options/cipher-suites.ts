@@ -41,6 +41,11 @@ export const cipherSuites: ReadonlyMap<string, CipherSuite> = new Map([
   ["TLS_ECDHE_RSA_WITH_RC4_128_SHA", weak(null)],
 ]);
 
+/** The suites of a tls block without `cipher_suites`. The runtime's own list has weak ones. */
+export const defaultCiphers: readonly string[] = [...cipherSuites.values()].flatMap(
+  ({ openssl, isSafe }) => (isSafe && openssl !== null ? [openssl] : []),
+);
+
 export const curves: ReadonlyMap<string, string | null> = new Map([
   ["X25519", "X25519"],
   ["CurveP256", "P-256"],

@@ -10,14 +10,14 @@ import type {
   HttpReply,
   HttpRequest,
   HttpResponse,
+  HttpsSettings,
   WebHandler,
   WebListener,
 } from "../../ports/http.ts";
-import type { TlsSettings } from "../../ports/tls.ts";
 import { loopScheduler } from "../bun-clock.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
-import { tlsVersions } from "../tls/bun-tls-context.ts";
+import { httpsOptions } from "../tls/https-options.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
@@ -111,25 +111,16 @@ async function bytesWithin(request: Request, maxBytes: number): Promise<Uint8Arr
   return concatBytes(chunks);
 }
 
-function webTls({ certificate, key, minVersion, ciphers = [] }: TlsSettings): object {
-  return {
-    cert: certificate,
-    key,
-    minVersion: tlsVersions[minVersion],
-    ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
-  };
-}
-
 function serveOn(
   hostname: string,
   port: number,
-  tls: TlsSettings | null,
+  tls: HttpsSettings | null,
   handler: RequestHandler,
 ): Bun.Server<undefined> {
   return Bun.serve({
     hostname,
     port,
-    ...(tls === null ? {} : { tls: webTls(tls) }),
+    ...(tls === null ? {} : { tls: httpsOptions(tls) }),
     development: false,
     // Outside development mode Bun enables port reuse by default, and a second server would take
     // half of the requests.
@@ -168,7 +159,7 @@ class BunHttpListener implements HttpListener {
    * Bun cannot replace a server's certificates, so a new server takes over the port while the old
    * one finishes its requests.
    */
-  renewTls(settings: TlsSettings): void {
+  renewTls(settings: HttpsSettings): void {
     const former = this.#server;
     this.#former.add(former);
     void former.stop().then(() => this.#former.delete(former));

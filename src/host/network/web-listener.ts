@@ -5,16 +5,18 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { required } from "../../base/assert.ts";
 import type {
   HttpAddress,
+  HttpsSettings,
   WebHandler,
   WebListener,
   WebRequest,
   WebResponse,
 } from "../../ports/http.ts";
-import type { TlsSettings } from "../../ports/tls.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
+import { httpsOptions } from "../tls/https-options.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
@@ -58,7 +60,7 @@ export class NodeWebListener implements WebListener {
   }
 
   /** A new server takes over the port while the old one finishes its requests. */
-  renewTls(tls: TlsSettings): void {
+  renewTls(tls: HttpsSettings): void {
     const { host, port } = this;
     this.stop();
     this.#server = listenOn(host, port, (hostname) => this.#listen(hostname, port, tls));
@@ -75,7 +77,7 @@ export class NodeWebListener implements WebListener {
     }
   }
 
-  #listen(hostname: string, port: number, tls: TlsSettings | null): Server {
+  #listen(hostname: string, port: number, tls: HttpsSettings | null): Server {
     const server = createServer(tls);
     server.timeout = this.#idleMillis;
     server.on("connection", (socket) => {
@@ -113,17 +115,24 @@ export class NodeWebListener implements WebListener {
 }
 
 /** The modules take 5 MB, so they are loaded on first use. */
-function createServer(tls: TlsSettings | null): Server {
+function createServer(tls: HttpsSettings | null): Server {
   if (tls === null) {
     return process.getBuiltinModule("node:http").createServer(serverOptions);
   }
-  return process.getBuiltinModule("node:https").createServer({
+  const [first, ...others] = tls;
+  const server = process.getBuiltinModule("node:https").createServer({
     ...serverOptions,
-    cert: tls.certificate ?? undefined,
-    key: tls.key ?? undefined,
-    minVersion: `TLSv${tls.minVersion}`,
-    ciphers: tls.ciphers?.join(":") || undefined,
+    cert: first.certificate ?? undefined,
+    key: first.key ?? undefined,
+    minVersion: `TLSv${first.minVersion}`,
+    ciphers: first.ciphers?.join(":") || undefined,
   });
+  if (others.length > 0) {
+    // Bun's node:https ignores SNICallback, but passes this property to Bun.serve.
+    const key = Object.getOwnPropertySymbols(server).find((one) => one.description === "tls");
+    Reflect.set(server, required(key, "the TLS options of node:https"), httpsOptions(tls));
+  }
+  return server;
 }
 
 const malformedReasons: Readonly<Record<string, readonly [status: string, message: string]>> = {

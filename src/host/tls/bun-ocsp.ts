@@ -25,7 +25,7 @@ import type {
   OcspStatus,
 } from "../../ports/ocsp.ts";
 import { BunHttpClient } from "../network/bun-http-client.ts";
-import { isCurrent } from "./certificate-chain.ts";
+import { isCurrent } from "./chain-rules.ts";
 
 /** The size of an OCSP response. One that includes its signer's chain has a few kilobytes. */
 const maxOcspResponseBytes = 64 * 1024;

@@ -3,10 +3,11 @@
 
 import { constants, X509Certificate } from "node:crypto";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { CertificateInfo, TlsSettings } from "../../ports/tls.ts";
+import type { CertificateInfo, SettingsInfo, TlsSettings } from "../../ports/tls.ts";
 import { loadNodeTls } from "../libraries.ts";
 import { codeOf } from "../network/bun-socket.ts";
 import { isForHost } from "./certificate-names.ts";
+import { authoritiesOf, trustedPem } from "./trusted-authorities.ts";
 
 /** The version numbers on the wire. */
 export const tlsVersions: Readonly<Record<TlsSettings["minVersion"], number>> = {
@@ -15,7 +16,6 @@ export const tlsVersions: Readonly<Record<TlsSettings["minVersion"], number>> = 
 };
 
 const contexts: WeakMap<TlsSettings, unknown> = new WeakMap();
-let systemPem: string | undefined;
 const invalidCa = "failed to parse root ca certificate";
 
 /** BoringSSL checks this usage within the handshake, and Bun has no way to overrule it. */
@@ -35,22 +35,6 @@ const errors: Readonly<Record<string, string>> = {
   ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: the certificate ${keyUsageAdvice}`,
   ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
 };
-
-/**
- * The configured CAs, or else the system's. Bun's bundled list is used only on a system that has no
- * CAs at all.
- */
-export function trustedPem({ authorities }: TlsSettings): string {
-  if (authorities !== null) {
-    return authorities;
-  }
-  if (systemPem === undefined) {
-    const system = loadNodeTls().getCACertificates("system");
-    const roots = system.length > 0 ? system : loadNodeTls().getCACertificates("bundled");
-    systemPem = [...new Set([...roots, ...loadNodeTls().getCACertificates("extra")])].join("\n");
-  }
-  return systemPem;
-}
 
 /** The options that contexts and `fetch` have in common. */
 export function tlsOptions(settings: TlsSettings): object {
@@ -82,21 +66,16 @@ export function secureContext(settings: TlsSettings): unknown {
   return context;
 }
 
-export function examineSettings(settings: TlsSettings): Result<CertificateInfo | null, string> {
-  // Bun would take an empty CA file for none, and trust its bundled CAs.
-  if (settings.authorities?.includes("-----BEGIN ") === false) {
+export function examineSettings(settings: TlsSettings): Result<SettingsInfo, string> {
+  const authorities = settings.authorities === null ? null : authoritiesOf(settings);
+  if (authorities?.usablePem === "") {
     return refused(invalidCa);
   }
   try {
     secureContext(settings);
-    if (settings.certificate === null) {
-      return accepted(null);
-    }
-    const certificate = new X509Certificate(settings.certificate);
     return accepted({
-      expiresAtMillis: Date.parse(certificate.validTo),
-      warning: omitsDigitalSignature(certificate) ? keyUsageAdvice : null,
-      isFor: (hostName: string): boolean => isForHost(certificate, hostName),
+      certificate: settings.certificate === null ? null : infoOf(settings.certificate),
+      damagedAuthorityLines: authorities?.damagedLines ?? [],
     });
   } catch (failure) {
     const error = failure instanceof Error ? failure : new Error(String(failure));
@@ -104,6 +83,15 @@ export function examineSettings(settings: TlsSettings): Result<CertificateInfo |
       error.message === "Invalid CA" ? invalidCa : (errors[codeOf(error)] ?? error.message),
     );
   }
+}
+
+function infoOf(pem: string): CertificateInfo {
+  const certificate = new X509Certificate(pem);
+  return {
+    expiresAtMillis: Date.parse(certificate.validTo),
+    warning: omitsDigitalSignature(certificate) ? keyUsageAdvice : null,
+    isFor: (hostName: string): boolean => isForHost(certificate, hostName),
+  };
 }
 
 /**

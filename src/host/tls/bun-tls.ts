@@ -10,14 +10,20 @@ import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf, NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Ocsp } from "../../ports/ocsp.ts";
-import type { CertificateInfo, Handshake, PeerCheck, Tls, TlsSettings } from "../../ports/tls.ts";
+import type { Handshake, PeerCheck, SettingsInfo, Tls, TlsSettings } from "../../ports/tls.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
 import { timerMillis } from "../bun-clock.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
 import { BunSocket, codeOf } from "../network/bun-socket.ts";
 import { examineSettings, keyUsageAdvice, secureContext } from "./bun-tls-context.ts";
-import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
-import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
+import { acceptedChain, presentedCertificates } from "./certificate-chain.ts";
+import type { ChainRules } from "./chain-rules.ts";
+import {
+  describeCertificate,
+  type Rejection,
+  usageOfPeer,
+  verifyPeer,
+} from "./peer-verification.ts";
 import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
@@ -202,7 +208,7 @@ class Securing implements Disposable {
       const peer = { certificate, presented: () => presentedOn(tls), error };
       const rejection = settings.verifiesPeer ? verifyPeer(this.#handshake, peer) : null;
       return rejection === null
-        ? accepted(sessionOf(tls, settings, certificate))
+        ? accepted(sessionOf(tls, this.#handshake, certificate))
         : refused(rejection);
     } catch (cause) {
       const text = `tls: failed to parse certificate from peer: ${loggable(String(cause))}`;
@@ -317,7 +323,7 @@ function handshakeFailure(cause: Error | null): NetworkError {
 
 function sessionOf(
   tls: TlsSocket,
-  settings: TlsSettings,
+  handshake: Handshake,
   certificate: X509Certificate | null,
 ): TlsSession {
   const { name, standardName } = tls.getCipher();
@@ -326,16 +332,20 @@ function sessionOf(
     cipher: standardName || name,
     serverName: (tls.getServername() as string | undefined) || null,
     peerCertificate: certificate === null ? null : describeCertificate(certificate),
-    verifiedChain: chainReader(new WeakRef(tls), settings),
+    verifiedChain: chainReader(new WeakRef(tls), handshake.settings, usageOfPeer(handshake)),
   };
 }
 
 /** The reference is weak because a session's details are kept after its connection has closed. */
-function chainReader(socket: WeakRef<TlsSocket>, settings: TlsSettings): () => Uint8Array[] {
+function chainReader(
+  socket: WeakRef<TlsSocket>,
+  settings: TlsSettings,
+  usage: ChainRules["usage"],
+): () => Uint8Array[] {
   return () => {
     const tls = settings.verifiesPeer ? socket.deref() : undefined;
     try {
-      const chain = tls === undefined ? [] : chainToTrusted(presentedOn(tls), settings);
+      const chain = tls === undefined ? [] : acceptedChain(presentedOn(tls), settings, { usage });
       return chain.map(({ raw }) => new Uint8Array(raw));
     } catch {
       // The peer sent an additional certificate that cannot be read.
@@ -351,7 +361,7 @@ function presentedOn(tls: TlsSocket): readonly X509Certificate[] {
 }
 
 export class BunTls implements Tls {
-  examine(settings: TlsSettings): Result<CertificateInfo | null, string> {
+  examine(settings: TlsSettings): Result<SettingsInfo, string> {
     return examineSettings(settings);
   }
 

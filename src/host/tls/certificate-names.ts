@@ -3,6 +3,7 @@
 // nats-server does not do.
 
 import type { X509Certificate } from "node:crypto";
+import { dnsNamesIn, matchesHostName } from "../../formats/alternative-names.ts";
 import { loadNodeNet } from "../libraries.ts";
 
 export function isForHost(certificate: X509Certificate, host: string): boolean {
@@ -12,8 +13,7 @@ export function isForHost(certificate: X509Certificate, host: string): boolean {
   if (loadNodeNet().isIP(host) !== 0) {
     return certificate.checkIP(host.split("%", 1)[0] ?? "") !== undefined;
   }
-  const name = host.endsWith(".") ? host.slice(0, -1) : host;
-  return certificate.checkHost(name, { subject: "never", partialWildcards: false }) !== undefined;
+  return dnsNamesIn(certificate.subjectAltName ?? "").some((name) => matchesHostName(name, host));
 }
 
 /** Null if the certificate is valid for the host. */

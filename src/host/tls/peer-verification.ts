@@ -1,6 +1,6 @@
 // Decides whether a peer's certificate is accepted, by the rules of nats-server. The TLS library
-// has verified the chain by then; this file applies the rules in which the two differ, and chooses
-// the alert and the error message.
+// has verified the chain by then. A chain that it rejected is validated again, and the alert and
+// the error message are chosen here.
 
 import { createHash, type X509Certificate } from "node:crypto";
 import { loggable } from "../../base/loggable.ts";
@@ -9,8 +9,9 @@ import { subjectText } from "../../formats/distinguished-name.ts";
 import type { Handshake } from "../../ports/tls.ts";
 import type { PeerCertificate } from "../../ports/tls-session.ts";
 import { codeOf } from "../network/bun-socket.ts";
-import { chainToTrusted, isWronglyRejected } from "./certificate-chain.ts";
+import { hasValidChain } from "./certificate-chain.ts";
 import { hostNameError } from "./certificate-names.ts";
+import { type ChainRules, isCurrent } from "./chain-rules.ts";
 import { alert } from "./tls-alert.ts";
 
 export interface Rejection {
@@ -29,13 +30,6 @@ export interface PeerEvidence {
 
 const wrongHostCode = "ERR_TLS_CERT_ALTNAME_INVALID";
 const wrongUsageCode = "INVALID_PURPOSE";
-/** The errors that the TLS library also reports for some valid chains. */
-const recheckedCodes: ReadonlySet<string> = new Set([
-  wrongUsageCode,
-  "DEPTH_ZERO_SELF_SIGNED_CERT",
-  "SELF_SIGNED_CERT_IN_CHAIN",
-  "CERT_SIGNATURE_FAILURE",
-]);
 const unknownAuthority = [alert.unknownCa, "certificate signed by unknown authority"] as const;
 const outOfDate = [
   alert.certificateExpired,
@@ -75,16 +69,22 @@ export function verifyPeer(handshake: Handshake, peer: PeerEvidence): Rejection 
   };
   const nameError = side === "client" ? hostNameError(certificate, serverName ?? "") : null;
   const code = error === null ? "" : codeOf(error);
-  const usage = side === "server" ? "clientAuth" : "serverAuth";
-  const isChainValid =
-    error === null ||
-    (recheckedCodes.has(code) &&
-      isWronglyRejected(chainToTrusted(peer.presented(), settings), usage));
+  const rules = { usage: usageOfPeer(handshake), hasOnlyUsageError: code === wrongUsageCode };
+  const isChainValid = error === null || hasValidChain(peer.presented(), settings, rules);
   if (nameError !== null && (isChainValid || code === wrongHostCode)) {
     return rejection(wrongHostCode, alert.badCertificate, nameError);
   }
-  const [toSend, text] = chainErrors.get(code) ?? [alert.badCertificate, error?.message ?? ""];
-  return isChainValid ? null : rejection(code, toSend, text);
+  if (isChainValid) {
+    return null;
+  }
+  // Among CAs of one name, the library may have blamed the signature of an expired certificate.
+  const known = isCurrent(certificate) ? chainErrors.get(code) : outOfDate;
+  const [toSend, text] = known ?? [alert.badCertificate, error.message];
+  return rejection(code, toSend, text);
+}
+
+export function usageOfPeer({ side }: Pick<Handshake, "side">): ChainRules["usage"] {
+  return side === "server" ? "clientAuth" : "serverAuth";
 }
 
 export function describeCertificate(certificate: X509Certificate): PeerCertificate {

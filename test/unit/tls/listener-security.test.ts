@@ -47,7 +47,7 @@ function openSecurity(
     minVersion: "1.2" as const,
   };
   const facts = { expiresAtMillis: 5, warning: null, isFor: () => true };
-  const credentials = [{ settings, details: facts }];
+  const credentials = [{ settings, details: facts, warnings: [] }];
   security.apply({ options: { ...defaultTlsOptions, ...options }, credentials }, false);
   return { security, time, log };
 }

@@ -13,6 +13,7 @@ import { BunHttpClient } from "../../../../src/host/network/bun-http-client.ts";
 import { BunNetwork } from "../../../../src/host/network/bun-network.ts";
 import { placeholderHandlers } from "../../../../src/host/network/bun-socket.ts";
 import { BunTls } from "../../../../src/host/tls/bun-tls.ts";
+import { hasValidChain } from "../../../../src/host/tls/certificate-chain.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
 import type { Handshake, TlsSettings } from "../../../../src/ports/tls.ts";
 import type { TlsSession } from "../../../../src/ports/tls-session.ts";
@@ -134,6 +135,33 @@ function errorIn(outcome: Outcome): string {
 
 const any = { usages: ["any"] } as const;
 const onlyExample = sequence(der(0xa0, sequence(der(0x82, Buffer.from("example.com")))));
+/** A critical constraint on one name. 0xa0 permits it and 0xa1 excludes it. */
+const constrained = (list: number, tag: number, name: Uint8Array | string): Issued =>
+  ca({
+    extensions: [
+      extension("551d1e", sequence(der(list, sequence(der(tag, Buffer.from(name))))), true),
+    ],
+  });
+const onlyLocalhost = constrained(0xa0, 0x82, "localhost");
+const onlyLoopback = constrained(0xa0, 0x87, Uint8Array.of(127, 0, 0, 0, 255, 0, 0, 0));
+const bundle = (first: Issued, second: Issued): Issued => ({
+  ...second,
+  alone: first.alone + second.alone,
+});
+const sending = (leaf: Issued, ...cas: Issued[]): Issued => ({
+  ...leaf,
+  certificate: [leaf, ...cas].map(({ alone }) => alone).join(""),
+});
+/** It has the root's name, and no certificate has key identifiers. BoringSSL tries either CA. */
+const namesake = issueCertificate({ subject: "root", isCa: true });
+const rotating = bundle(namesake, root);
+const lapsed = { isCa: true, validForMillis: -60_000 } as const;
+const lapsedRoot = issueCertificate({ ...lapsed, subject: "root", renews: root });
+const lapsedIssuing = ca({ ...lapsed, renews: issuing });
+const damaged = {
+  ...root,
+  alone: "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
+};
 const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>> = {
   "an empty subject": [peer({ subject: null }), root],
   "only its intermediate CA trusted": [peer({ issuer: issuing }), issuing],
@@ -148,6 +176,18 @@ const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>>
   "its intermediate CA's subject": [peer({ subject: "issuing", issuer: issuing }), root],
   "an intermediate CA named like the root": [peer({ issuer: ca({ subject: "root" }) }), root],
   'a CA with the usage "any"': [peer({ issuer: ca(any) }), root],
+  "the first of two CAs of one name": [peer({ issuer: namesake }), rotating],
+  "the second of two CAs of one name": [own, rotating],
+  "a renewed root after its predecessor": [own, bundle(lapsedRoot, root)],
+  "an expired copy of its root": [sending(own, lapsedRoot), root],
+  "an expired and a renewed intermediate CA": [
+    sending(peer({ issuer: issuing }), lapsedIssuing, issuing),
+    root,
+  ],
+  "a CA after a damaged entry": [own, bundle(damaged, root)],
+  'the usage "any" within name constraints': [peer({ ...any, issuer: onlyLocalhost }), root],
+  'the usage "any" and SHA-1': [peer({ ...any, isSignedWithSha1: true }), root],
+  "an address within the CA's constraints": [peer({ issuer: onlyLoopback }), root],
 };
 const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, text: string]>> = {
   expired: [peer({ validForMillis: -60_000 }), "CERTIFICATE_EXPIRED", "has expired"],
@@ -202,6 +242,52 @@ const inexcusable: readonly (readonly [string, Issued])[] = [
   ],
 ];
 
+const withName = (issuer: Issued, name: string): Issued =>
+  peer({ issuer, names: ["DNS:localhost", name] });
+const invalidDuringRotation: Readonly<Record<string, Issued>> = {
+  ...Object.fromEntries(Object.entries(hiddenErrors).map(([error, one]) => [error, peer(one)])),
+  "another usage": peer({ usages: ["codeSigning"] }),
+  "SHA-1": peer({ isSignedWithSha1: true }),
+  "only the expired copy of a CA": sending(peer({ issuer: issuing }), lapsedIssuing),
+  "a CA that may not sign certificates": peer({
+    issuer: ca({ extensions: [extension("551d0f", der(0x03, Uint8Array.of(7, 0x80)))] }),
+  }),
+  "a name that only ends like a permitted one": withName(onlyLocalhost, "DNS:notlocalhost"),
+  "an address outside the constraints": withName(onlyLoopback, "IP:10.0.0.1"),
+  "a wildcard for an excluded host": withName(constrained(0xa1, 0x82, "a.b.test"), "DNS:*.b.test"),
+  "an excluded email address": withName(constrained(0xa1, 0x81, "b.test"), "email:ann@B.test"),
+  "a URI outside the constraints": withName(constrained(0xa0, 0x86, "b.test"), "URI:x://c.test/"),
+  "an intermediate CA's name outside the constraints": peer({
+    issuer: ca({ subject: "below", issuer: onlyLocalhost, names: ["DNS:b.test"] }),
+  }),
+};
+
+test.each(Object.entries(invalidDuringRotation))(
+  "the second validation does not excuse %s",
+  (_, shown) => {
+    const isValid = ({ certificate }: Issued): boolean => {
+      const presented = certificate
+        .split(/^(?=-----BEGIN)/m)
+        .map((pem) => new X509Certificate(pem));
+      return hasValidChain(presented, trusting(rotating), { usage: "clientAuth" });
+    };
+    expect([isValid(own), isValid(shown)]).toEqual([true, false]);
+  },
+);
+
+test("DNS name constraints do not apply to a client's common name", async () => {
+  const { certificate: cert, key } = peer({ issuer: onlyLocalhost, subject: "ann.lee", names: [] });
+  expect(errorIn((await accepting(trusting(root), { cert, key })).outcome)).toBe("accepted");
+});
+
+test("the verified chain leads through the renewed CAs", async () => {
+  const { certificate: cert, key } = sending(peer({ issuer: issuing }), lapsedIssuing, issuing);
+  const { outcome } = await accepting(trusting(bundle(lapsedRoot, rotating)), { cert, key });
+  const chain = outcome instanceof NetworkError ? [] : outcome.verifiedChain();
+  const pems = chain.slice(1).map((bytes) => new X509Certificate(bytes).toString());
+  expect(pems).toEqual([issuing.alone, root.alone]);
+});
+
 function withKeyUsage(bits: number, isCritical = false, hasRsaKey = true): Issued {
   return peer({
     hasRsaKey,
@@ -221,7 +307,7 @@ test("only a key usage without digitalSignature gets the advice to reissue", () 
   ];
   const warnings = all.map(({ certificate, key }) => {
     const examined = new BunTls().examine({ ...trusting(root), certificate, key });
-    return examined.ok ? examined.value?.warning : examined.refusal;
+    return examined.ok ? examined.value.certificate?.warning : examined.refusal;
   });
   const advice = expect.stringContaining("reissue it");
   expect(warnings).toEqual([null, null, advice, advice, advice]);
@@ -307,6 +393,13 @@ describe.each<Version>(["TLSv1.2", "TLSv1.3"])("%s", (maxVersion) => {
     expect(await errorFor({}, "127.0.0.1")).toBe("accepted");
     expect(await errorFor({ names: ["DNS:*.nats.test"] }, "A.nats.test")).toBe("accepted");
     expect(await errorFor({ names: ["DNS:*.nats.test"] }, "a.b.nats.test")).toContain("valid for");
+    const headless = { names: ["DNS:*.nats-headless"] };
+    expect(await errorFor(headless, "nats_0.nats-headless")).toBe("accepted");
+    expect(await errorFor(headless, "nats-0.other")).toContain("valid for");
+    expect(await errorFor({ ...headless, validForMillis: -60_000 }, "a.nats-headless")).toContain(
+      "expired",
+    );
+    expect(await errorFor({ names: ["URI:x, DNS:localhost"] })).toContain(needsSan);
   });
 });
 
@@ -324,9 +417,12 @@ test("a subject cannot forge a log line", async () => {
   expect(errorIn(outcome)).toContain("(CN=a\\x0a[ERR] b SHA-256");
 });
 
-test("an empty CA file is an error", () => {
-  expect(new BunTls().examine({ ...trusting(root), authorities: "" }).ok).toBe(false);
-});
+test.each(["", damaged.alone, root.key])(
+  "a CA file without a usable certificate is an error",
+  (authorities) => {
+    expect(new BunTls().examine({ ...trusting(root), authorities }).ok).toBe(false);
+  },
+);
 
 test("HTTPS requests accept an intermediate CA and an empty subject, but no common name", async () => {
   const get = async (request: Partial<CertificateRequest>): Promise<string> => {
@@ -344,7 +440,7 @@ test("HTTPS requests accept an intermediate CA and an empty subject, but no comm
 });
 
 test.skipIf(lacks("SSL_CERT_FILE"))("without a CA file, the system's CAs are trusted", async () => {
-  const source = join(import.meta.dir, "../../../../src/host/tls/bun-tls-context.ts");
+  const source = join(import.meta.dir, "../../../../src/host/tls/trusted-authorities.ts");
   const script = `console.log((await import(${JSON.stringify(source)})).trustedPem({ authorities: null }))`;
   const directory = mkdtempSync(join(tmpdir(), "midge-ca-"));
   cleanups.push(() => rmSync(directory, { recursive: true }));

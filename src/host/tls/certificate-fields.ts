@@ -1,0 +1,96 @@
+// Reads the parts of a certificate that node:crypto does not expose.
+
+import type { X509Certificate } from "node:crypto";
+import type { GeneralName } from "@peculiar/asn1-x509";
+
+export interface CertificateFields {
+  readonly isVersion3: boolean;
+  readonly hasNegativeSerial: boolean;
+  readonly signatureAlgorithm: string;
+  /** The two names with the types of their strings, which the printed forms omit. */
+  readonly encodedSubject: string;
+  readonly encodedIssuer: string;
+  /** The IDs of the critical extensions. */
+  readonly critical: ReadonlySet<string>;
+  /** Null without basic constraints. */
+  readonly isCa: boolean | null;
+  /** How many intermediate CAs may follow this one in a chain; Infinity without a limit. */
+  readonly maxPathLength: number;
+  /** False if a key usage lacks keyCertSign. */
+  readonly maySignCertificates: boolean;
+  /** Null if the certificate does not restrict its use. */
+  readonly extendedKeyUsages: readonly string[] | null;
+  readonly alternativeNames: readonly GeneralName[];
+  readonly nameConstraints: NameConstraints | null;
+  /** It requires an explicit policy, or maps the policy "any". */
+  readonly restrictsPolicies: boolean;
+}
+
+export interface NameConstraints {
+  readonly permitted: readonly GeneralName[];
+  readonly excluded: readonly GeneralName[];
+}
+
+export const extensionId = {
+  keyUsage: "2.5.29.15",
+  subjectAltName: "2.5.29.17",
+  basicConstraints: "2.5.29.19",
+  nameConstraints: "2.5.29.30",
+  crlDistributionPoints: "2.5.29.31",
+  certificatePolicies: "2.5.29.32",
+  policyMappings: "2.5.29.33",
+  policyConstraints: "2.5.29.36",
+  extendedKeyUsage: "2.5.29.37",
+  inhibitAnyPolicy: "2.5.29.54",
+} as const;
+
+const anyPolicy = "2.5.29.32.0";
+/** Parsing costs more than a handshake, so the fields of trusted CAs are read only once. */
+const known: WeakMap<X509Certificate, CertificateFields> = new WeakMap();
+
+/** Throws if an extension is malformed or repeated. */
+export function fieldsOf(certificate: X509Certificate): CertificateFields {
+  return known.getOrInsertComputed(certificate, readFields);
+}
+
+function readFields({ raw }: X509Certificate): CertificateFields {
+  // Loading the parser takes tens of milliseconds and several megabytes, and few servers ever need
+  // it.
+  const { AsnConvert }: typeof import("@peculiar/asn1-schema") = require("@peculiar/asn1-schema");
+  const x509: typeof import("@peculiar/asn1-x509") = require("@peculiar/asn1-x509");
+  const { tbsCertificate: signed } = AsnConvert.parse(raw, x509.Certificate);
+  const extensions = [...(signed.extensions ?? [])];
+  const values = new Map(extensions.map((one) => [one.extnID, one.extnValue]));
+  if (values.size < extensions.length) {
+    throw new RangeError("repeated certificate extension");
+  }
+  const read = <Value>(id: string, type: new () => Value): Value | null => {
+    const value = values.get(id);
+    return value === undefined ? null : AsnConvert.parse(value, type);
+  };
+  const basic = read(extensionId.basicConstraints, x509.BasicConstraints);
+  const usageBits = read(extensionId.keyUsage, x509.KeyUsage)?.toNumber() ?? null;
+  const names = read(extensionId.nameConstraints, x509.NameConstraints);
+  const policies = read(extensionId.policyConstraints, x509.PolicyConstraints);
+  const mappings = read(extensionId.policyMappings, x509.PolicyMappings) ?? [];
+  return {
+    isVersion3: signed.version === x509.Version.v3,
+    hasNegativeSerial: (new Int8Array(signed.serialNumber)[0] ?? 0) < 0,
+    signatureAlgorithm: signed.signature.algorithm,
+    encodedSubject: JSON.stringify(signed.subject),
+    encodedIssuer: JSON.stringify(signed.issuer),
+    critical: new Set(extensions.filter((one) => one.critical).map((one) => one.extnID)),
+    isCa: basic?.cA ?? null,
+    maxPathLength: basic?.pathLenConstraint ?? Number.POSITIVE_INFINITY,
+    maySignCertificates: usageBits === null || (usageBits & x509.KeyUsageFlags.keyCertSign) !== 0,
+    extendedKeyUsages: read(extensionId.extendedKeyUsage, x509.ExtendedKeyUsage),
+    alternativeNames: [...(read(extensionId.subjectAltName, x509.SubjectAlternativeName) ?? [])],
+    nameConstraints: names && {
+      permitted: Array.from(names.permittedSubtrees ?? [], ({ base }) => base),
+      excluded: Array.from(names.excludedSubtrees ?? [], ({ base }) => base),
+    },
+    restrictsPolicies:
+      policies?.requireExplicitPolicy !== undefined ||
+      mappings.some((one) => [one.issuerDomainPolicy, one.subjectDomainPolicy].includes(anyPolicy)),
+  };
+}

@@ -1,0 +1,38 @@
+// Turns the settings of an HTTPS listener into the list that Bun.serve takes: the default
+// certificate, and then one entry for each server name that selects a certificate.
+
+import { X509Certificate } from "node:crypto";
+import { dnsNamesIn, matchesHostName } from "../../formats/alternative-names.ts";
+import type { HttpsSettings } from "../../ports/http.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
+import { tlsVersions } from "./bun-tls-context.ts";
+
+/** Bun rejects an empty name, and gives `*` a meaning in every label. */
+const selectableName = /^(?:\*\.)?[\w-][\w.-]*$/;
+
+export function httpsOptions(all: HttpsSettings): object[] {
+  const owners = (all.length > 1 ? all : []).map((settings) => {
+    const { subjectAltName = "" } = new X509Certificate(settings.certificate ?? "");
+    return { settings, names: dnsNamesIn(subjectAltName).map((name) => name.toLowerCase()) };
+  });
+  const serverNames = new Set(owners.flatMap(({ names }) => names));
+  const named = [...serverNames]
+    .filter((serverName) => selectableName.test(serverName))
+    .map((serverName) => {
+      // Bun would prefer an exact name to the wildcard of an earlier certificate.
+      const owner = owners.find(({ names }) =>
+        names.some((one) => matchesHostName(one, serverName)),
+      );
+      return { ...optionsOf(owner?.settings ?? all[0]), serverName };
+    });
+  return [optionsOf(all[0]), ...named];
+}
+
+function optionsOf({ certificate, key, minVersion, ciphers = [] }: TlsSettings): object {
+  return {
+    cert: certificate,
+    key,
+    minVersion: tlsVersions[minVersion],
+    ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
+  };
+}
