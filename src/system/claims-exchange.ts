@@ -1,5 +1,6 @@
 // Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server
-// that missed updates. It uses system account requests that nats-server also sends and serves.
+// that missed updates. It uses system account requests that nats-server also sends and serves. Its
+// PACK request reaches only the nearest server, so servers also compare digests with all others.
 
 import { backoffMillis } from "../base/backoff.ts";
 import { equalBytes } from "../base/bytes.ts";
@@ -34,10 +35,16 @@ const packBatchSize = 100;
 const firstRetryMillis = 100;
 /** Retries stop once their delay reaches this value; the periodic sync takes over. */
 const maxRetryMillis = 2000;
+/** The maximum number of servers that are asked for all JWTs after one comparison of digests. */
+const maxPackRequests = 16;
+const digestSubject = "$SYS.REQ.CLAIMS.DIGEST";
 /** Lower bound for the configured sync interval. */
 const shortestIntervalMillis = 100;
 const accountToken = 3;
+/** The last tokens of the inboxes for PACK replies, digests of other servers and PACK requests. */
 const allName = "ALL";
+const digestName = "DIGEST";
+const packName = "PACK";
 /**
  * Marks a line of a PACK reply that contains a delete request. Servers that do not know it reject
  * the line as an invalid account.
@@ -53,6 +60,8 @@ export class ClaimsExchange implements Disposable {
   /** The subscription that serves PACK requests (for all JWTs). */
   #responder: Disposable | null = null;
   readonly #soon = new Timer();
+  /** The digests, in hexadecimal, whose JWTs have been requested in the current sync. */
+  readonly #requested: Set<string> = new Set();
 
   constructor(deps: ClaimsExchangeDeps) {
     const { channel, store, timers } = deps;
@@ -65,9 +74,16 @@ export class ClaimsExchange implements Disposable {
       this.#resources.use(
         channel.subscribe("$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP", { deliver: answer }),
       );
+      const compare = (message: PassingMessage): void => this.#answerDigest(message);
+      this.#resources.use(channel.subscribe(digestSubject, { deliver: compare }));
       this.#respond();
       const interval = Math.max(store.catchUpMillis, shortestIntervalMillis);
-      this.#resources.use(timers.every(interval, () => this.#requestAll()));
+      const sync = (): void => {
+        this.#requested.clear();
+        this.#requestAll();
+        this.#compareDigests();
+      };
+      this.#resources.use(timers.every(interval, sync));
     }
   }
 
@@ -108,17 +124,50 @@ export class ClaimsExchange implements Disposable {
    */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
-      this.#requestLater(0);
+      this.#requested.clear();
+      this.#requestLater(0, false);
     }
   }
 
-  #requestLater(attempt: number): void {
+  /**
+   * Digests are compared at every attempt, because the first receiver may not be the new server.
+   */
+  #requestLater(attempt: number, wasReceived: boolean): void {
     const millis = backoffMillis(firstRetryMillis, Number.POSITIVE_INFINITY, attempt);
     this.#soon.start(this.#deps.timers, millis, () => {
-      if (this.#requestAll() === 0 && millis < maxRetryMillis) {
-        this.#requestLater(attempt + 1);
+      const isReceived = wasReceived || this.#requestAll() > 0;
+      this.#compareDigests();
+      if (millis < maxRetryMillis) {
+        this.#requestLater(attempt + 1, isReceived);
       }
     });
+  }
+
+  /** Sends this server's digest to all others. Those with a different one reply with theirs. */
+  #compareDigests(): void {
+    const { channel, store } = this.#deps;
+    channel.publish(digestSubject, store.digest(), { reply: `${this.#inbox}${digestName}` });
+  }
+
+  /** The reply names a subject on which this server alone serves a PACK request. */
+  #answerDigest({ reply, body }: PassingMessage): void {
+    const { channel, store } = this.#deps;
+    const digest = store.digest();
+    if (reply !== "" && !equalBytes(body, digest)) {
+      channel.publish(reply, digest, { reply: `${this.#inbox}${packName}` });
+    }
+  }
+
+  /** Requests all JWTs from the first server that replies with each different digest. */
+  #onDigest({ reply, body }: PassingMessage): void {
+    const { channel, store } = this.#deps;
+    const digest = store.digest();
+    const name = body.length === digest.length && !equalBytes(body, digest) ? body.toHex() : "";
+    const isWanted = name !== "" && reply !== "" && !this.#requested.has(name);
+    if (isWanted && this.#requested.size < maxPackRequests) {
+      this.#requested.add(name);
+      channel.publish(reply, digest, { reply: `${this.#inbox}${allName}` });
+    }
   }
 
   /** Requests all JWTs; one of the other servers replies. Returns the number of receivers. */
@@ -141,11 +190,18 @@ export class ClaimsExchange implements Disposable {
 
   #onMessage(message: PassingMessage): void {
     const name = message.subject.slice(this.#inbox.length);
-    const text = message.bodyText().trim();
     if (name === allName) {
-      this.#mergePack(text);
-      return;
+      this.#mergePack(message.bodyText().trim());
+    } else if (name === digestName) {
+      this.#onDigest(message);
+    } else if (name === packName) {
+      this.#pack(message);
+    } else {
+      this.#onLookupReply(name, message.bodyText().trim());
     }
+  }
+
+  #onLookupReply(name: string, text: string): void {
     const lookup = this.#lookups.get(name);
     if (text !== "") {
       lookup?.finish(text);

@@ -5,6 +5,7 @@ import { SystemRig } from "./system-rig.ts";
 
 const intervalMillis = 60_000;
 const pack = "$SYS.REQ.CLAIMS.PACK";
+const digest = "$SYS.REQ.CLAIMS.DIGEST";
 
 /** A fake store that accepts any text as a JWT, and uses the number of JWTs as its digest. */
 class FakeStore implements ClaimsStore {
@@ -134,6 +135,35 @@ describe("JWTs exchanged between servers", () => {
     rig.time.advance(200);
     rig.time.advance(5000);
     expect([heard.length, store.merged]).toEqual([1, ["B=b1"]]);
+  });
+
+  test("JWTs are requested once from a distant server, although the nearest has nothing new", () => {
+    using exchange = open();
+    answer(pack, [""], "responder");
+    const heard = answer("distant.*", ["B|b1", ""]);
+    const deliver = ({ reply }: { reply: string }): void => {
+      rig.operator.publish(reply, Uint8Array.of(2), { reply: "distant.first" });
+      rig.operator.publish(reply, Uint8Array.of(2), { reply: "distant.second" });
+    };
+    rig.operator.subscribe(digest, { deliver });
+    exchange.catchUpSoon();
+    rig.time.advance(intervalMillis - 1);
+    expect([heard, store.merged]).toEqual([["distant.first"], ["B=b1"]]);
+    rig.time.advance(1);
+    expect(heard).toHaveLength(2);
+  });
+
+  test("a server replies to a different digest with a subject on which it serves its JWTs", () => {
+    using _exchange = open();
+    const replies: string[] = [];
+    rig.operator.subscribe("inbox", { deliver: ({ reply }) => void replies.push(reply) });
+    rig.operator.publish(digest, store.digest(), { reply: "inbox" });
+    expect(replies).toEqual([]);
+    rig.operator.publish(digest, Uint8Array.of(9), { reply: "inbox" });
+    const bodies: string[] = [];
+    rig.operator.subscribe("all", { deliver: (message) => void bodies.push(message.bodyText()) });
+    rig.operator.publish(replies[0] ?? "", Uint8Array.of(9), { reply: "all" });
+    expect(bodies).toEqual(["A|a1", ""]);
   });
 
   test("a server with different JWTs is sent all of them, and one with the same JWTs is sent none", () => {
