@@ -85,6 +85,12 @@ export class Account {
     return this.#streamImports;
   }
 
+  /** Whether an import has no effect, because its export is missing or does not authorize it. */
+  get lacksImports(): boolean {
+    const { streamImports, serviceImports } = this.importsAndExports;
+    return streamImports.length + serviceImports.length < this.options.imports.length;
+  }
+
   /** Returns the service imports that forward this subject. */
   serviceImportsOn(subject: string): readonly ServiceImport[] {
     const { serviceImports } = this.importsAndExports;

@@ -74,7 +74,7 @@ export function compileExport(option: ExportOptions, deps: ExportDeps): Result<E
   }
   const error = latencyError(option, deps);
   if (error !== null) {
-    return refused(`Error adding service latency sampling for ${quoted}${error}`);
+    return refused(error);
   }
   return accepted({
     kind: "service",
@@ -86,20 +86,25 @@ export function compileExport(option: ExportOptions, deps: ExportDeps): Result<E
   });
 }
 
-function latencyError(option: ExportOptions, deps: ExportDeps): string | null {
+/** Returns the reason why a service export cannot track latency as it specifies, or null. */
+export function latencyError(
+  option: ExportOptions,
+  deps: Omit<ExportDeps, "isAccount">,
+): string | null {
   if (option.latency === null) {
     return null;
   }
+  const prefix = `Error adding service latency sampling for ${JSON.stringify(option.subject)}`;
   if (!deps.hasSystemAccount) {
-    return ": system account not setup";
+    return `${prefix}: system account not setup`;
   }
   const { sampling, subject } = option.latency;
-  const on = ` on subject ${JSON.stringify(subject)}: `;
+  const on = `${prefix} on subject ${JSON.stringify(subject)}: `;
   if (sampling !== "headers" && (sampling < 1 || sampling > 100)) {
     return `${on}bad sampling percentage, should be 1-100`;
   }
-  const loopsBack = deps.isService(subject) || isSubset(subject, option.subject);
-  if (!isValidSubject(subject) || hasWildcard(subject) || loopsBack) {
+  const isLiteral = isValidSubject(subject) && !hasWildcard(subject);
+  if (!isLiteral || deps.isService(subject) || isSubset(subject, option.subject)) {
     return `${on}invalid publish subject`;
   }
   return option.responseType === "single" ? null : `${on}bad service response type`;

@@ -115,6 +115,12 @@ export class Mappings {
   }
 }
 
+/** Returns the message with which `Mappings.compile` would reject this mapping, or null. */
+export function mappingError(option: MappingOptions, random: Random): string | null {
+  const mapping = compileMapping(option, random);
+  return mapping.ok ? null : mapping.refusal;
+}
+
 function compileMapping(option: MappingOptions, random: Random): Result<Mapping, string> {
   const { source, destinations } = option;
   if (!isValidSubject(source)) {

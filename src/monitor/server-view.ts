@@ -2,6 +2,7 @@
 // endpoints are pure functions of it.
 
 import type { ImportsAndExports } from "../accounts/imports.ts";
+import type { AccountJwtStatus, AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { HistogramView } from "../base/histogram.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
@@ -48,11 +49,12 @@ export interface BuildInfo {
   readonly executableName: string;
 }
 
-export interface AccountDetail {
+export interface AccountDetail extends Partial<AccountJwtStatus> {
   readonly traffic: AccountTraffic;
   readonly isSystem: boolean;
   readonly hasJetStream: boolean;
   readonly updatedNanos: bigint;
+  readonly lacksImports?: boolean;
   readonly importsAndExports: ImportsAndExports;
   readonly mappings: readonly MappingOptions[];
   /** Set for an account defined by a JWT. */
@@ -216,6 +218,7 @@ export interface ServerView extends SystemView {
   missedHubs(): readonly LeafnodeRemote[];
   /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
+  accountLoadFailures(): readonly AccountLoadFailure[];
   /**
    * The listeners that admit a peer from the network without a secret. `peer` is its kind, such as
    * "MQTT client".

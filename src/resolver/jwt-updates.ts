@@ -18,9 +18,12 @@ export interface PushTarget {
   trusts(issuer: string): boolean;
   /** The ML-DSA public key of an operator or of its signing key. */
   keyOf(issuer: string): string | undefined;
-  /** Whether the account is in use. */
+  /** Whether the account is in use, or an account in use is waiting to import from it. */
   isKnown(publicKey: string): boolean;
+  /** Returns the reason why an account cannot be loaded from this JWT, or null. */
   errorOf(publicKey: string, text: string): string | null;
+  /** Like `errorOf`, with the further checks for a JWT that is pushed or replaces a stored one. */
+  updateErrorOf(publicKey: string, text: string): string | null;
   exchange(publicKey: string, text: string, keep: () => Promise<void>): Promise<string | null>;
   drop(publicKey: string): Promise<void>;
 }
@@ -47,7 +50,8 @@ export class JwtUpdates implements ClaimsStore {
   readonly #host: Pick<Host, "crypto" | "log">;
 
   #last: Promise<unknown> = Promise.resolve();
-  #merges = 0;
+  /** The JWTs that wait to be merged. Several servers may send the same ones at once. */
+  readonly #waiting: Set<string> = new Set();
   readonly #keyOf = (issuer: string): string | undefined => this.#target.keyOf(issuer);
 
   constructor(target: PushTarget, host: Pick<Host, "crypto" | "log">) {
@@ -108,19 +112,17 @@ export class JwtUpdates implements ClaimsStore {
   }
 
   merge(account: string, text: string): void {
-    this.#queueMerge(() => this.#merge(account, text));
+    this.#queueMerge(`${account}|${text}`, () => this.#merge(account, text));
   }
 
   mergeDeletion(account: string, request: string): void {
-    this.#queueMerge(() => this.#mergeDeletion(account, request));
+    this.#queueMerge(`${account}|${request}`, () => this.#mergeDeletion(account, request));
   }
 
-  #queueMerge(work: () => Promise<void>): void {
-    if (this.#merges < maxMerges) {
-      this.#merges += 1;
-      void this.#inTurn(work).finally(() => {
-        this.#merges -= 1;
-      });
+  #queueMerge(key: string, work: () => Promise<void>): void {
+    if (this.#waiting.size < maxMerges && !this.#waiting.has(key)) {
+      this.#waiting.add(key);
+      void this.#inTurn(work).finally(() => this.#waiting.delete(key));
     }
   }
 
@@ -155,7 +157,9 @@ export class JwtUpdates implements ClaimsStore {
       this.#host.log.debug(`Ignoring a JWT from another server: ${unfit}`);
       return;
     }
-    const error = await this.#target.exchange(account, text, () => directory.save(account, text));
+    const error =
+      (there === null ? null : this.#target.updateErrorOf(account, text)) ??
+      (await this.#target.exchange(account, text, () => directory.save(account, text)));
     if (error !== null) {
       this.#host.log.error(`Cannot store a JWT from another server: ${error} - ${account}`);
     }
@@ -208,7 +212,7 @@ export class JwtUpdates implements ClaimsStore {
     if (account !== null && account !== subject) {
       return this.#answer(account, "subject does not match jwt content");
     }
-    const error = target.errorOf(subject, text);
+    const error = target.updateErrorOf(subject, text);
     if (error !== null) {
       return this.#answer(subject, error, "jwt validation failed");
     }

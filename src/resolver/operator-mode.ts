@@ -3,10 +3,16 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import { mappingError } from "../accounts/mappings.ts";
+import { usableDefinition } from "../accounts/usable-definition.ts";
 import { type ServiceResult, unanswered } from "../auth/auth-result.ts";
 import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
-import { type AccountResolver, ResolverUnavailable } from "../auth/jwt/account-resolver.ts";
+import {
+  type AccountJwtStatus,
+  type AccountResolver,
+  ResolverUnavailable,
+} from "../auth/jwt/account-resolver.ts";
 import { decodeJwtOf, isMlDsa, issueTimeOf, previewJwt, timeError } from "../auth/jwt/jwt.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
@@ -27,9 +33,11 @@ import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { systemExports } from "../system/system-imports.ts";
+import { AwaitedAccounts } from "./awaited-accounts.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
 import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
+import { LoadFailures } from "./load-failures.ts";
 import { Resolvers } from "./resolvers.ts";
 
 /** The parts of the server to which account changes are applied. */
@@ -48,6 +56,8 @@ export interface AccountTarget {
 
 interface KnownAccount extends TrustedAccount {
   readonly text: string;
+  /** When this JWT took effect. */
+  readonly updatedNanos: bigint;
   /** The key of the account in `#expiries`. */
   readonly number: number;
 }
@@ -85,12 +95,14 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   #jwts: AccountResolver;
   readonly #sources: Resolvers;
   readonly systemAccount: string;
+  readonly failures: LoadFailures;
   readonly #known: Map<string, KnownAccount> = new Map();
   readonly #names: Map<number, string> = new Map();
   readonly #loading: Map<string, Promise<Lookup>> = new Map();
   /** The accounts that are loading a batch of their exporters, and are compiled again after it. */
   readonly #postponed: Set<string> = new Set();
   readonly #expiries: Expiries;
+  readonly #awaited: AwaitedAccounts;
   #options: OperatorModeOptions;
   readonly #defaultDomains: Options["defaultJetStreamDomains"];
   readonly #algorithms: Options["allowedAlgorithms"];
@@ -116,11 +128,18 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#algorithms = allowedAlgorithms;
     this.#trust = trust;
     this.systemAccount = system;
+    this.failures = new LoadFailures(host.log);
     const url = trust.accountServerUrl;
     this.#sources = new Resolvers(host, {
       resolver: options.resolver ?? (url === null ? { kind: "memory" } : { kind: "url", url }),
       tls: resolverTls,
-      isGood: (publicKey, text) => this.errorOf(publicKey, text) === null,
+      isGood: (publicKey, text) => {
+        const error = this.errorOf(publicKey, text);
+        if (error !== null) {
+          this.failures.add(publicKey, error);
+        }
+        return error === null;
+      },
       ask: (publicKey, timeoutMillis) =>
         isNkeyId(publicKey, "account")
           ? (this.#target?.ask(publicKey, timeoutMillis) ?? null)
@@ -128,6 +147,15 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     });
     this.#jwts = this.#sources.jwtsWith(options);
     this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
+    this.#awaited = new AwaitedAccounts({
+      timers: host.timers,
+      needed: () => this.#neededAccounts(),
+      retry: (name) =>
+        this.fetch(name)?.then(
+          (found) => !found.ok && (name === system || mayAppear(found)),
+          () => false,
+        ) ?? Promise.resolve(false),
+    });
   }
 
   /**
@@ -175,6 +203,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   [Symbol.dispose](): void {
     this.#expiries[Symbol.dispose]();
+    this.#awaited[Symbol.dispose]();
   }
 
   get directory(): JwtDirectory | null {
@@ -225,6 +254,18 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.get(publicKey) ?? null;
   }
 
+  /** Null unless the account is loaded. */
+  statusOf(publicKey: string): AccountJwtStatus | null {
+    const known = this.#known.get(publicKey);
+    return known === undefined
+      ? null
+      : {
+          updatedNanos: known.updatedNanos,
+          isExpired: this.#hasExpired(known),
+          revokedUsers: known.claims.revocations,
+        };
+  }
+
   /**
    * Loads an account, which is in effect once the promise resolves successfully. Returns null if it
    * is already loaded.
@@ -242,12 +283,29 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.directory?.open();
     const name = this.systemAccount;
     const system = name === "" || this.#known.has(name) ? null : await this.#load(name);
-    if (system?.ok === false && system.refusal === accountMissing && this.directory !== null) {
-      // The account stays empty, and admits no user, until its JWT arrives.
-      this.#host.log.notice("Using bootstrapping system account");
+    if (system === null || system.ok) {
       return null;
     }
-    return system?.ok === false ? `error resolving system account: ${system.refusal}` : null;
+    const isAwaited = this.#sources.isRemote
+      ? !this.failures.has(name) && (await this.#isAccountServerUp())
+      : system.refusal === accountMissing && this.directory !== null;
+    if (!isAwaited) {
+      return `error resolving system account: ${system.refusal}`;
+    }
+    // The account stays empty, and admits no user, until its JWT arrives.
+    this.#host.log.notice("Using bootstrapping system account");
+    this.#awaited.add(name);
+    return null;
+  }
+
+  /** An account server responds to its base URL, which tells a wrong URL from a missing JWT. */
+  async #isAccountServerUp(): Promise<boolean> {
+    try {
+      await this.#jwts.fetch("");
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /**
@@ -260,7 +318,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       if (isNkeyId(name, "account") && !this.#known.has(name)) {
         await new Promise<void>((resolve) => timers.endOfTurn(resolve));
         const loaded = await this.#load(name);
-        if (!loaded.ok) {
+        if (!loaded.ok && !this.failures.has(name)) {
           this.#host.log.warn(`Account [${name}] could not be loaded: ${loaded.refusal}`);
         }
       }
@@ -288,6 +346,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   applyOptions(options: OperatorModeOptions): Promise<void> {
     this.#options = options;
     this.#jwts = this.#sources.jwtsWith(options);
+    this.failures.clear();
     return this.#refreshAll();
   }
 
@@ -334,13 +393,29 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   isKnown(publicKey: string): boolean {
-    return this.#known.has(publicKey);
+    return this.#known.has(publicKey) || this.#awaited.has(publicKey);
   }
 
   /** Returns the reason why an account JWT is unacceptable, or null. */
   errorOf(publicKey: string, text: string): string | null {
     const claims = this.#read(publicKey, text);
     return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
+  }
+
+  /**
+   * Also rejects an invalid mapping, as nats-server does at a push. The result does not depend on
+   * whether this server has loaded the account, so that all servers keep the same JWT.
+   */
+  updateErrorOf(publicKey: string, text: string): string | null {
+    const claims = this.#read(publicKey, text);
+    if (!claims.ok) {
+      return claims.refusal;
+    }
+    const { crypto, random } = this.#host;
+    const errors = new AccountHashes(crypto)
+      .inMappings(claims.value.fixed.mappings, publicKey)
+      .flatMap((mapping) => mappingError(mapping, random) ?? []);
+    return errors[0] ?? this.expiryError(claims.value.issuer);
   }
 
   /**
@@ -360,9 +435,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
     try {
       await keep();
-      if (!isInUse && this.#known.has(publicKey)) {
-        // A login has loaded the account while the new JWT was being stored, possibly from the
-        // former one.
+      const hadFailed = this.failures.delete(publicKey);
+      if (!isInUse && (hadFailed || this.isKnown(publicKey))) {
+        // An importer may be waiting for the account, or a login has loaded it while the new JWT
+        // was being stored, possibly from the former one.
         await this.#take(publicKey, text);
       }
       return null;
@@ -375,6 +451,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   async drop(publicKey: string): Promise<void> {
+    this.failures.delete(publicKey);
     const known = this.#known.get(publicKey);
     if (known !== undefined) {
       await this.#remove(known);
@@ -401,7 +478,16 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       this.#host.log.warn(`Account fetch failed: ${why}`);
       return failure instanceof ResolverUnavailable ? unanswered(why) : refused(why);
     }
-    return text === null ? refused(accountMissing) : this.#take(publicKey, text);
+    if (text === null) {
+      return refused(accountMissing);
+    }
+    const taken = await this.#take(publicKey, text);
+    if (taken.ok) {
+      this.failures.delete(publicKey);
+    } else {
+      this.failures.add(publicKey, taken.refusal);
+    }
+    return taken;
   }
 
   async #take(publicKey: string, text: string): Promise<Lookup> {
@@ -485,7 +571,17 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (exporter?.ok === false) {
       const prefix = `Can't locate account [${name}] for import of [${importer}]`;
       this.#host.log.error(`${prefix}: ${exporter.refusal}`);
+      if (mayAppear(exporter)) {
+        this.#awaited.add(name);
+      }
     }
+  }
+
+  #neededAccounts(): ReadonlySet<string> {
+    const exporters = [...this.#known.values()].flatMap(({ claims }) =>
+      claims.imports.map(({ option }) => option.account),
+    );
+    return new Set([this.systemAccount, ...exporters].filter((name) => !this.#known.has(name)));
   }
 
   #keep(claims: AccountClaims, text: string): KnownAccount {
@@ -493,7 +589,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#lastNumber += former === undefined ? 1 : 0;
     const number = former?.number ?? this.#lastNumber;
     const isStrict = claims.requiresSigningKeys || this.#trust.isStrict(claims.issuer);
-    const known = { claims, text, number, isStrict };
+    const known = { claims, text, number, isStrict, updatedNanos: this.#host.clock.wallNanos() };
     this.#known.set(claims.subject, known);
     this.#names.set(number, claims.subject);
     if (claims.imports.some(({ token }) => isMlDsa(token?.algorithm ?? ""))) {
@@ -506,6 +602,9 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       this.#host.log.warn(
         `The JWT of account ${claims.subject} contains fields that have no effect: ${without}`,
       );
+    }
+    for (const warning of claims.warnings) {
+      this.#host.log.warn(`Account ${goQuote(claims.subject)}: ${warning}`);
     }
     return known;
   }
@@ -553,11 +652,19 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       },
     );
     const hashes = new AccountHashes(this.#host.crypto);
-    const defined = { options: hashes.inAccount(options), until };
-    for (const error of hashes.errors) {
-      this.#host.log.warn(`Account ${goQuote(claims.subject)}: ${loggable(error)}`);
-    }
     const { subject } = claims;
+    const warn = (text: string): void =>
+      this.#host.log.warn(`Account ${goQuote(subject)}: ${loggable(text)}`);
+    const accounts = this.#target?.accounts;
+    const usable = usableDefinition(hashes.inAccount(options), {
+      formerMappings: accounts?.find(subject)?.options.mappings ?? [],
+      // Only the system account is defined before the registry exists.
+      hasSystemAccount: accounts?.system !== null,
+      random: this.#host.random,
+      warn,
+    });
+    const defined = { options: usable, until };
+    hashes.errors.forEach(warn);
     if (subject === this.systemAccount) {
       // The system account never has streams, and lets every account import the requests about
       // itself.
@@ -630,6 +737,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#keep(claims.value, text ?? "");
     return null;
   }
+}
+
+/** Whether a failed lookup is worth repeating, unlike an account server's 404 or an invalid JWT. */
+function mayAppear({ refusal, isUnanswered }: Extract<Lookup, { readonly ok: false }>): boolean {
+  return isUnanswered === true || refusal === accountMissing;
 }
 
 function trustContextOf(

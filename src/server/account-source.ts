@@ -9,6 +9,7 @@ import {
   ConfiguredCallout,
   type ConfiguredCalloutDeps,
 } from "../auth/callout/configured-callout.ts";
+import type { AccountJwtStatus, AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import { JwtUsers } from "../auth/jwt/jwt-users.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import { OidcLogin } from "../auth/oidc/oidc-login.ts";
@@ -188,6 +189,15 @@ export class AccountSource implements Service {
   /** The expiry error; null while an operator JWT is still valid, or outside operator mode. */
   get operatorsExpiry(): string | null {
     return this.#operators?.expiryError() ?? null;
+  }
+
+  get loadFailures(): readonly AccountLoadFailure[] {
+    return this.#operators?.failures.all ?? [];
+  }
+
+  /** Null unless a JWT defines the account. */
+  jwtStatusOf(account: string): AccountJwtStatus | null {
+    return this.#operators?.statusOf(account) ?? null;
   }
 
   reload({ kind }: ConfigChange): void {

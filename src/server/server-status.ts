@@ -3,6 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
+import type { AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
@@ -78,7 +79,10 @@ export interface RunningState extends ServerParts {
   readonly isLameDuck: boolean;
   readonly links: Links | null;
   readonly jetStream: JetStreamService;
-  readonly accountSource: Pick<AccountSource, "pinnedFailures" | "operatorsExpiry" | "oidcIssuers">;
+  readonly accountSource: Pick<
+    AccountSource,
+    "pinnedFailures" | "operatorsExpiry" | "oidcIssuers" | "loadFailures" | "jwtStatusOf"
+  >;
 }
 
 const linkKinds: Readonly<Record<LinkGroup, readonly LinkKind[]>> = {
@@ -327,12 +331,15 @@ export class ServerStatus implements ServerView {
   account(name: string): AccountDetail | undefined {
     const traffic = this.accountTraffic(name);
     const account = this.#from.accounts.find(name);
+    const jwt = this.#from.accountSource.jwtStatusOf(name);
     return traffic && account
       ? {
           traffic,
           isSystem: this.#from.accounts.isSystem(account),
           hasJetStream: this.#from.jetStream.engine?.account(name)?.isEnabled ?? false,
           updatedNanos: this.#from.configLoadNanos,
+          ...jwt,
+          lacksImports: account.lacksImports,
           importsAndExports: account.importsAndExports,
           mappings: [...account.options.mappings, ...this.#domainMappings(account)],
           token: account.options.token,
@@ -392,6 +399,10 @@ export class ServerStatus implements ServerView {
 
   operatorsExpiry(): string | null {
     return this.#from.accountSource.operatorsExpiry;
+  }
+
+  accountLoadFailures(): readonly AccountLoadFailure[] {
+    return this.#from.accountSource.loadFailures;
   }
 
   missingLinks(): readonly MissingLink[] {

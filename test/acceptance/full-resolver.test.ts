@@ -9,6 +9,7 @@ import { createUser } from "@nats-io/nkeys";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
+import { waitUntil } from "../support/wait-until.ts";
 
 interface Answer {
   readonly data?: { readonly account?: string; readonly code: number; readonly message: string };
@@ -268,4 +269,60 @@ test("an account can import its own system requests under another name, but not 
   );
   await expect(client.request("theirs")).rejects.toThrow(/no responders/i);
   await client.close();
+});
+
+test("stored JWTs load without their unusable parts, and a push of an invalid mapping is rejected", async () => {
+  const operator = new TestOperator();
+  const [sloppy, idle, broken] = [
+    operator.account("S"),
+    operator.account("I"),
+    operator.account("B"),
+  ];
+  const mappings = { "a.*": [{ subject: "b.{{wildcard(2)}}" }], c: [{ subject: "d" }] };
+  const latency = { sampling: 100, results: "orders.latency" };
+  const exports = [{ subject: "orders.>", type: "service", service_latency: latency }];
+  const good = idle.token();
+  const tokens = {
+    [sloppy.id]: sloppy.token({ mappings, exports }),
+    [idle.id]: good,
+    [broken.id]: broken.token(raise(broken, "a..b")),
+  };
+  const config = operator.config(tokens, `{ type: full, dir: "${join(home, "unusable")}" }`);
+  await using server = await ServerProcess.start({ config, monitoring: true });
+  const page = async (path: string): Promise<unknown> =>
+    (await fetch(`http://127.0.0.1:${server.monitoringPort}${path}`)).json();
+  await using system = await login(server, operator.system.credentials());
+  expect((await push(system, idle.token({ mappings }))).error?.description).toMatch(/"a\.\*"/);
+  expect((await system.request(`$SYS.REQ.ACCOUNT.${idle.id}.CLAIMS.LOOKUP`)).string()).toBe(good);
+
+  await (await login(server, sloppy.credentials())).close();
+  expect(await page(`/accountz?acc=${sloppy.id}`)).toMatchObject({
+    account_detail: { mappings: { c: [{ subject: "d" }] }, exports: [{ subject: "orders.>" }] },
+  });
+  const pushedMillis = Date.now();
+  const revocations = { "*": 1000, U: 1e300 };
+  await push(system, sloppy.token({ revocations }));
+  expect(await page(`/accountz?acc=${sloppy.id}`)).toMatchObject({
+    account_detail: {
+      revoked_user: { "*": "1970-01-01T00:16:40Z", U: "9999-12-31T23:59:59Z" },
+    },
+  });
+  const updated = /"update_time":"([^"]+)/.exec(
+    JSON.stringify(await page(`/accountz?acc=${sloppy.id}`)),
+  );
+  expect(Date.parse(updated?.[1] ?? "")).toBeGreaterThanOrEqual(pushedMillis - 1);
+
+  await expect(login(server, broken.credentials())).rejects.toThrow(/authorization/i);
+  await waitUntil("the error", () =>
+    server.log().includes(`[ERR] Account [${broken.id}] could not`),
+  );
+  expect(server.log()).toMatch(/the mapping is ignored.*without latency tracking/s);
+  const finding = {
+    check: "account_jwt",
+    severity: "error",
+    problem: expect.stringContaining("a..b"),
+  };
+  expect(await page("/dashboard/cluster")).toMatchObject({
+    findings: expect.arrayContaining([expect.objectContaining(finding)]),
+  });
 });

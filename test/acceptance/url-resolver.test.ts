@@ -121,3 +121,35 @@ test("a reload can change the URL of the account server", async () => {
   await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
   expect(await attempt(server, account)).toBe("in");
 });
+
+test("the system account and an exporter are fetched again after the account server failed", async () => {
+  const operator = new TestOperator();
+  const [importer, exporter] = [operator.account("I"), operator.account("E")];
+  const news = { subject: "news", type: "stream" };
+  const tokens = new Map([
+    ["", ""],
+    [importer.id, importer.token({ imports: [{ ...news, account: exporter.id }] })],
+  ]);
+  using stub = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ url }) => {
+      const token = tokens.get(url.split("/").at(-1) ?? "");
+      return new Response(token, { status: token === undefined ? 503 : 200 });
+    },
+  });
+  const config = `operator: ${operator.token()}\nresolver: URL(http://127.0.0.1:${stub.port}/)\n`;
+  await using server = await ServerProcess.start({ config, monitoring: true });
+  expect(await attempt(server, importer)).toBe("in");
+  const detail = async ({ id }: TestAccount): Promise<string> =>
+    (await fetch(`http://127.0.0.1:${server.monitoringPort}/accountz?acc=${id}`)).text();
+  expect(await detail(importer)).toContain('"complete": false');
+  tokens.set(exporter.id, exporter.token({ exports: [news] }));
+  tokens.set(operator.system.id, operator.system.token());
+  await waitUntil("the import", async () => (await detail(importer)).includes('"complete": true'));
+  await waitUntil("the system account", async () =>
+    (await detail(operator.system)).includes('"name_tag": "SYS"'),
+  );
+  tokens.clear();
+  await expect(ServerProcess.start({ config })).rejects.toThrow(/system account/);
+});

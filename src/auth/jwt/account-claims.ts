@@ -15,7 +15,7 @@ import { isNkeyId, isSigningNkey, isXkey, keysById, nkeyIdOf } from "../../forma
 import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { PatternTrie } from "../../subjects/pattern-trie.ts";
-import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { withoutPlaceholders } from "../../subjects/transform.ts";
 import { ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";
@@ -64,6 +64,8 @@ export interface AccountClaims extends Pick<Jwt, "issuer" | "id" | "name" | "tag
   readonly fixed: Omit<AccountOptions, "name" | "nkey" | "users" | "exports" | "imports">;
   /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
+  /** Describes the entries that are ignored or replaced. */
+  readonly warnings: readonly string[];
 }
 
 const accountFields = nameSet(
@@ -129,8 +131,8 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
     ),
     refusesBearers: limited.refusesBearers,
     authorization: readAuthorization(fields.object("authorization"), diagnostics),
-    exports,
-    imports,
+    exports: exports.filter(({ option }) => diagnostics.isUsable("export", option.subject)),
+    imports: imports.filter(({ option }) => diagnostics.isUsable("import", option.subject)),
     fixed: {
       limits: limited.limits,
       mappings: readMappings(fields.object("mappings"), diagnostics),
@@ -142,6 +144,7 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
           : readJetStreamLimits(limits, fields.string("cluster_traffic", ""), diagnostics),
     },
     unknown: [],
+    warnings: diagnostics.warnings,
   };
   if (!isNkeyId(subject, "account")) {
     diagnostics.error("subject is not an account public key");
@@ -149,7 +152,7 @@ function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string
   if (claims.requiresSigningKeys && signingKeys.size === 0) {
     diagnostics.error("strict signing key usage requires at least one signing key");
   }
-  checkOverlaps(exports, imports, diagnostics);
+  checkOverlaps(claims.exports, claims.imports, diagnostics);
   diagnostics.finish(nats, fields, accountFields);
   return diagnostics.errors.length > 0
     ? refused(diagnostics.errors.join("; "))
@@ -220,7 +223,7 @@ function readSigningKeys(
       diagnostics.error("unknown signing key scope");
     }
     const template = scope === null ? null : (scope.object("template") ?? {});
-    keys.set(key, template === null ? null : readGrants(template, none, diagnostics));
+    keys.set(key, template === null ? null : readGrants(template, none, diagnostics, true));
     if (scope !== null && scope.problem !== null) {
       diagnostics.error(scope.problem);
     }
@@ -301,8 +304,6 @@ function defaultPermissionsIn(
   const fields = new Fields(object ?? {});
   const read = readPermissions(fields, diagnostics);
   diagnostics.finish(object ?? {}, fields, nameSet("pub sub resp"));
-  diagnostics.checkSubjects([...read.publish.allow, ...read.publish.deny]);
-  diagnostics.checkSubjects([...read.subscribe.allow, ...read.subscribe.deny], true);
   return permissionsOf(read);
 }
 
@@ -317,13 +318,16 @@ function readTrace(
   const destination = fields.string("dest", "");
   const sampling = fields.integer("sampling", 0);
   diagnostics.finish(object, fields, nameSet("dest sampling"));
-  if (!isValidLiteral(destination)) {
+  diagnostics.checkSubjects([destination]);
+  if (isValidSubject(destination) && hasWildcard(destination)) {
     diagnostics.error("the account Trace.Destination is not a valid publish subject");
   }
   if (sampling < 0 || sampling > 100) {
     diagnostics.error("the account Trace.Sampling is not valid, should be in the range [1..100]");
   }
-  return { destination, sampling: sampling || 100 };
+  return diagnostics.isUsable("trace destination", destination)
+    ? { destination, sampling: sampling || 100 }
+    : null;
 }
 
 function checkOverlaps(
@@ -384,7 +388,7 @@ function readJetStreamLimits(
     return isAnything(own) ? { ...own, clusterTraffic } : null;
   }
   if (isAnything(own)) {
-    diagnostics.error("JetStream Limits and tiered JetStream Limits are mutually exclusive");
+    diagnostics.warn("the JetStream limits outside tiered_limits are ignored");
   }
   return Object.values(tiers).some(isAnything)
     ? { ...noUntieredLimits, clusterTraffic, tiers }

@@ -1,20 +1,29 @@
-// Collects validation errors while the claims of a JWT are read. It also records the names of
-// unknown fields, so that the caller can warn that they have no effect.
+// Collects validation errors while the claims of a JWT are read. It also records unknown fields
+// and unusable entries, so that the caller can warn that they have no effect.
 
+import { loggable } from "../../base/loggable.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
 import { type Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import { isValidSubject } from "../../subjects/subject.ts";
 
-/** The maximum number of errors reported for one JWT. */
+/** The maximum number of errors, and of warnings, reported for one JWT. */
 const maxErrors = 20;
 
 export class ClaimDiagnostics {
   readonly errors: string[] = [];
+  readonly warnings: string[] = [];
   readonly unknown: Set<string> = new Set();
 
   /** Null stands for a check that passed. */
   error(text: string | null): void {
     if (text !== null && this.errors.length < maxErrors) {
       this.errors.push(text);
+    }
+  }
+
+  warn(text: string): void {
+    if (this.warnings.length < maxErrors) {
+      this.warnings.push(loggable(text));
     }
   }
 
@@ -39,11 +48,28 @@ export class ClaimDiagnostics {
     }
   }
 
-  /** With `takesQueues`, a subject may be followed by a queue group. */
+  /**
+   * Records an error for each subject that the JWT format forbids. The format permits some subjects
+   * that match nothing, such as `orders.>.new`, so the caller must still handle invalid ones. With
+   * `takesQueues`, a subject may be followed by a queue group.
+   */
   checkSubjects(subjects: readonly string[], takesQueues = false): void {
     for (const subject of subjects) {
-      this.error(subjectError(subject, takesQueues));
+      const words = subject.split(" ");
+      const isWellFormed =
+        words.length <= (takesQueues ? 2 : 1) &&
+        words.every((word) => !word.split(".").includes(""));
+      this.error(isWellFormed ? null : subjectError(subject, takesQueues));
     }
+  }
+
+  /** Returns whether the subject is valid. If it is not, warns that `what` is ignored. */
+  isUsable(what: string, subject: string): boolean {
+    const isValid = isValidSubject(subject);
+    if (!isValid) {
+      this.warn(`the ${what} ${JSON.stringify(subject)} is not a valid subject and is ignored`);
+    }
+    return isValid;
   }
 }
 

@@ -3,7 +3,7 @@
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ExportOptions, LatencyOptions } from "../../config/options/options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
 import { type ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 
@@ -89,7 +89,7 @@ function readLatency(object: JsonObject, diagnostics: ClaimDiagnostics): Latency
   const sampling = isByHeaders ? "headers" : fields.integer("sampling", 0);
   const subject = fields.string("results", "");
   diagnostics.checkSubjects([subject]);
-  if (hasWildcard(subject)) {
+  if (isValidSubject(subject) && hasWildcard(subject)) {
     diagnostics.error("results subject can not contain wildcards");
   }
   if (sampling !== "headers" && (sampling < 1 || sampling > 100)) {

@@ -156,12 +156,14 @@ function formatOf(timeZone: string): Intl.DateTimeFormat | null {
     return known;
   }
   try {
+    // Linux has a copy of each zone below `posix/`, which nsc accepts.
+    const name = timeZone.replace(/^posix\//, "");
     const format = new Intl.DateTimeFormat("en-GB", {
       hour: "2-digit",
       minute: "2-digit",
       second: "2-digit",
       hourCycle: "h23",
-      ...(timeZone === "" || timeZone === "Local" ? {} : { timeZone }),
+      ...(timeZone === "" || timeZone === "Local" ? {} : { timeZone: name }),
     });
     formats.set(timeZone, format);
     return format;

@@ -2,7 +2,9 @@
 // signed, the client must sign the nonce, and the JWT's time and address restrictions must be met.
 // Accounts are looked up through TrustedAccounts.
 
+import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { sameValue } from "../../config/diff/same-value.ts";
 import { algorithmOfNkey } from "../../formats/ml-dsa-nkey.ts";
 import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import { loginSignatureError, signatureError } from "../../formats/nonce-signature.ts";
@@ -22,6 +24,7 @@ import { calloutProof, identityOfJwt } from "./jwt-identity.ts";
 import { expandTemplate } from "./permission-template.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
 import { isUnspecified, type UserGrants } from "./user-grants.ts";
+import { UserTerms } from "./user-terms.ts";
 
 /** An account whose JWT has been validated. */
 export interface TrustedAccount {
@@ -69,9 +72,15 @@ export const maxCachedJwts = 1024;
 /** Longer JWTs are not cached. */
 const maxLength: number = 8 * 1024;
 
+const revoked: JwtAuthResult = refused({
+  violation: violation.userRevoked,
+  detail: "User authentication revoked",
+});
+
 export class JwtUsers {
   readonly #deps: JwtUsersDeps;
   readonly #recent: JwtCache = new JwtCache();
+  readonly #terms: UserTerms = new UserTerms();
 
   constructor(deps: JwtUsersDeps) {
     this.#deps = deps;
@@ -267,13 +276,16 @@ export class JwtUsers {
         detail: "the account no longer exists",
       });
     }
-    return this.#validateInAccount(
-      account.value,
-      user,
-      identity,
-      client,
-      identity.token?.isByCallout ?? false,
-    );
+    if (this.#terms.areUnchanged(identity, account.value)) {
+      return isRevoked(account.value.claims.revocations, user) ? revoked : accepted(identity);
+    }
+    const isByCallout = identity.token?.isByCallout ?? false;
+    const result = this.#validateInAccount(account.value, user, identity, client, isByCallout);
+    if (!result.ok || !sameValue(result.value, identity)) {
+      return result;
+    }
+    this.#terms.record(identity, account.value);
+    return accepted(identity);
   }
 
   #readUser(text: string): Result<UserClaims, string> {
@@ -283,6 +295,11 @@ export class JwtUsers {
     }
     const error = timeError(jwt.value, this.#nowSeconds);
     const user = error === null ? readUserClaims(jwt.value) : refused(error);
+    if (!user.ok && error === null) {
+      this.#deps.warn(
+        loggable(`The JWT of user ${jwt.value.subject} is not valid: ${user.refusal}`),
+      );
+    }
     return user.ok ? accepted({ ...user.value, presentedJwt: text }) : user;
   }
 
@@ -305,7 +322,7 @@ export class JwtUsers {
 
   /** Validates everything except the signature over the nonce. */
   #validateInAccount(
-    { claims, isStrict }: TrustedAccount,
+    account: TrustedAccount,
     user: UserClaims,
     { claim, proof }: Pick<Identity, "claim" | "proof">,
     client: TransportInfo,
@@ -314,13 +331,17 @@ export class JwtUsers {
     if (!this.#deps.accounts.allows(user.algorithm)) {
       return denied(`User JWT algorithm ${user.algorithm} not allowed`);
     }
+    const { claims, isStrict } = account;
     const granting = grantedTo(user, claims, isStrict);
     if (!granting.ok) {
+      if (claims.signingKeys.has(user.issuer)) {
+        this.#deps.warn(loggable(`User ${user.subject} is rejected: ${granting.refusal}`));
+      }
       return denied(granting.refusal);
     }
     const grants = granting.value;
     if (isRevoked(claims.revocations, user)) {
-      return refused({ violation: violation.userRevoked, detail: "User authentication revoked" });
+      return revoked;
     }
     if (grants.isBearer && claims.refusesBearers) {
       return denied("Account does not allow bearer tokens");
@@ -340,6 +361,7 @@ export class JwtUsers {
     if (!identity.ok) {
       return denied(identity.refusal);
     }
+    this.#terms.record(identity.value, account);
     const { authorization } = claims;
     if (authorization === null) {
       return accepted(identity.value);
@@ -348,7 +370,10 @@ export class JwtUsers {
     return accepted(withCalloutSubjectsDenied(identity.value, isService));
   }
 
-  #warnOf({ subject, unknown }: UserClaims, { maxData }: UserGrants): void {
+  #warnOf({ subject, unknown, warnings }: UserClaims, { maxData }: UserGrants): void {
+    for (const warning of warnings) {
+      this.#deps.warn(`The JWT of user ${subject}: ${warning}`);
+    }
     const without = maxData > 0 ? [...unknown, "data"] : unknown;
     if (without.length > 0) {
       this.#deps.warn(

@@ -64,6 +64,8 @@ export const jwtPrefix = "eyJ";
 const newestVersion = 2;
 const formerAlgorithm = "ed25519";
 const signatureBytes = 64;
+const expiredError = "claim is expired";
+const notYetValidError = "claim is not yet valid";
 const wordForm = /^[A-Za-z0-9_-]*$/;
 
 /** The key roles that may sign each kind of JWT; null allows any. */
@@ -120,7 +122,9 @@ function verifiedJwt(text: string, crypto: Crypto, keys: KeySource): Result<Jwt,
   if (text.length > maxJwtBytes) {
     return refused(`token size ${text.length} exceeds maximum of ${maxJwtBytes} bytes`);
   }
-  const [head = "", body = "", signed = "", ...more] = text.split(".");
+  const [head = "", body = "", last = "", ...more] = text.split(".");
+  // A JWT that was read from a file ends in a line break, which nats-server's decoder skips.
+  const signed = last.replace(/[\r\n]/g, "");
   if (text.split(".", 3).length < 3 || more.length > 0) {
     return refused("expected 3 chunks");
   }
@@ -254,9 +258,14 @@ export function issueTimeOf(text: string, crypto: Crypto): number {
 /** Returns an error if the JWT is expired or not yet valid, otherwise null. */
 export function timeError(jwt: Jwt, nowSeconds: number): string | null {
   if (jwt.expires > 0 && nowSeconds >= jwt.expires) {
-    return "claim is expired";
+    return expiredError;
   }
-  return jwt.notBefore > nowSeconds ? "claim is not yet valid" : null;
+  return jwt.notBefore > nowSeconds ? notYetValidError : null;
+}
+
+/** Whether `timeError` produced this message. */
+export function isTimeError(error: string): boolean {
+  return error === expiredError || error === notYetValidError;
 }
 
 function algorithmOf(header: JsonObject): Result<string, string> {

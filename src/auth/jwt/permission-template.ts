@@ -6,15 +6,15 @@ import { pushAll } from "../../base/lists.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
 import type { AccountClaims } from "./account-claims.ts";
+import { type SubjectGrants, withAllowed } from "./usable-lists.ts";
 import type { UserClaims } from "./user-claims.ts";
-import type { SubjectGrants, UserGrants } from "./user-grants.ts";
+import type { UserGrants } from "./user-grants.ts";
 
 /** The maximum number of subjects that one list may expand to. */
 export const maxExpansion = 4096;
 
 const expression = /\{\{([^{}]+)\}\}/g;
 const tagForm = /^(account-)?tag\((.*)\)$/i;
-const everything = ">";
 
 /** On failure, returns a message that says why the template could not be expanded. */
 export function expandTemplate(
@@ -44,15 +44,7 @@ function filledLists(
   if (!allowed.ok) {
     return allowed;
   }
-  if (!denied.ok) {
-    return denied;
-  }
-  // An empty list would allow everything.
-  const isNothingLeft = allow.length > 0 && allowed.value.length === 0;
-  return accepted({
-    allow: allowed.value,
-    deny: isNothingLeft ? [...denied.value, everything] : denied.value,
-  });
+  return denied.ok ? accepted(withAllowed({ allow, deny: denied.value }, allowed.value)) : denied;
 }
 
 /** Returns null for an unknown expression. */

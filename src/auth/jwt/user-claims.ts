@@ -24,6 +24,8 @@ export interface UserClaims
   readonly presentedJwt?: string;
   /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
+  /** Describes the entries that are ignored or replaced. */
+  readonly warnings: readonly string[];
 }
 
 const fields: ReadonlySet<string> = grantFields.union(
@@ -39,8 +41,6 @@ function userClaimsIn(jwt: Jwt): Result<UserClaims, string> {
   const diagnostics = new ClaimDiagnostics();
   const { issuer, issuerAccount, subject, nats } = jwt;
   const grants = readGrants(nats, jwt.version === 1 ? noLimit : 0, diagnostics);
-  diagnostics.checkSubjects([...grants.publish.allow, ...grants.publish.deny]);
-  diagnostics.checkSubjects([...grants.subscribe.allow, ...grants.subscribe.deny], true);
   const malformed = grants.sources.find((source) => parseAddressRange(source) === null);
   if (malformed !== undefined) {
     diagnostics.error(`src entry ${JSON.stringify(malformed.slice(0, 64))} is not a CIDR range`);
@@ -68,5 +68,6 @@ function userClaimsIn(jwt: Jwt): Result<UserClaims, string> {
     expires: jwt.expires,
     grants,
     unknown: [...diagnostics.unknown, ...unknown].map((name) => name.slice(0, 64)),
+    warnings: diagnostics.warnings,
   });
 }

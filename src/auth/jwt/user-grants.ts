@@ -5,16 +5,12 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
+import { type SubjectGrants, usableLists } from "./usable-lists.ts";
 
 export interface TimeRange {
   /** Seconds since midnight. If the range crosses midnight, `end` is less than `start`. */
   readonly start: number;
   readonly end: number;
-}
-
-export interface SubjectGrants {
-  readonly allow: readonly string[];
-  readonly deny: readonly string[];
 }
 
 /** A limit of -1 means unlimited. */
@@ -39,7 +35,7 @@ export interface UserGrants {
   readonly connectionTypes: readonly string[];
 }
 
-const timeForm = /^([01]?\d|2[0-3]):([0-5]?\d):([0-5]?\d)$/;
+const timeForm = /^([01]?\d|2[0-3]):([0-5]?\d):([0-5]?\d)(?:[.,]\d+)?$/;
 const permissionFields = nameSet("pub sub resp");
 const listFields = nameSet("allow deny");
 const limitFields = nameSet(
@@ -52,17 +48,21 @@ export const grantFields: ReadonlySet<string> = permissionFields
   .union(limitFields)
   .union(deadFields);
 
-/** Limits that `object` omits default to `otherwise`. */
+/**
+ * Limits that `object` omits default to `otherwise`. `isTemplate` is set for the permissions of a
+ * scoped signing key.
+ */
 export function readGrants(
   object: JsonObject,
   otherwise: number,
   diagnostics: ClaimDiagnostics,
+  isTemplate = false,
 ): UserGrants {
   const fields = new Fields(object);
   const sources = object["src"];
   const timeZone = fields.string("times_location", "");
   const grants: UserGrants = {
-    ...readPermissions(fields, diagnostics),
+    ...readPermissions(fields, diagnostics, isTemplate),
     maxSubscriptions: fields.limit("subs", otherwise),
     maxPayload: fields.limit("payload", otherwise),
     maxData: fields.limit("data", otherwise),
@@ -122,10 +122,18 @@ export function permissionsOf(
 export function readPermissions(
   fields: Fields,
   diagnostics: ClaimDiagnostics,
+  isTemplate = false,
 ): Pick<UserGrants, "publish" | "subscribe" | "responses"> {
+  const read = (name: string, takesQueues: boolean): SubjectGrants => {
+    const lists = readLists(fields.object(name), diagnostics);
+    if (!isTemplate) {
+      diagnostics.checkSubjects([...lists.allow, ...lists.deny], takesQueues);
+    }
+    return usableLists(lists, { takesQueues, isTemplate }, diagnostics);
+  };
   return {
-    publish: readLists(fields.object("pub"), diagnostics),
-    subscribe: readLists(fields.object("sub"), diagnostics),
+    publish: read("pub", false),
+    subscribe: read("sub", true),
     responses: readResponses(fields.object("resp"), diagnostics),
   };
 }

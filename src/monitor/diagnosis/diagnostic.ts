@@ -62,6 +62,7 @@ export const checkNames = [
   "access_denied",
   "clients_throttled",
   "oidc_keys",
+  "account_jwt",
   "jetstream_stopped",
   "meta_no_quorum",
   "duplicate_peer",

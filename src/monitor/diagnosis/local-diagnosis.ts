@@ -51,6 +51,7 @@ import {
   checkStorage,
   openListener,
   pacedPublisher,
+  unloadableAccount,
 } from "./server-checks.ts";
 import {
   checkLeader,
@@ -240,6 +241,7 @@ export class LocalDiagnosis {
       yield* checkCertificate(subject, expiry, this.#clock.wallMillis());
     }
     yield* view.oidcIssuers().flatMap(checkOidcIssuer);
+    yield* view.accountLoadFailures().map(unloadableAccount);
     yield* checkRoutes(general);
     yield* checkStorage(general);
     yield* checkMemory(view.memory());

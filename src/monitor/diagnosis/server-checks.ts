@@ -1,6 +1,7 @@
 // Checks one server's health, limits and certificates. The inputs are the responses of /varz and
 // /healthz, so the checks also work for nats-server.
 
+import type { AccountLoadFailure } from "../../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../../auth/oidc/issuer-keys.ts";
 import { plural } from "../../base/plural.ts";
 import type { PacingReceiver } from "../../broker/connection/pacing-report.ts";
@@ -293,5 +294,16 @@ export function pacedPublisher({ cid, receiver, publisher }: PacingReceiver): Fi
     problem: `${receiver} reads slowly, and has stalled the publisher ${publisher} for most of ten seconds`,
     advice:
       "give the receiver more bandwidth or CPU, or have it read from a stream; with no_fast_producer_stall, it is disconnected instead",
+  };
+}
+
+export function unloadableAccount({ account, reason, isOutOfDate }: AccountLoadFailure): Finding {
+  return {
+    check: "account_jwt",
+    severity: isOutOfDate ? "warning" : "error",
+    subject: `account '${account}'`,
+    problem: `its JWT cannot be loaded, so its users are rejected: ${reason}`,
+    advice:
+      "correct the account, for example with nsc edit account, then push it or reload the configuration that preloads it",
   };
 }

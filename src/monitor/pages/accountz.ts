@@ -1,15 +1,16 @@
 // Renders /accountz: the list of accounts, or the details of one account with its exports, imports
 // and mappings.
 
-import type { ServiceExport, StreamExport } from "../../accounts/exports.ts";
+import type { Export, ServiceExport, StreamExport } from "../../accounts/exports.ts";
 import type { ImportsAndExports, ServiceImport, StreamImport } from "../../accounts/imports.ts";
 import { accepted, refused } from "../../base/result.ts";
+import { bigNanosPerSecond } from "../../base/time-units.ts";
 import type {
   LatencyOptions,
   MappingDestination,
   MappingOptions,
 } from "../../config/options/options.ts";
-import { omitEmpty } from "../../formats/go-json.ts";
+import { omitEmpty, sortedMap } from "../../formats/go-json.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { withPlaceholders } from "../../subjects/transform.ts";
 import {
@@ -23,6 +24,8 @@ import type { PageResult } from "./page-result.ts";
 import { noStats, statsBody } from "./subsz.ts";
 
 const wholeWeight = 100;
+/** The end of the year 9999. */
+const maxTimeSeconds = 253_402_300_799;
 
 /** The names of service response types in the JSON. */
 const responseTypes = { single: "Singleton", stream: "Streamed", chunked: "Chunked" } as const;
@@ -86,8 +89,8 @@ function accountBody(
     account_name: name,
     update_time: goTime(account.updatedNanos),
     is_system: omitEmpty(account.isSystem),
-    expired: false,
-    complete: true,
+    expired: account.isExpired === true,
+    complete: account.lacksImports !== true,
     jetstream_enabled: account.hasJetStream,
     leafnode_connections: traffic.leafnodes,
     client_connections: traffic.connections,
@@ -104,6 +107,7 @@ function accountBody(
     issuer_key: omitEmpty(account.token?.issuer),
     name_tag: traffic.nameTag,
     tags: omitEmpty(account.token?.tags),
+    revoked_user: revocationsBody(account.revokedUsers ?? []),
     sublist_stats: statsBody({ ...noStats, subscriptions: traffic.subscriptions }),
   };
 }
@@ -112,9 +116,10 @@ function serviceExportBody(offer: ServiceExport): object {
   return {
     subject: offer.subject,
     type: "service",
+    token_req: omitEmpty(Boolean(offer.activationRules)),
     response_type: responseTypes[offer.responseType],
     service_latency: offer.latency ? latencyBody(offer.latency) : undefined,
-    approved_accounts: omitEmpty([...(offer.approved ?? [])]),
+    ...importersBody(offer),
   };
 }
 
@@ -122,8 +127,25 @@ function streamExportBody(offer: StreamExport): object {
   return {
     subject: offer.subject,
     type: "stream",
-    approved_accounts: omitEmpty([...(offer.approved ?? [])]),
+    token_req: omitEmpty(Boolean(offer.activationRules)),
+    ...importersBody(offer),
   };
+}
+
+function importersBody({ approved, activationRules }: Export): object {
+  return {
+    approved_accounts: omitEmpty([...(approved ?? [])]),
+    revoked_activations: revocationsBody(Object.entries(activationRules?.revocations ?? {})),
+  };
+}
+
+/** A JWT may contain any number as a time, so each is limited to the years that tools can parse. */
+function revocationsBody(revocations: Iterable<readonly [string, number]>): object | undefined {
+  const times = Array.from(revocations, ([key, seconds]) => {
+    const limited = Math.min(Math.max(Math.trunc(seconds), 0), maxTimeSeconds);
+    return [key, goTime(BigInt(limited) * bigNanosPerSecond)] as const;
+  });
+  return omitEmpty(sortedMap(Object.fromEntries(times)));
 }
 
 function streamImportBody(taken: StreamImport): object {

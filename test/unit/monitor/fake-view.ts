@@ -127,6 +127,10 @@ export class FakeView implements ServerView {
     };
   }
 
+  accountLoadFailures(): [] {
+    return [];
+  }
+
   oidcIssuers(): [] {
     return [];
   }

@@ -46,6 +46,7 @@ describe("JWTs received from other servers", () => {
       keyOf: () => undefined,
       isKnown: () => true,
       errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
+      updateErrorOf: () => null,
       exchange: async (_, text, keep) => {
         await keep();
         inForce.push(text);

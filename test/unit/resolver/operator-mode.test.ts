@@ -178,3 +178,30 @@ test("an account with many exporters gets all imports without being compiled for
   expect([...accounts.all].flatMap((one) => one.importsAndExports.serviceImports)).toHaveLength(13);
   expect(compilations).toBe(4);
 });
+
+test("an exporter that is pushed after its importer was loaded takes effect at once", async () => {
+  const operator = new TestOperator();
+  const [importer, exporter, system] = [
+    operator.account("I"),
+    operator.account("E"),
+    operator.system,
+  ];
+  const news = { subject: "news", type: "stream" };
+  const tokens = {
+    [system.id]: system.token(),
+    [importer.id]: importer.token({ imports: [{ ...news, account: exporter.id }] }),
+  };
+  const opened = OperatorMode.open(
+    optionsOf(lasting(operator, 1), tokens),
+    hostAhead(() => 0),
+    () => null,
+  );
+  using mode = opened?.ok ? opened.value : expect.unreachable();
+  const accounts = registryOf([]);
+  const done = (): Promise<void> => Promise.resolve();
+  mode.join({ accounts, applyChanges: done, renewUsers: () => undefined, ask: () => null });
+  await mode.find(importer.id);
+  expect(accounts.find(importer.id)?.lacksImports).toBe(true);
+  await mode.exchange(exporter.id, exporter.token({ exports: [news] }), done);
+  expect(accounts.find(importer.id)?.lacksImports).toBe(false);
+});

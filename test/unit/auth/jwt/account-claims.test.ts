@@ -49,11 +49,8 @@ describe("an account's claims", () => {
 
   const tier = { disk_storage: 1, mem_storage: 1 };
   const contradictions: readonly (readonly [string, object, RegExp])[] = [
-    [
-      "two ways of limits",
-      { limits: { ...limits, ...tier, tiered_limits: { R1: tier } } },
-      /mutually exclusive/,
-    ],
+    ["a subject with an empty token", { exports: [{ ...news, subject: "a..b" }] }, /not a valid/],
+    ["a wildcard as the trace subject", { trace: { dest: "trace.*" } }, /Trace.Destination/],
     [
       "one thing offered twice",
       { exports: [news, { ...news, subject: "news.a" }] },
@@ -92,6 +89,30 @@ describe("an account's claims", () => {
     expect(claims.ok ? "taken" : claims.refusal).toMatch(refusal);
   });
 
+  test("lose the exports, imports and trace subject that match nothing, with warnings", () => {
+    const subject = "orders.>.new";
+    const nats = {
+      exports: [{ ...news, subject }, news],
+      imports: [{ ...price, subject }],
+      trace: { dest: subject },
+    };
+    expect(claimed(nats)).toMatchObject({
+      value: {
+        exports: [{ option: { subject: news.subject } }],
+        imports: [],
+        fixed: { messageTrace: null },
+        warnings: new Array(3).fill(expect.stringContaining(subject)),
+      },
+    });
+  });
+
+  test("use only the tiered limits if they also have others", () => {
+    const both = claimed({ limits: { ...limits, ...tier, tiered_limits: { R1: tier } } });
+    expect(both).toMatchObject({
+      value: { fixed: { jetStream: { maxStore: 0, tiers: { R1: { maxStore: 1 } } } } },
+    });
+  });
+
   test("may import what an activation grants", () => {
     expect(claimed({ imports: [{ ...price, token: activation() }] })).toMatchObject({ ok: true });
   });
@@ -102,4 +123,21 @@ test("a user's claims may have unknown fields, which are reported", () => {
     tokenOf("user", createUser().getPublicKey(), { subs: -1, shoes: 2 }),
   );
   expect(claims).toMatchObject({ ok: true, value: { unknown: ["shoes"] } });
+});
+
+test.each([
+  [{ allow: ["a.>.b", "c"] }, { allow: ["c"], deny: [] }],
+  [{ allow: ["a.>.b"] }, { allow: [], deny: [">"] }],
+  [{ deny: ["a.>.b", ">.c", "d"] }, { allow: [], deny: ["a.>", ">", "d"] }],
+  [{ deny: ["a.>.b q", "c q.>.r"] }, { allow: [], deny: ["a.> q", "c"] }],
+])("the invalid subjects in %j grant nothing and lock out no user", (sub, subscribe) => {
+  const warnings = expect.arrayContaining([expect.stringContaining("a.>.b")]);
+  const user = readUserClaims(tokenOf("user", createUser().getPublicKey(), { sub }));
+  expect(user).toMatchObject({ value: { grants: { subscribe }, warnings } });
+  const scope = { kind: "user_scope", key: other.getPublicKey(), template: { sub } };
+  const account = claimed({ default_permissions: { sub }, signing_keys: [scope] });
+  expect(account).toMatchObject({
+    value: { fixed: { defaultPermissions: { subscribe: { deny: subscribe.deny } } }, warnings },
+  });
+  expect(account.ok && account.value.signingKeys.get(scope.key)).toMatchObject({ subscribe });
 });

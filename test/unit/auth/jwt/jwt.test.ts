@@ -42,6 +42,11 @@ describe("a JWT", () => {
     }
   });
 
+  test("may end in a line break, as in a file, but in nothing else", () => {
+    const results = ["\n", "\r\n", " ", "\nA"].map((end) => decodeJwt(good + end, crypto).ok);
+    expect(results).toEqual([true, true, false, false]);
+  });
+
   test("is refused when anything in it was changed", () => {
     const [head = "", body = "", signature = ""] = good.split(".");
     const other = Buffer.from(JSON.stringify({ ...JSON.parse(atob(body)), aud: "x" }));

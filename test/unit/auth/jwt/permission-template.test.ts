@@ -19,6 +19,7 @@ const user: UserClaims = {
   issuedAt: 0,
   expires: 0,
   grants: empty,
+  warnings: [],
   unknown: [],
 };
 const account: AccountClaims = {
@@ -46,6 +47,7 @@ const account: AccountClaims = {
     jetStream: null,
   },
   unknown: [],
+  warnings: [],
 };
 
 function publishing(allow: readonly string[], deny: readonly string[] = []): unknown {
