@@ -120,6 +120,7 @@ export class Dashboard implements Disposable {
     return jsonResponse(
       await this.#cluster.streams({
         account: onlyAccountOf(user) || (query.get("account") ?? ""),
+        prefix: query.get("prefix") ?? "",
         search: query.get("search") ?? "",
         sort: query.get("sort") ?? "",
         ...windowOf(query),

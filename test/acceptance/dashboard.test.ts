@@ -71,6 +71,20 @@ describe("streams", () => {
     );
     await connection.close();
   });
+
+  test("are selected by a prefix, which a search does not cover", async () => {
+    await using server = await start();
+    await using connection = await connect({ servers: server.url });
+    const manager = await jetstreamManager(connection);
+    for (const name of ["KV_keys", "KV_users", "kv_other", "OLD_KV_keys"]) {
+      await manager.streams.add({ name });
+    }
+    expect(await json(server, "/dashboard/streams?prefix=KV_")).toMatchObject({ total: 2 });
+    expect(await json(server, "/dashboard/streams?prefix=KV_&search=k")).toMatchObject({
+      total: 1,
+      streams: [{ name: "KV_keys" }],
+    });
+  });
 });
 
 describe("http_auth", () => {

@@ -221,6 +221,7 @@ function* streamReport(view: ServerView, history: AssetHistory, query: Fields): 
       const count = number("count");
       return yield* streamIndex(jetStream, {
         account,
+        prefix: text("prefix"),
         search: text("search"),
         sort: text("sort"),
         count,

@@ -24,7 +24,9 @@ const scanBatchSize = 100;
 export interface IndexQuery {
   /** "" selects all accounts. */
   readonly account: string;
-  /** A substring of the name; "" matches all. */
+  /** The start of the name, such as "KV_" for buckets. Earlier releases ignore it. */
+  readonly prefix?: string;
+  /** A substring of the name after the prefix; "" matches all. */
   readonly search: string;
   readonly sort: string;
   readonly count: number;
@@ -81,12 +83,14 @@ function compareEntries(one: IndexEntry, other: IndexEntry): number {
 export function* streamIndex(jetStream: JetStreamView, query: IndexQuery): Gradual<object> {
   const sortValue = sortValues.get(query.sort);
   const first = new FirstInOrder(compareEntries, query.count);
+  const { prefix = "" } = query;
   const search = query.search.toLowerCase();
   let total = 0;
   yield* forEachInBatches(allStreams(jetStream), scanBatchSize, ({ account, name }) => {
     if (
       (query.account === "" || query.account === account) &&
-      name.toLowerCase().includes(search)
+      name.startsWith(prefix) &&
+      name.slice(prefix.length).toLowerCase().includes(search)
     ) {
       const local = sortValue && jetStream.account(account)?.stream(name);
       first.add([account, name, local ? sortValue(local) : 0]);

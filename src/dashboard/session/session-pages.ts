@@ -189,9 +189,12 @@ export class SessionPages implements Disposable {
       return error === null ? jsonResponse({ answers: [] }) : refusal(badGateway, error);
     }
     const timeoutMillis = isForAll ? gatherMillis : requestMillis;
+    const startMillis = this.#deps.clock.monotonicMillis();
     const outcome = await client.request({ ...message, timeoutMillis, isForAll });
     return outcome.ok
       ? jsonResponse({
+          // The latency of the request, without that of the browser's connection.
+          millis: this.#deps.clock.monotonicMillis() - startMillis,
           answers: outcome.value.map((answer) => ({
             status: answer.status,
             headers: answer.headers,
