@@ -4,13 +4,16 @@ import { type JSX, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { ClusterStatus, Varz } from "./api/responses.ts";
 import { type Polled, usePolled } from "./api/use-polled.ts";
+import { kindOf, plainStream } from "./jetstream/stream-forms.tsx";
 import { HealthBadge } from "./overview/health.tsx";
 import { Accounts } from "./pages/accounts.tsx";
+import { Buckets } from "./pages/buckets.tsx";
 import { Connections } from "./pages/connections.tsx";
 import { Consumer } from "./pages/consumer.tsx";
 import { Live } from "./pages/live.tsx";
 import { Mqtt } from "./pages/mqtt.tsx";
 import { Overview } from "./pages/overview.tsx";
+import { Services } from "./pages/services.tsx";
 import { Stream } from "./pages/stream.tsx";
 import { Streams } from "./pages/streams.tsx";
 import { Login } from "./session/login.tsx";
@@ -23,6 +26,8 @@ const pages: readonly (readonly [string, string])[] = [
   ["connections", "Connections"],
   ["accounts", "Accounts"],
   ["streams", "Streams"],
+  ["buckets", "Buckets"],
+  ["services", "Services"],
   ["live", "Live"],
   ["mqtt", "MQTT"],
 ];
@@ -50,6 +55,10 @@ function Content({
       return <Streams route={route} />;
     case "stream":
       return route.names.length > 2 ? <Consumer route={route} /> : <Stream route={route} />;
+    case "buckets":
+      return <Buckets route={route} />;
+    case "services":
+      return <Services />;
     case "live":
       return <Live />;
     case "mqtt":
@@ -95,7 +104,8 @@ function App(): JSX.Element {
     document.title = name === "" ? "Midge" : `${name} – Midge`;
   }, [name]);
   useEffect(() => window.scrollTo(0, 0), [path]);
-  const current = route.page === "stream" ? "streams" : route.page;
+  const list = kindOf(route.names[1] ?? "") === plainStream ? "streams" : "buckets";
+  const current = route.page === "stream" ? list : route.page;
   return (
     <>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>

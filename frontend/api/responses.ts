@@ -241,6 +241,8 @@ export interface ConsumerInfo {
   readonly cluster?: Cluster;
 }
 
+export type StreamConfig = StreamInfo["config"];
+
 export interface StreamInfo {
   readonly account: string;
   readonly offline: string;

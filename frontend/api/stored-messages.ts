@@ -7,12 +7,13 @@ interface EncodedMessage {
   readonly subject: string;
   readonly time: string;
   readonly headers: string;
+  /** The payload, in base64. */
   readonly data: string;
   readonly size: number;
   readonly isTruncated: boolean;
 }
 
-export interface StoredMessage extends Omit<EncodedMessage, "headers" | "data"> {
+export interface StoredMessage extends Omit<EncodedMessage, "headers"> {
   readonly headers: readonly (readonly [string, string])[];
   /** The headers as they are stored, in base64. */
   readonly headerBlock: string;

@@ -1,7 +1,11 @@
-// Provides a hook that fetches a value, and fetches it again when its inputs change.
+// Provides hooks that fetch a value, and fetch it again when its inputs change.
 
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { errorMessage } from "./http.ts";
+
+/** A followed value waits this many times as long as its last load took, to spare a busy server. */
+const pauseFactor = 3;
+const maxPauseMillis = 5000;
 
 export interface Fetched<T> {
   /** Null before the first response and after a failure. */
@@ -49,4 +53,31 @@ export function useFetched<T>(
     };
   }, [key, round]);
   return { ...state, isLoading: loadedKey !== key, reload };
+}
+
+/**
+ * Like `useFetched`, but also reloads when `version` changes. A load in progress finishes first, so
+ * that frequent changes cannot starve it. A failed reload keeps the previous value.
+ */
+export function useFollowed<T>(
+  key: string,
+  version: string,
+  load: (signal: AbortSignal) => Promise<T>,
+): Fetched<T> {
+  const [loaded, setLoaded] = useState({ version, millis: 0 });
+  const fetched = useFetched(key, (signal) => {
+    const start = performance.now();
+    return load(signal).finally(
+      () => signal.aborted || setLoaded({ version, millis: performance.now() - start }),
+    );
+  });
+  const needsReload = loaded.version !== version && !fetched.isLoading;
+  useEffect(() => {
+    const pause = Math.min(loaded.millis * pauseFactor, maxPauseMillis);
+    const timer = needsReload ? window.setTimeout(fetched.reload, pause) : 0;
+    return () => window.clearTimeout(timer);
+  }, [needsReload, loaded]);
+  const previous = useRef<T | null>(null);
+  previous.current = fetched.value ?? previous.current;
+  return { ...fetched, value: previous.current };
 }

@@ -2,13 +2,14 @@
 // message.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { pathOf } from "../api/http.ts";
 import type { BlockedKey, ConsumerInfo, StreamInfo } from "../api/responses.ts";
 import { readAsViewer, send, useSession } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { count, Name, Panel, plural } from "../ui/format.tsx";
 import { type Column, type Cursor, CursorPager, Table } from "../ui/table.tsx";
+import { StreamSettings, skipEffect } from "./effects.ts";
 import { StoredBody } from "./message-body.tsx";
 
 const retryPageSize = 200;
@@ -45,6 +46,7 @@ function isActionable({ ack_subject: subject = "" }: BlockedKey): boolean {
 
 function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element | null {
   const { seq, ack_subject: subject = "" } = blocked;
+  const settings = useContext(StreamSettings);
   return isActionable(blocked) ? (
     <>
       <ActionButton
@@ -54,8 +56,7 @@ function KeyActions({ blocked }: { readonly blocked: BlockedKey }): JSX.Element 
       />
       <ActionButton
         title="Skip"
-        isDestructive
-        description={`Terminates message ${seq}, so that the later messages of its key are delivered.`}
+        {...skipEffect(settings, seq)}
         run={() => send(subject, "+TERM")}
       />
     </>

@@ -1,93 +1,36 @@
-// Renders a key-value bucket: each key with its value and its history.
+// Renders one page of the keys of a key-value bucket, and follows their changes. It polls instead
+// of subscribing, so its cost does not depend on how fast the bucket changes.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { headerOf, messagesOf, type StoredMessage } from "../api/stored-messages.ts";
-import { subjectCounts } from "../api/stream-subjects.ts";
-import { useFetched } from "../api/use-fetched.ts";
+import { useRef, useState } from "preact/hooks";
+import type { StreamInfo } from "../api/responses.ts";
+import { messagesOf } from "../api/stored-messages.ts";
+import { useFollowed } from "../api/use-fetched.ts";
 import { request } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { bytes, count, ErrorText, Name, Panel } from "../ui/format.tsx";
-import { Payload, preview } from "../ui/payload.tsx";
+import { count, ErrorText, Panel } from "../ui/format.tsx";
 import { Pager } from "../ui/table.tsx";
-
-const limit = 50;
-const maxHistory = 64;
-/**
- * A search for a part of a key covers this many keys. A whole key is found in a bucket of any size.
- */
-const maxSearchedKeys = 2_000_000;
-const keyPattern = /^[-/_=a-zA-Z0-9]+(?:\.[-/_=a-zA-Z0-9]+)*$/;
-
-interface Subjects {
-  readonly total: number;
-  readonly subjects: readonly string[];
-  /** A search has not covered all keys. */
-  readonly isPartial?: boolean;
-}
-
-interface Keys extends Subjects {
-  readonly shown: readonly StoredMessage[];
-}
-
-/** The subjects of a mirror contain the name of its origin, so any bucket name is accepted. */
-function keyOf(subject: string): string {
-  return subject.split(".").slice(2).join(".");
-}
+import { Key } from "./bucket-key.tsx";
+import { keysPerPage, maxSearchedKeys, pageOfKeys } from "./bucket-keys.ts";
+import { putEffect } from "./effects.ts";
 
 /**
- * Returns the subjects of the matching keys from `offset` on, as many as the server sends in one
- * reply.
+ * The server lists all keys to return one page of them. In a larger bucket, only the values follow
+ * changes, and the user reloads the list.
  */
-async function subjectsOf(stream: string, keys: string, offset: number): Promise<Subjects> {
-  const { total, counts } = await subjectCounts(stream, `$KV.*.${keys}`, offset);
-  return { total, subjects: counts.map(([subject]) => subject) };
+const maxFollowedKeys = 5000;
+
+interface PutProps {
+  readonly info: StreamInfo;
+  readonly prefix: string;
+  onDone(): void;
 }
 
-/**
- * Returns the subjects of all keys that contain the text. A key that equals the text comes first.
- */
-async function searchKeys(stream: string, text: string, signal: AbortSignal): Promise<Subjects> {
-  const found = new Set(keyPattern.test(text) ? (await subjectsOf(stream, text, 0)).subjects : []);
-  let isPartial = true;
-  for (let offset = 0; isPartial && offset < maxSearchedKeys; ) {
-    signal.throwIfAborted();
-    const { total, subjects } = await subjectsOf(stream, ">", offset);
-    for (const subject of subjects.filter((one) => keyOf(one).includes(text))) {
-      found.add(subject);
-    }
-    offset += subjects.length;
-    isPartial = subjects.length > 0 && offset < total;
-  }
-  return { total: found.size, subjects: [...found], isPartial };
-}
-
-async function keysOf(
-  stream: string,
-  search: string,
-  offset: number,
-  signal: AbortSignal,
-): Promise<Keys> {
-  const found = await (search === ""
-    ? subjectsOf(stream, ">", offset)
-    : searchKeys(stream, search, signal));
-  const start = search === "" ? 0 : offset;
-  const subjects = found.subjects.slice(start, start + limit);
-  const shown = subjects.length === 0 ? [] : await messagesOf(stream, { last: subjects });
-  return { ...found, subjects, shown };
-}
-
-/** Returns "deleted" or "purged" for a marker, and "" for an ordinary value. */
-function operationOf(message: StoredMessage): string {
-  const word = headerOf(message, "KV-Operation") || headerOf(message, "Nats-Marker-Reason");
-  return word === "" ? "" : word === "PURGE" ? "purged" : "deleted";
-}
-
-function PutButton({ prefix, onDone }: { readonly prefix: string; onDone(): void }): JSX.Element {
+function PutButton({ info, prefix, onDone }: PutProps): JSX.Element {
   return (
     <ActionButton
       title="Put a key"
-      description="Sets the key to this value. Previous values remain in its history."
+      {...putEffect(info.config, "Sets the key to this value, even if the key exists.")}
       run={(values) =>
         request(prefix + String(values.get("key")).trim(), String(values.get("value")))
       }
@@ -98,8 +41,8 @@ function PutButton({ prefix, onDone }: { readonly prefix: string; onDone(): void
         <input
           name="key"
           required
-          pattern="[\-\/_=\.a-zA-Z0-9]+"
-          title="Letters, digits and - / _ = ."
+          pattern="[\-\/_=a-zA-Z0-9]+(\.[\-\/_=a-zA-Z0-9]+)*"
+          title="Letters, digits and - / _ =, with single dots between them"
         />
       </label>
       <label>
@@ -110,127 +53,94 @@ function PutButton({ prefix, onDone }: { readonly prefix: string; onDone(): void
   );
 }
 
-export function Bucket({
-  stream,
-  isMirror,
-}: {
-  readonly stream: string;
-  readonly isMirror: boolean;
-}): JSX.Element {
-  const [search, setSearch] = useState("");
-  const [offset, setOffset] = useState(0);
-  const { value, error, isLoading, reload } = useFetched(
-    `${stream} ${search} ${offset}`,
-    (signal) => keysOf(stream, search, offset, signal),
-  );
+export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
+  const { config, state } = info;
+  const stream = config.name;
+  const [{ search, offset, opened }, setView] = useState({ search: "", offset: 0, opened: 0 });
+  // An expiry or a purge changes only the number of messages.
+  const version = `${info.created} ${state?.last_seq} ${state?.messages}`;
+  // The list does not move while a key is expanded, so that an edit in progress stays on the page.
+  const followsKeys = opened === 0 && (state?.num_subjects ?? 0) <= maxFollowedKeys;
+  // Where keys expire, one can replace another without a change in their number.
+  const keySet = config["max_age"] || config["allow_msg_ttl"] ? version : state?.num_subjects;
+  const followed = useRef(version);
+  followed.current = followsKeys ? version : followed.current;
+  const list = useFollowed(`${search} ${offset}`, followed.current, async (signal) => ({
+    ...(await pageOfKeys(stream, search, offset, signal)),
+    keySet,
+  }));
+  const subjects = list.value?.subjects ?? [];
+  const values = useFollowed(subjects.join(" "), version, async () => {
+    const found = subjects.length === 0 ? [] : await messagesOf(stream, { last: subjects });
+    return subjects.map((subject) => ({
+      subject,
+      message: found.find((one) => one.subject === subject),
+    }));
+  });
+  const reload = (): void => {
+    list.reload();
+    values.reload();
+  };
+  const move = (to: object): void => setView((before) => ({ ...before, ...to }));
   const prefix = `$KV.${stream.slice("KV_".length)}.`;
-  const total = value === null ? "" : count(value.total);
+  const isMirror = config["mirror"] !== undefined;
+  const total = list.value?.total;
   return (
-    <Panel title="Keys" note={isLoading ? "loading…" : total}>
+    <Panel
+      title="Keys"
+      note={list.isLoading ? "loading…" : total === undefined ? "" : count(total)}
+    >
       <div class="filters">
         <label>
           Key contains
           <input
             type="search"
-            onChange={(event) => {
-              setSearch(event.currentTarget.value.trim());
-              setOffset(0);
-            }}
+            onChange={(event) => move({ search: event.currentTarget.value.trim(), offset: 0 })}
           />
         </label>
-        {isMirror ? <em>A mirror is read-only.</em> : <PutButton prefix={prefix} onDone={reload} />}
+        {isMirror ? (
+          <em>A mirror is read-only.</em>
+        ) : (
+          <PutButton info={info} prefix={prefix} onDone={reload} />
+        )}
+        {!followsKeys && list.value !== null && list.value.keySet !== keySet ? (
+          <>
+            <button type="button" onClick={reload}>
+              Reload keys
+            </button>
+            <em>Keys may have been added or removed.</em>
+          </>
+        ) : null}
       </div>
-      <ErrorText text={error} />
-      {value?.isPartial === true ? (
+      <ErrorText text={list.error || values.error} />
+      {list.value?.isPartial === true ? (
         <p class="warning">
           Only the first {count(maxSearchedKeys)} keys were searched. Enter a whole key to find any
           other.
         </p>
       ) : null}
       <ol class="messages">
-        {(value?.shown ?? []).map((message) => (
+        {(values.value ?? []).map(({ subject, message }) => (
           <Key
-            key={message.subject}
-            stream={stream}
+            key={subject}
+            config={config}
+            subject={subject}
             message={message}
-            isEditable={!isMirror && message.subject.startsWith(prefix)}
-            onChanged={reload}
+            isEditable={!isMirror && subject.startsWith(prefix)}
+            onChanged={values.reload}
+            onOpened={(change) => setView((old) => ({ ...old, opened: old.opened + change }))}
           />
         ))}
       </ol>
-      {value?.total === 0 && !isLoading ? (
+      {total === 0 && !list.isLoading ? (
         <p class="quiet">{search === "" ? "No keys." : "No matching keys."}</p>
       ) : null}
-      <Pager offset={offset} limit={limit} total={value?.total ?? 0} onMove={setOffset} />
+      <Pager
+        offset={offset}
+        limit={keysPerPage}
+        total={total ?? 0}
+        onMove={(next) => move({ offset: next })}
+      />
     </Panel>
-  );
-}
-
-interface KeyProps {
-  readonly stream: string;
-  readonly isEditable: boolean;
-  readonly message: StoredMessage;
-  onChanged(): void;
-}
-
-function Key({ stream, isEditable, message, onChanged }: KeyProps): JSX.Element {
-  const [isOpen, setOpen] = useState(false);
-  const operation = operationOf(message);
-  const { subject } = message;
-  const name = keyOf(subject);
-  return (
-    <li>
-      <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-        <summary>
-          <b>
-            <Name text={name} />
-          </b>
-          <small>
-            revision {message.seq}, {new Date(message.time).toLocaleString("en-GB")},{" "}
-            {bytes(message.size)}
-          </small>
-          <span class="preview">{operation || preview(message.bytes)}</span>
-        </summary>
-        {isOpen ? (
-          <>
-            <KeyHistory stream={stream} message={message} />
-            {isEditable ? (
-              <ActionButton
-                title="Delete key"
-                description={`Marks ${name} as deleted. Previous values remain in its history.`}
-                run={() => request(subject, "", { headers: { "KV-Operation": "DEL" } })}
-                onDone={onChanged}
-              />
-            ) : null}
-          </>
-        ) : null}
-      </details>
-    </li>
-  );
-}
-
-function KeyHistory({
-  stream,
-  message,
-}: {
-  readonly stream: string;
-  readonly message: StoredMessage;
-}): JSX.Element {
-  const { seq, subject } = message;
-  const { value, error } = useFetched(`${subject} ${seq}`, () =>
-    messagesOf(stream, { subject, before: seq + 1, count: maxHistory }),
-  );
-  return (
-    <>
-      <ErrorText text={error} />
-      {(value ?? [message]).map((one) => (
-        <div key={one.seq} class="revision">
-          <small>
-            revision {one.seq}, {new Date(one.time).toLocaleString("en-GB")}
-          </small>
-          {operationOf(one) === "" ? <Payload bytes={one.bytes} /> : <p>{operationOf(one)}</p>}
-        </div>
-      ))}
-    </>
   );
 }

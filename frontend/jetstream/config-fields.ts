@@ -4,6 +4,7 @@
 import { errorMessage } from "../api/http.ts";
 import { FieldError } from "../ui/action-button.tsx";
 import { parseSubjects, subjectList } from "../ui/format.tsx";
+import { durationText, nanosPerUnit } from "./durations.ts";
 
 export type Config = Record<string, unknown>;
 
@@ -20,15 +21,6 @@ export interface ConfigField {
 
 /** The name of the form field with the JSON of all settings that have no field of their own. */
 export const otherField = "other";
-
-const units: Readonly<Record<string, bigint>> = {
-  d: 86_400_000_000_000n,
-  h: 3_600_000_000_000n,
-  m: 60_000_000_000n,
-  s: 1_000_000_000n,
-  ms: 1_000_000n,
-  ns: 1n,
-};
 
 interface ExactJson {
   rawJSON?(text: string): unknown;
@@ -56,10 +48,7 @@ export function fieldText(field: ConfigField, config: Config): string {
     return "";
   }
   if (field.kind === "duration") {
-    const nanos = BigInt(JSON.stringify(value));
-    const [unit = "ns", size = 1n] =
-      Object.entries(units).find(([, one]) => nanos % one === 0n) ?? [];
-    return `${nanos / size}${unit}`;
+    return durationText(value);
   }
   if (field.kind === "number") {
     return JSON.stringify(value);
@@ -85,7 +74,7 @@ function durationOf(key: string, text: string): unknown {
     throw new FieldError(key, "Enter a duration such as 30s, 1h30m or 7d.");
   }
   const nanos = parts.reduce(
-    (sum, [, number = "", unit = ""]) => sum + BigInt(number) * (units[unit] ?? 0n),
+    (sum, [, number = "", unit = ""]) => sum + BigInt(number) * (nanosPerUnit[unit] ?? 0n),
     0n,
   );
   return parseExact(String(nanos));

@@ -18,6 +18,7 @@ import {
 interface ConfigButtonProps {
   readonly title: string;
   readonly description: string;
+  readonly canDestroy?: boolean;
   readonly fields: readonly ConfigField[];
   /** Returns the configuration that the form starts with. */
   load(): Promise<Config>;
@@ -91,7 +92,7 @@ function Inputs({ fields, load }: ConfigButtonProps): JSX.Element {
 }
 
 export function ConfigButton(props: ConfigButtonProps): JSX.Element {
-  const { title, description, fields, save } = props;
+  const { title, description, canDestroy = false, fields, save } = props;
   const run = async (form: FormData): Promise<void> => {
     if (!form.has(otherField)) {
       throw new Error("The current configuration has not been loaded.");
@@ -101,7 +102,7 @@ export function ConfigButton(props: ConfigButtonProps): JSX.Element {
     });
   };
   return (
-    <ActionButton title={title} description={description} run={run}>
+    <ActionButton title={title} description={description} canDestroy={canDestroy} run={run}>
       <Inputs {...props} />
     </ActionButton>
   );

@@ -1,6 +1,7 @@
 // Renders the actions that create, edit, pause, reset and delete a consumer.
 
 import type { JSX } from "preact";
+import { useContext } from "preact/hooks";
 import type { ConsumerInfo } from "../api/responses.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
@@ -8,6 +9,13 @@ import { linkTo } from "../ui/route.ts";
 import type { Config, ConfigField } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { ResetButton } from "./consumer-reset.tsx";
+import { DefinitionButton } from "./definition.tsx";
+import {
+  deleteConsumerEffect,
+  editConsumerEffect,
+  pauseEffect,
+  StreamSettings,
+} from "./effects.ts";
 import { currentConfig } from "./stream-forms.tsx";
 
 const minuteMillis = 60_000;
@@ -111,6 +119,7 @@ export function ConsumerActions(props: {
 }): JSX.Element {
   const { account, stream } = props;
   const { name, paused = false } = props.consumer;
+  const settings = useContext(StreamSettings);
   const pause = (body: object): Promise<unknown> => api(`CONSUMER.PAUSE.${stream}.${name}`, body);
   const load = async (): Promise<Config> => {
     const config = await currentConfig(`CONSUMER.INFO.${stream}.${name}`);
@@ -120,11 +129,12 @@ export function ConsumerActions(props: {
     <div class="buttons">
       <ConfigButton
         title="Edit consumer"
-        description={`Updates the consumer ${name}. Its delivery state is kept.`}
+        {...editConsumerEffect(settings, name)}
         fields={fields}
         load={load}
         save={(config) => save(stream, name, config, "update")}
       />
+      <DefinitionButton stream={stream} consumer={name} />
       {paused ? (
         <ActionButton
           key="resume"
@@ -136,7 +146,7 @@ export function ConsumerActions(props: {
         <ActionButton
           key="pause"
           title="Pause"
-          description={`Pauses delivery for the consumer ${name}. Messages remain in the stream.`}
+          {...pauseEffect(settings, name)}
           run={(form) =>
             pause({
               pause_until: new Date(Date.now() + Number(form.get("minutes")) * minuteMillis),
@@ -152,8 +162,7 @@ export function ConsumerActions(props: {
       <ResetButton stream={stream} consumer={props.consumer} />
       <ActionButton
         title="Delete consumer"
-        isDestructive
-        description={`Permanently deletes the consumer ${name} and its delivery state.`}
+        {...deleteConsumerEffect(settings, name)}
         run={() => api(`CONSUMER.DELETE.${stream}.${name}`)}
         onDone={() => {
           location.hash = linkTo("stream", account, stream);

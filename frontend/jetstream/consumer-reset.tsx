@@ -1,11 +1,12 @@
 // Renders the action that moves a consumer to another position in its stream.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import type { ConsumerInfo } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
+import { resetEffect, StreamSettings } from "./effects.ts";
 
 /** With any other deliver policy, the server resets a consumer only to its ack floor. */
 const movablePolicies: readonly unknown[] = ["all", "by_start_sequence", "by_start_time"];
@@ -77,11 +78,11 @@ export function ResetButton({
   readonly stream: string;
   readonly consumer: ConsumerInfo;
 }): JSX.Element {
+  const settings = useContext(StreamSettings);
   return (
     <ActionButton
       title="Reset"
-      isDestructive
-      description={`The consumer ${name} delivers every message from this position on, even those that were acknowledged. It skips the earlier ones, which a work queue or interest stream may then delete permanently.`}
+      {...resetEffect(settings, name)}
       run={async (form) =>
         api(`CONSUMER.RESET.${stream}.${name}`, { seq: await sequenceOf(stream, form) })
       }

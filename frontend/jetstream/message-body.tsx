@@ -1,15 +1,17 @@
 // Renders the content of a stored message, with the actions that export or republish it.
 
 import type { ComponentChildren, JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { errorMessage } from "../api/http.ts";
 import { messageAt, type StoredMessage } from "../api/stored-messages.ts";
 import { useFetched } from "../api/use-fetched.ts";
-import { asUser, toBase64 } from "../session/session.ts";
+import { asUser } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { bytes, ErrorText, Name } from "../ui/format.tsx";
 import { MessageView } from "../ui/message-view.tsx";
 import { saveFile } from "../ui/save-file.ts";
+import { republishEffect, StreamSettings } from "./effects.ts";
+import { exported } from "./message-export.tsx";
 
 interface MessageBodyProps {
   readonly stream: string;
@@ -18,16 +20,12 @@ interface MessageBodyProps {
   readonly children?: ComponentChildren;
 }
 
-/** Has the form of the JetStream API, in which headers and payload are in base64. */
-function exported({ subject, seq, time, headerBlock, bytes: payload }: StoredMessage): string {
-  return `${JSON.stringify({ subject, seq, hdrs: headerBlock || undefined, data: toBase64(payload), time }, null, 2)}\n`;
-}
-
 function RepublishButton({ stream, message: { seq, subject } }: MessageBodyProps): JSX.Element {
+  const settings = useContext(StreamSettings);
   return (
     <ActionButton
       title="Republish"
-      description={`Publishes a copy of message ${seq}, without its message ID and other Nats- headers except Nats-TTL and Nats-Incr. The original stays.`}
+      {...republishEffect(settings, seq)}
       run={(form) =>
         asUser("republish", {
           stream,
@@ -77,7 +75,9 @@ export function MessageBody({ stream, message, children }: MessageBodyProps): JS
         ) : null}
         <button
           type="button"
-          onClick={withWhole((whole) => saveFile(`${name}.json`, [exported(whole)]))}
+          onClick={withWhole((whole) =>
+            saveFile(`${name}.json`, [`${JSON.stringify(exported(whole), null, 2)}\n`]),
+          )}
         >
           Export message
         </button>

@@ -2,7 +2,7 @@
 // by subject, header and payload text. The search is kept in the URL, so that it can be shared.
 
 import type { JSX } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { MessageQuery, StoredMessage } from "../api/stored-messages.ts";
 import { type Search, useSearch } from "../api/use-search.ts";
 import { api } from "../session/session.ts";
@@ -20,7 +20,9 @@ import {
 import { Expandable } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
 import { type Route, setQuery } from "../ui/route.ts";
+import { deleteMessageEffect, StreamSettings } from "./effects.ts";
 import { MessageBody } from "./message-body.tsx";
+import { ExportButton } from "./message-export.tsx";
 
 const pageSize = 20;
 const minuteMillis = 60_000;
@@ -265,6 +267,11 @@ function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): vo
           setPage(firstPage(filter));
         }}
       />
+      <ExportButton
+        stream={stream}
+        filter={filterIn(route)}
+        lastSequence={Math.max(lastSequence, search.messages.at(-1)?.seq ?? 0)}
+      />
       <ErrorText text={search.error} />
       {before !== undefined && (arrived > 0 || before <= newest) ? (
         <button type="button" onClick={() => setPage(firstPage(query))}>
@@ -306,6 +313,7 @@ interface MessageProps {
 
 export function Message({ message, stream, isEditable, onDeleted }: MessageProps): JSX.Element {
   const { seq, subject, time, size } = message;
+  const settings = useContext(StreamSettings);
   const summary = (
     <>
       <b>{seq}</b> <Name text={subject} />
@@ -322,8 +330,7 @@ export function Message({ message, stream, isEditable, onDeleted }: MessageProps
           {isEditable ? (
             <ActionButton
               title="Delete message"
-              description={`Permanently deletes message ${seq} from ${stream}.`}
-              isDestructive
+              {...deleteMessageEffect(settings, seq)}
               run={() => api(`STREAM.MSG.DELETE.${stream}`, { seq })}
               onDone={onDeleted}
             />

@@ -27,7 +27,8 @@ function UploadButton({ store }: { readonly store: ObjectStore }): JSX.Element {
   return (
     <ActionButton
       title="Upload"
-      description="Stores a file as an object. It replaces any object of the same name."
+      description="Stores a file as an object. It permanently replaces any object of the same name."
+      canDestroy
       run={upload}
     >
       <label>

@@ -4,24 +4,23 @@ import type { JSX } from "preact";
 import type { StreamInfo } from "../api/responses.ts";
 import { api, headersOf, request } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { oneSubject, plural } from "../ui/format.tsx";
-import { EditStreamButton } from "./stream-forms.tsx";
+import { oneSubject } from "../ui/format.tsx";
+import { DefinitionButton } from "./definition.tsx";
+import { deleteStreamEffect, publishEffect, purgeEffect } from "./effects.ts";
+import { EditStreamButton, kindOf, plainStream } from "./stream-forms.tsx";
 
 export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Element {
   const { name, subjects = [] } = info.config;
-  const { state } = info;
-  const contents =
-    state === undefined
-      ? "all its data"
-      : `its ${plural(state.messages, "message")} and ${plural(state.consumer_count, "consumer")}`;
+  const kind = kindOf(name);
   const first = subjects[0] ?? "";
   return (
     <div class="buttons">
       <EditStreamButton name={name} />
+      <DefinitionButton stream={name} />
       {subjects.length === 0 ? null : (
         <ActionButton
           title="Publish a message"
-          description={`The message is stored in ${name} and delivered to any subscribers.`}
+          {...publishEffect(info.config)}
           run={(values) =>
             request(String(values.get("subject")).trim(), String(values.get("text")), {
               headers: headersOf(String(values.get("headers"))),
@@ -53,27 +52,27 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
           run={() => api(`STREAM.LEADER.STEPDOWN.${name}`)}
         />
       )}
+      {info.config["deny_purge"] === true ? null : (
+        <ActionButton
+          title="Purge"
+          {...purgeEffect(info.config)}
+          run={(values) => {
+            const filter = String(values.get("filter")).trim();
+            return api(`STREAM.PURGE.${name}`, filter === "" ? {} : { filter });
+          }}
+        >
+          <label>
+            Only this subject
+            <input name="filter" {...oneSubject} placeholder="all" />
+          </label>
+        </ActionButton>
+      )}
       <ActionButton
-        title="Purge"
-        isDestructive
-        description={`Permanently deletes all messages in ${name}, or only those on one subject.`}
-        run={(values) => {
-          const filter = String(values.get("filter")).trim();
-          return api(`STREAM.PURGE.${name}`, filter === "" ? {} : { filter });
-        }}
-      >
-        <label>
-          Only this subject
-          <input name="filter" {...oneSubject} placeholder="all" />
-        </label>
-      </ActionButton>
-      <ActionButton
-        title="Delete stream"
-        isDestructive
-        description={`Permanently deletes the stream ${name} with ${contents}.`}
+        title={`Delete ${kind.noun}`}
+        {...deleteStreamEffect(info)}
         run={() => api(`STREAM.DELETE.${name}`)}
         onDone={() => {
-          location.hash = "#/streams";
+          location.hash = kind === plainStream ? "#/streams" : "#/buckets";
         }}
       />
     </div>

@@ -56,7 +56,7 @@ const perSubject = {
   errors: /msgs.per.subject|history/,
 } as const;
 
-interface StreamKind {
+export interface StreamKind {
   readonly noun: string;
   /** The prefix of the stream's name. */
   readonly prefix: string;
@@ -67,7 +67,7 @@ interface StreamKind {
 }
 
 const bucketDefaults = { discard: "new", allow_rollup_hdrs: true, allow_direct: true };
-const plainStream: StreamKind = {
+export const plainStream: StreamKind = {
   noun: "stream",
   prefix: "",
   defaults: {},
@@ -105,7 +105,7 @@ const plainStream: StreamKind = {
     },
   ],
 };
-const bucketKinds: readonly StreamKind[] = [
+export const bucketKinds: readonly StreamKind[] = [
   {
     noun: "bucket",
     prefix: "KV_",
@@ -125,6 +125,16 @@ const bucketKinds: readonly StreamKind[] = [
     subjectsOf: (name) => [`$O.${name}.C.>`, `$O.${name}.M.>`],
   },
 ];
+
+/** The server has no notion of buckets. Clients recognize them by the names of their streams. */
+export function kindOf(stream: string): StreamKind {
+  return bucketKinds.find(({ prefix }) => stream.startsWith(prefix)) ?? plainStream;
+}
+
+/** Returns the name by which clients know a stream, a bucket or an object store. */
+export function ownName(stream: string): string {
+  return stream.slice(kindOf(stream).prefix.length) || stream;
+}
 
 /**
  * Enforces the rule of the client libraries, because to the server a bucket is an ordinary stream.
@@ -147,10 +157,16 @@ async function create(kind: StreamKind, account: string, config: Config): Promis
   location.hash = linkTo("stream", account, name);
 }
 
-export function CreateButtons({ account }: { readonly account: string }): JSX.Element {
+export function CreateButtons({
+  account,
+  kinds = [plainStream, ...bucketKinds],
+}: {
+  readonly account: string;
+  readonly kinds?: readonly StreamKind[];
+}): JSX.Element {
   return (
     <>
-      {[plainStream, ...bucketKinds].map((kind) => (
+      {kinds.map((kind) => (
         <ConfigButton
           key={kind.noun}
           title={`Create ${kind.noun}`}
@@ -171,7 +187,7 @@ export async function currentConfig(operation: string): Promise<Config> {
 }
 
 export function EditStreamButton({ name }: { readonly name: string }): JSX.Element {
-  const kind = bucketKinds.find(({ prefix }) => name.startsWith(prefix)) ?? plainStream;
+  const kind = kindOf(name);
   const load = async (): Promise<Config> => {
     const config = await currentConfig(`STREAM.INFO.${name}`);
     // A bucket's duplicate window follows from its maximum age.
@@ -180,7 +196,12 @@ export function EditStreamButton({ name }: { readonly name: string }): JSX.Eleme
   return (
     <ConfigButton
       title={`Edit ${kind.noun}`}
-      description="Lowering a limit permanently deletes the messages beyond it."
+      description={
+        kind === plainStream
+          ? "Lowering a limit permanently deletes the messages beyond it. A change to interest retention deletes those that no consumer is waiting for."
+          : "Lowering a limit permanently deletes the data beyond it."
+      }
+      canDestroy
       fields={kind.fields}
       load={load}
       save={async (config) => {

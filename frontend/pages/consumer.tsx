@@ -11,6 +11,7 @@ import { AssetGraphs } from "../jetstream/asset-graphs.tsx";
 import { BlockedKeys, backloggedCount, blockedKeyCount } from "../jetstream/blocked-keys.tsx";
 import { ConsumerActions, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
+import { StreamSettings } from "../jetstream/effects.ts";
 import { StoredBody } from "../jetstream/message-body.tsx";
 import { Message } from "../jetstream/messages.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
@@ -222,7 +223,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
   const metadata = (consumer.config["metadata"] ?? {}) as Readonly<Record<string, string>>;
   const deadLetterSubject = metadata["midge.dead_letter.subject"];
   return (
-    <>
+    <StreamSettings.Provider value={value.config}>
       <Panel title={title} note={visible(account)}>
         <ErrorText
           text={
@@ -242,6 +243,6 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
       {isOwn && deadLetterSubject !== undefined ? (
         <ConsumerDeadLetters subject={deadLetterSubject} />
       ) : null}
-    </>
+    </StreamSettings.Provider>
   );
 }

@@ -3,12 +3,12 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { errorMessage } from "../api/http.ts";
 import { type LiveMessage, maxKeptMessages, useSubscription } from "../api/use-subscription.ts";
-import { fromBase64, headersOf, type Reply, send, useSession } from "../session/session.ts";
+import { useSession } from "../session/session.ts";
 import { bytes, count, ErrorText, LoginHint, Name, oneSubject, Panel } from "../ui/format.tsx";
 import { Expandable, MessageView } from "../ui/message-view.tsx";
 import { preview } from "../ui/payload.tsx";
+import { SendForm } from "../ui/send-form.tsx";
 
 function LiveItem({ message }: { readonly message: LiveMessage }): JSX.Element {
   const { number, subject, reply, time, size } = message;
@@ -89,69 +89,6 @@ function Watch(): JSX.Element {
   );
 }
 
-function Send(): JSX.Element {
-  const [outcome, setOutcome] = useState<{
-    readonly status?: string;
-    readonly error?: string;
-    readonly reply?: Reply | undefined;
-  }>({});
-  const submit = async (form: FormData, wantsReply: boolean): Promise<void> => {
-    setOutcome({ status: "Sending…" });
-    const start = performance.now();
-    try {
-      const headers = headersOf(String(form.get("headers")));
-      const reply = await send(String(form.get("subject")).trim(), String(form.get("text")), {
-        headers,
-        reply: wantsReply,
-      });
-      setOutcome({
-        reply,
-        status: wantsReply ? `Reply after ${count(performance.now() - start)} ms` : "Published.",
-      });
-    } catch (failure) {
-      setOutcome({ error: errorMessage(failure) });
-    }
-  };
-  const { status = "", error = "", reply } = outcome;
-  return (
-    <Panel title="Send">
-      <form
-        class="stacked"
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit(new FormData(event.currentTarget), event.submitter?.id !== "publish");
-        }}
-      >
-        <label>
-          Subject
-          <input name="subject" required />
-        </label>
-        <label>
-          Payload
-          <textarea name="text" rows={4} />
-        </label>
-        <label>
-          Headers, one per line
-          <textarea name="headers" rows={2} placeholder="Name: value" />
-        </label>
-        <div class="buttons">
-          <button type="submit" class="main">
-            Request
-          </button>
-          <button type="submit" id="publish">
-            Publish
-          </button>
-        </div>
-      </form>
-      <ErrorText text={error} />
-      <p role="status">{reply?.status ? `${status}, status ${reply.status}` : status}</p>
-      {reply === undefined ? null : (
-        <MessageView headers={reply.headers} bytes={fromBase64(reply.data)} />
-      )}
-    </Panel>
-  );
-}
-
 export function Live(): JSX.Element {
   return useSession() === null ? (
     <Panel title="Live messages">
@@ -159,7 +96,7 @@ export function Live(): JSX.Element {
     </Panel>
   ) : (
     <div class="pair">
-      <Send />
+      <SendForm />
       <Watch />
     </div>
   );

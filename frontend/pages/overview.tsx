@@ -4,6 +4,7 @@
 import type { JSX } from "preact";
 import type { ClusterStatus, Varz } from "../api/responses.ts";
 import type { Polled } from "../api/use-polled.ts";
+import { Welcome } from "../jetstream/first-steps.tsx";
 import { Health } from "../overview/health.tsx";
 import { HistoryGraphs } from "../overview/history-graphs.tsx";
 import { Servers } from "../overview/servers.tsx";
@@ -47,6 +48,7 @@ export function Overview({
   const capacity = (config?.max_storage ?? 0) + (config?.max_memory ?? 0);
   return (
     <>
+      {config !== undefined && stored === 0 ? <Welcome /> : null}
       <div class="pair">
         <Health {...status} />
         <Topology name={varz.server_name} servers={status.value?.servers ?? []} />

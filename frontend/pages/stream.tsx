@@ -1,4 +1,5 @@
-// Renders the page of one stream: its state, its consumers and its messages.
+// Renders the page of one stream, bucket or object store: its state, its consumers and its
+// messages.
 
 import type { JSX } from "preact";
 import { pathOf } from "../api/http.ts";
@@ -9,10 +10,13 @@ import { blockedKeyCount } from "../jetstream/blocked-keys.tsx";
 import { Bucket } from "../jetstream/bucket.tsx";
 import { CreateConsumerButton, filtersOf } from "../jetstream/consumer-actions.tsx";
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
+import { durationText } from "../jetstream/durations.ts";
+import { historyOf, StreamSettings } from "../jetstream/effects.ts";
 import { Messages } from "../jetstream/messages.tsx";
 import { Objects } from "../jetstream/objects.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { StreamActions } from "../jetstream/stream-actions.tsx";
+import { kindOf, ownName, plainStream } from "../jetstream/stream-forms.tsx";
 import { Subjects } from "../jetstream/subjects.tsx";
 import { TierDetails } from "../jetstream/tier-details.tsx";
 import { useSession } from "../session/session.ts";
@@ -106,6 +110,21 @@ const columns: readonly Column<ConsumerInfo>[] = [
   },
 ];
 
+/** Returns the details that a bucket or an object store has in addition to those of its stream. */
+function bucketDetails({ config }: StreamInfo): Readonly<Record<string, JSX.Element | string>> {
+  const kind = kindOf(config.name);
+  if (kind === plainStream) {
+    return {};
+  }
+  const history = historyOf(config);
+  const revisions = Number.isFinite(history) ? plural(history, "revision") : "unlimited";
+  return {
+    Stream: <Name text={config.name} />,
+    ...(kind.prefix === "KV_" ? { "History per key": revisions } : {}),
+    "Maximum age": config["max_age"] ? durationText(config["max_age"]) : "unlimited",
+  };
+}
+
 function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
   const { config, state, cluster } = info;
   const stored = state && {
@@ -116,6 +135,7 @@ function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
   return (
     <Details
       rows={{
+        ...bucketDetails(info),
         Subjects: <Name text={subjectList(config.subjects ?? [])} />,
         ...stored,
         Retention: `${config.retention}, in ${config.storage === "file" ? "files" : "memory"}, ${plural(config.num_replicas, "replica")}`,
@@ -159,10 +179,11 @@ interface ContentProps {
  * Renders the keys of a key-value bucket or the objects of an object store, and nothing for any
  * other stream.
  */
-function BucketContent({ info: { config }, lastSequence }: ContentProps): JSX.Element | null {
+function BucketContent({ info, lastSequence }: ContentProps): JSX.Element | null {
+  const { config } = info;
   const props = { stream: config.name, isMirror: config["mirror"] !== undefined };
   if (config.name.startsWith("KV_")) {
-    return <Bucket {...props} />;
+    return <Bucket info={info} />;
   }
   return config.name.startsWith("OBJ_") ? <Objects {...props} lastSequence={lastSequence} /> : null;
 }
@@ -188,9 +209,10 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
   const path = pathOf("dashboard/stream", { account, name, offset, limit });
   const { value, error } = usePolled<StreamInfo>(path, 2000);
   const isOwn = useSession()?.account === account;
+  const noun = kindOf(name).noun.replace(/^./, (first) => first.toUpperCase());
   return (
     <>
-      <Panel title={`Stream ${visible(name)}`} note={visible(account)}>
+      <Panel title={`${noun} ${visible(ownName(name))}`} note={visible(account)}>
         <ErrorText text={error || (value?.offline ?? "")} />
         {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
         {value === null ? null : (
@@ -204,7 +226,7 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
         )}
       </Panel>
       {value?.state === undefined ? null : (
-        <>
+        <StreamSettings.Provider value={value.config}>
           {isOwn ? <BucketContent info={value} lastSequence={value.state.last_seq} /> : null}
           <Panel title="Consumers" note={count(value.state.consumer_count)}>
             <Table
@@ -226,7 +248,7 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
           {isOwn ? (
             <Content route={route} info={value} lastSequence={value.state.last_seq} />
           ) : null}
-        </>
+        </StreamSettings.Provider>
       )}
     </>
   );

@@ -1,11 +1,12 @@
 // Renders the Streams page, which lists the streams of the whole cluster. The server sorts them.
 
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import { pathOf } from "../api/http.ts";
 import type { StreamRow, Streams as StreamsPage } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
+import { FirstSteps } from "../jetstream/first-steps.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
-import { CreateButtons } from "../jetstream/stream-forms.tsx";
+import { CreateButtons, kindOf, ownName, plainStream } from "../jetstream/stream-forms.tsx";
 import { useOnlyAccount } from "../session/session.ts";
 import { ago, bytes, count, ErrorText, Name, Panel, subjectList, visible } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
@@ -14,20 +15,33 @@ import { type Column, Pager, Table } from "../ui/table.tsx";
 const limit = 50;
 const maxSubjects = 3;
 
-function numberCell(value: number | undefined, format: (value: number) => string = count): string {
+export function numberCell(
+  value: number | undefined,
+  format: (value: number) => string = count,
+): string {
   return value === undefined ? "–" : format(value);
+}
+
+export function StreamLink({ row }: { readonly row: StreamRow }): JSX.Element {
+  const { account, name, offline } = row;
+  return (
+    <>
+      <a href={linkTo("stream", account, name)}>
+        <Name text={ownName(name)} />
+      </a>
+      {offline === "" ? null : <em class="bad"> {visible(offline)}</em>}
+    </>
+  );
 }
 
 const columns: readonly Column<StreamRow>[] = [
   {
     title: "Stream",
     sort: "name",
-    render: ({ account, name, offline }) => (
+    render: (row) => (
       <>
-        <a href={linkTo("stream", account, name)}>
-          <Name text={name} />
-        </a>
-        {offline === "" ? null : <em class="bad"> {visible(offline)}</em>}
+        <StreamLink row={row} />
+        {kindOf(row.name) === plainStream ? null : <em> {kindOf(row.name).noun}</em>}
       </>
     ),
   },
@@ -89,6 +103,34 @@ const columns: readonly Column<StreamRow>[] = [
   },
 ];
 
+/** Renders the inputs that filter a list of streams by name and account, and then the children. */
+export function ListFilters({
+  route,
+  children,
+}: {
+  readonly route: Route;
+  readonly children: ComponentChildren;
+}): JSX.Element {
+  const onlyAccount = useOnlyAccount();
+  return (
+    <div class="filters">
+      {(onlyAccount === "" ? ["search", "account"] : ["search"]).map((name) => (
+        <label key={name}>
+          {name === "search" ? "Name contains" : "Account"}
+          <input
+            type="search"
+            value={route.query.get(name) ?? ""}
+            onInput={(event) =>
+              setQuery(route, { [name]: event.currentTarget.value.trim(), offset: 0 })
+            }
+          />
+        </label>
+      ))}
+      {children}
+    </div>
+  );
+}
+
 export function Streams({ route }: { readonly route: Route }): JSX.Element {
   const text = (name: string, otherwise = ""): string => route.query.get(name) ?? otherwise;
   const onlyAccount = useOnlyAccount();
@@ -96,33 +138,26 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
   const offset = Number(text("offset", "0")) || 0;
   const query = { account: text("account"), search: text("search"), sort, offset, limit };
   const { value, error } = usePolled<StreamsPage>(pathOf("dashboard/streams", query), 3000);
+  const isEmpty = value?.total === 0 && query.search === "" && query.account === "";
   return (
     <Panel title="Streams" note={value === null ? "" : count(value.total)}>
-      <div class="filters">
-        {(onlyAccount === "" ? ["search", "account"] : ["search"]).map((name) => (
-          <label key={name}>
-            {name === "search" ? "Name contains" : "Account"}
-            <input
-              type="search"
-              value={text(name)}
-              onInput={(event) =>
-                setQuery(route, { [name]: event.currentTarget.value.trim(), offset: 0 })
-              }
-            />
-          </label>
-        ))}
+      <ListFilters route={route}>
         {onlyAccount === "" ? null : <CreateButtons account={onlyAccount} />}
-      </div>
+      </ListFilters>
       <ErrorText text={error} />
-      <Table
-        label="Streams"
-        columns={columns}
-        rows={value?.streams ?? []}
-        keyOf={({ account, name }) => `${account} ${name}`}
-        sort={sort}
-        onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
-        empty={value === null ? "Loading…" : "No matching streams."}
-      />
+      {isEmpty ? (
+        <FirstSteps kind={plainStream} />
+      ) : (
+        <Table
+          label="Streams"
+          columns={columns}
+          rows={value?.streams ?? []}
+          keyOf={({ account, name }) => `${account} ${name}`}
+          sort={sort}
+          onSort={(next) => setQuery(route, { sort: next, offset: 0 })}
+          empty={value === null ? "Loading…" : "No matching streams."}
+        />
+      )}
       <Pager
         offset={offset}
         limit={limit}

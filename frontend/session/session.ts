@@ -155,6 +155,23 @@ export function headersOf(text: string): Readonly<Record<string, string>> {
 interface SendOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly reply?: boolean;
+  /** Collects the replies that arrive within a second, instead of only the first. */
+  readonly all?: boolean;
+}
+
+interface Exchange {
+  readonly answers: readonly Reply[];
+  /** The latency of a request, as the server measured it. */
+  readonly millis?: number;
+}
+
+/** Like `send`, but returns every reply and the latency. */
+export function exchange(
+  subject: string,
+  data: Uint8Array | string,
+  options: SendOptions,
+): Promise<Exchange> {
+  return asUser("request", { subject, data: toBase64(data), reply: false, ...options });
 }
 
 /** Publishes a message. With the option `reply`, it is a request, and the result is its reply. */
@@ -163,8 +180,7 @@ export async function send(
   data: Uint8Array | string,
   options: SendOptions = {},
 ): Promise<Reply | undefined> {
-  const body = { subject, data: toBase64(data), reply: false, ...options };
-  return (await asUser<{ answers: readonly Reply[] }>("request", body)).answers[0];
+  return (await exchange(subject, data, options)).answers[0];
 }
 
 /**

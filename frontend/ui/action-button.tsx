@@ -51,12 +51,17 @@ export function Field({ name, label, children }: FieldProps): JSX.Element {
   );
 }
 
-interface ActionProps {
-  readonly title: string;
+export interface Effect {
   /** What will happen, and whether it can be undone. */
   readonly description: string;
-  /** The action cannot be undone. */
+  /** The purpose of the action is to delete data. Both of its buttons are marked. */
   readonly isDestructive?: boolean;
+  /** The action can delete data as a side effect. Only the button that confirms it is marked. */
+  readonly canDestroy?: boolean;
+}
+
+interface ActionProps extends Effect {
+  readonly title: string;
   /** Additional form fields. Their values are passed to `run` by name. */
   readonly children?: ComponentChildren;
   /** The signal is aborted when the user closes the dialog. */
@@ -82,7 +87,7 @@ export function ActionButton(props: ActionProps): JSX.Element {
 }
 
 function ConfirmDialog(props: ActionProps & { onClose(): void }): JSX.Element {
-  const { title, description, isDestructive = false, children, run, onDone, onClose } = props;
+  const { title, description, isDestructive, canDestroy, children, run, onDone, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [failure, setFailure] = useState<unknown>(null);
   const [closing] = useState(() => new AbortController());
@@ -128,7 +133,7 @@ function ConfirmDialog(props: ActionProps & { onClose(): void }): JSX.Element {
           </button>
           <button
             type="submit"
-            class={isDestructive ? "destructive main" : "main"}
+            class={isDestructive || canDestroy ? "destructive main" : "main"}
             disabled={isBusy}
           >
             {title}

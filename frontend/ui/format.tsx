@@ -84,6 +84,10 @@ export function ago(time: string | number | null | undefined): string {
     : `${Math.round(seconds / step[1])} ${step[0]} ago`;
 }
 
+export function latency(millis: number): string {
+  return millis < 1 ? `${count(millis * 1000)} µs` : `${rate(millis)} ms`;
+}
+
 /** Truncates a duration in Go's format to one decimal place. */
 export function duration(text: string | undefined): string {
   return (text ?? "").replace(/(\.\d)\d+/, "$1");
@@ -175,12 +179,18 @@ export function ConfigJson({ config }: { readonly config: object }): JSX.Element
   );
 }
 
-export function LoginHint({ account }: { readonly account?: string }): JSX.Element {
+export function LoginHint({
+  account,
+  purpose = "to see messages and to make changes",
+}: {
+  readonly account?: string;
+  readonly purpose?: string;
+}): JSX.Element {
   return (
     <p>
       <a href="#/login">Log in</a>
-      {account === undefined ? null : <Name text={` as a user of the account ${account}`} />} to see
-      messages and to make changes.
+      {account === undefined ? null : <Name text={` as a user of the account ${account}`} />}{" "}
+      {purpose}.
     </p>
   );
 }

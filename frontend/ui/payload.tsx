@@ -19,7 +19,7 @@ const previewBytes = 200;
 const maxUnpackedPreviewBytes = 4096;
 
 /** Returns null if the bytes are not valid UTF-8. */
-function textIn(bytes: Uint8Array): string | null {
+export function textIn(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {

@@ -8,6 +8,9 @@ const timeoutMillis = 15_000;
 /** Matches the console errors that a browser logs for rejected requests. */
 export const refusals: RegExp = /status of (?:40[0134]|502)/;
 
+/** Text that runs a script if the page inserts it as HTML. */
+export const attack = "<img src=x onerror=\"window.attacked='yes'\">";
+
 export function ensure(condition: boolean, what: string): void {
   if (!condition) {
     throw new Error(what);
@@ -140,11 +143,26 @@ export class BrowserChecks {
     return page;
   }
 
+  /** Checks the layout at the width of a phone, and then at that of a desktop. */
+  async screenshotBothWidths(page: Page, name: string): Promise<void> {
+    for (const width of [390, 1280]) {
+      await page.setViewportSize({ width, height: 800 });
+      // Graphs adapt to the new width in the next frame.
+      await page.evaluate(
+        "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))",
+      );
+      await this.screenshot(page, name);
+    }
+  }
+
   async screenshot(page: Page, name: string): Promise<void> {
     const size = page.viewportSize()?.width ?? 0;
     if (this.#directory !== undefined) {
-      const path = join(this.#directory, `${name}-${size}.png`);
-      await page.screenshot({ path, fullPage: true });
+      for (const colorScheme of ["light", "dark"] as const) {
+        await page.emulateMedia({ colorScheme });
+        const path = join(this.#directory, `${name}-${size}-${colorScheme}.png`);
+        await page.screenshot({ path, fullPage: true });
+      }
     }
     const width = Number(await page.evaluate("document.documentElement.scrollWidth"));
     ensure(width <= size, `${name} is ${width} pixels wide in a window of ${size}`);

@@ -7,6 +7,7 @@ import type { Page } from "playwright-core";
 import { waitUntil } from "../support/wait-until.ts";
 import { checkAction, isMissing, type Pages } from "./actions.ts";
 import {
+  attack,
   type BrowserChecks,
   confirm,
   ensure,
@@ -15,8 +16,6 @@ import {
   panelOf,
 } from "./browser-checks.ts";
 import { addConsumer, type TestCluster, waitMillis } from "./test-cluster.ts";
-
-const attack = "<img src=x onerror=\"window.attacked='yes'\">";
 
 async function subscribe(page: Page, subject: string): Promise<void> {
   await goTo(page, "#/live");

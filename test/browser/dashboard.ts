@@ -4,6 +4,7 @@
 
 import { BrowserChecks } from "./browser-checks.ts";
 import { checkCluster } from "./cluster.ts";
+import { checkDevelopment } from "./development.ts";
 import { checkHttpGateway } from "./http-gateway.ts";
 import { checkIncident } from "./incident.ts";
 import { launchBrowser } from "./launch-browser.ts";
@@ -25,6 +26,7 @@ async function countFailures(): Promise<number> {
   await checkOidc(checks);
   await checkTenants(checks);
   await checkSearching(checks);
+  await checkDevelopment(checks);
   await checkIncident(checks);
   await checkUnusualContent(checks);
   await checkCluster(checks);

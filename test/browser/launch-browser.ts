@@ -2,6 +2,16 @@
 
 import { type Browser, chromium } from "playwright-core";
 
+/** The checks need neither a GPU nor any host but this one. */
+const offlineFlags: readonly string[] = [
+  "--disable-gpu",
+  "--disable-quic",
+  "--no-first-run",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
+];
+
 /** Says so and returns null if this machine has no browser. */
 export async function launchBrowser(): Promise<Browser | null> {
   const executablePath = [
@@ -18,6 +28,6 @@ export async function launchBrowser(): Promise<Browser | null> {
     );
     return null;
   }
-  const args = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
+  const args = [...offlineFlags, ...(process.getuid?.() === 0 ? ["--no-sandbox"] : [])];
   return await chromium.launch({ executablePath, args });
 }

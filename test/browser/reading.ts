@@ -5,9 +5,8 @@ import { Kvm } from "@nats-io/kv";
 import { connect, headers } from "@nats-io/transport-node";
 import type { Page } from "playwright-core";
 import { createServer } from "../../src/index.ts";
-import { type BrowserChecks, ensure, focusOf, goTo, logIn } from "./browser-checks.ts";
+import { attack, type BrowserChecks, ensure, focusOf, goTo, logIn } from "./browser-checks.ts";
 
-const attack = "<img src=x onerror=\"window.attacked='yes'\">";
 const config = `
   http: "127.0.0.1:-1"
   accounts { APP { jetstream: enabled, users: [ { user: app, password: secret } ] } }
