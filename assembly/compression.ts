@@ -3,8 +3,14 @@
 // independent of each other.
 
 import { fillTables, maskedChecksum, TABLES_BYTES } from "./compression/checksum";
-import { decodeBlock } from "./compression/decode-block";
-import { encodeBlock, TABLE_BYTES } from "./compression/encode-block";
+import { decodeBlock, listElements } from "./compression/decode-block";
+import {
+  encodeBlock,
+  encodeElements,
+  TABLE_BYTES,
+  writeLiteral,
+  writeVarint,
+} from "./compression/encode-block";
 
 /** The format's limit on the uncompressed size of a block. */
 const BLOCK_BYTES: u32 = 4 << 20;
@@ -57,4 +63,22 @@ export function decode(offset: u32, length: u32): i32 {
  */
 export function encode(offset: u32, length: u32): u32 {
   return encodeBlock(hashTable, input + offset, length, output + offset);
+}
+
+/**
+ * Encodes the input as one part of a longer block, compressed or not, and returns its encoded
+ * length. `blockLength` is the length of the whole block for its first part, and 0 for the others.
+ */
+export function encodePart(length: u32, blockLength: u32): u32 {
+  const elements = blockLength == 0 ? output : writeVarint(output, blockLength);
+  const end = encodeElements(hashTable, input, length, elements, output + length);
+  return <u32>((end == 0 ? writeLiteral(elements, input, length) : end) - output);
+}
+
+/**
+ * Lists the elements of a longer block that begin in the input, and returns their number. A row
+ * takes 12 bytes of the output, so the input must not exceed a sixth of its buffer.
+ */
+export function list(length: u32, lastOffset: u32): u32 {
+  return listElements(input, length, lastOffset, output);
 }

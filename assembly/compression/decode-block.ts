@@ -18,6 +18,11 @@ const FAR: u32 = 2;
  * Copies from `offset` bytes before the target. The ranges may overlap, which repeats the bytes.
  */
 function copyMatch(target: usize, offset: u32, length: u32): void {
+  if (offset >= STRIDE && length <= 2 * STRIDE) {
+    inline.always(copy16(target, target - offset));
+    inline.always(copy16(target + STRIDE, target + STRIDE - offset));
+    return;
+  }
   const end = target + length;
   let pointer = target;
   let distance = offset;
@@ -116,25 +121,73 @@ export function decodeBlock(start: usize, length: u32, target: usize, max: u32):
   while (pointer < end) {
     const tag: u32 = load<u8>(pointer);
     if ((tag & 3) == LITERAL) {
-      const rest = literalRest(pointer, tag);
-      pointer += literalHead(tag);
+      const rest = inline.always(literalRest(pointer, tag));
+      pointer += inline.always(literalHead(tag));
       if (pointer > end || rest >= <u32>(end - pointer) || rest >= <u32>(full - out)) {
         return FAULT;
       }
-      copyBytes(out, pointer, rest + 1);
+      if (rest < STRIDE) {
+        inline.always(copy16(out, pointer));
+      } else {
+        copyBytes(out, pointer, rest + 1);
+      }
       pointer += rest + 1;
       out += rest + 1;
       continue;
     }
-    offset = copyOffset(pointer, tag, offset);
-    const count = copyLength(pointer, tag);
-    pointer += copyHead(pointer, tag);
+    // The CPU cannot predict whether a copy is near or far, so both forms are computed.
+    const isNear = (tag & 3) == NEAR;
+    const usual = select<u32>(
+      inline.always(nearOffset(pointer, tag)),
+      load<u16>(pointer, 1),
+      isNear,
+    );
+    let count = select<u32>((tag >> 2) & 7, tag >> 2, isNear) + select<u32>(4, 1, isNear);
+    if (usual != 0 && (tag & 3) <= FAR) {
+      offset = usual;
+      pointer += 1 + (tag & 3);
+    } else {
+      offset = copyOffset(pointer, tag, offset);
+      count = copyLength(pointer, tag);
+      pointer += copyHead(pointer, tag);
+    }
     // `offset - 1` wraps around for an offset of 0, so the same comparison rejects that too.
     if (pointer > end || offset - 1 >= <u32>(out - target) || count > <u32>(full - out)) {
       return FAULT;
     }
-    copyMatch(out, offset, count);
+    inline.always(copyMatch(out, offset, count));
     out += count;
   }
   return out == full ? <i32>total : FAULT;
+}
+
+/**
+ * Writes a row of three words for each element: the size of its header, its length, and its offset
+ * or 0 for a literal. The list ends before a header that is incomplete or invalid. The data of the
+ * last literal may extend beyond the input. Returns the number of rows.
+ */
+export function listElements(start: usize, length: u32, lastOffset: u32, rows: usize): u32 {
+  let at: u32 = 0;
+  let count: u32 = 0;
+  let offset = lastOffset;
+  while (at < length) {
+    const pointer = start + at;
+    const tag: u32 = load<u8>(pointer);
+    const isLiteral = (tag & 3) == LITERAL;
+    const head = isLiteral ? literalHead(tag) : copyHead(pointer, tag);
+    const bytes = isLiteral ? literalRest(pointer, tag) + 1 : copyLength(pointer, tag);
+    if (!isLiteral) {
+      offset = copyOffset(pointer, tag, offset);
+    }
+    if (head > length - at || bytes == 0 || (!isLiteral && offset == 0)) {
+      break;
+    }
+    const row = rows + count * 12;
+    store<u32>(row, head);
+    store<u32>(row, bytes, 4);
+    store<u32>(row, isLiteral ? 0 : offset, 8);
+    count++;
+    at += head + (isLiteral ? min(bytes, length) : 0);
+  }
+  return count;
 }

@@ -1,30 +1,38 @@
-// Encodes one S2 block, favouring speed over ratio. A hash table records where each four-byte
-// sequence was last seen, and the search takes longer steps while it finds no match.
+// Encodes one S2 block, favouring speed over ratio. A hash table records where each sequence of six
+// bytes was last seen, and the search takes longer steps while it finds no match.
 
 import { copyBytes } from "../memory/copy";
+import { copy16 } from "../memory/vector";
 
-const TABLE_BITS: u32 = 14;
-/**
- * The table's first word is the position where the previous block ended. Entries below that
- * position are stale.
- */
-export const TABLE_BYTES: usize = 4 + (4 << 14);
+/** A short block uses a smaller table, which is quicker to clear. */
+const MIN_TABLE_BITS: u32 = 8;
+const MAX_TABLE_BITS: u32 = 14;
+/** An entry is the low 16 bits of a position, so a match is less than 64 KiB away. */
+export const TABLE_BYTES: usize = 2 << 14;
 
-const REACH: u32 = 65_535;
 /** Matches are not searched for in the last bytes of the input, so that whole words can be read. */
 const MARGIN: u32 = 8;
 /** A block that shrinks by less than 1/32 of its size is not worth decoding. */
 const GAIN_SHIFT: u32 = 5;
 /** Upper bound on the size of an element, not counting literal data. */
 const ELEMENT_BYTES: u32 = 10;
-/** The search step grows by one byte after every 2^SKIP_SHIFT misses. */
-const SKIP_SHIFT: u32 = 5;
+/** The search step grows by one byte for every 2^SKIP_SHIFT bytes without a match. */
+const SKIP_SHIFT: u32 = 6;
+/** An odd factor, shifted so that the product does not depend on the last two bytes of a word. */
+const HASH_FACTOR: u64 = 0xcf1bbcdcbf9b0000;
 
-function entryOf(table: usize, word: u32): usize {
-  return table + 4 + ((<usize>((word * 0x9e3779b1) >> (32 - TABLE_BITS))) << 2);
+/**
+ * Records `position` for the first six bytes of `word`. Returns the distance to the position that
+ * was recorded before, where the bytes may differ. It is 0 if there is none.
+ */
+function exchange(table: usize, shift: u64, word: u64, position: u32): u32 {
+  const entry = table + ((<usize>((word * HASH_FACTOR) >> shift)) << 1);
+  const distance = (position - <u32>load<u16>(entry)) & 0xffff;
+  store<u16>(entry, <u16>position);
+  return distance;
 }
 
-function writeVarint(target: usize, value: u32): usize {
+export function writeVarint(target: usize, value: u32): usize {
   let pointer = target;
   let rest = value;
   while (rest >= 128) {
@@ -35,7 +43,7 @@ function writeVarint(target: usize, value: u32): usize {
   return pointer + 1;
 }
 
-function writeLiteral(target: usize, start: usize, length: u32): usize {
+export function writeLiteral(target: usize, start: usize, length: u32): usize {
   let pointer = target;
   const before = length - 1;
   if (before < 60) {
@@ -49,6 +57,16 @@ function writeLiteral(target: usize, start: usize, length: u32): usize {
   }
   copyBytes(pointer, start, length);
   return pointer + length;
+}
+
+/** Like `writeLiteral`, but the length may be 0. The usual short literal needs no branch. */
+function writeGap(target: usize, start: usize, length: u32): usize {
+  if (length > 16) {
+    return writeLiteral(target, start, length);
+  }
+  store<u8>(target, <u8>((length - 1) << 2));
+  inline.always(copy16(target + 1, start));
+  return target + length + <u32>(length != 0);
 }
 
 /** Writes a copy of at least four bytes that repeats the previous offset. */
@@ -74,15 +92,16 @@ function writeRepeat(pointer: usize, length: u32): usize {
 
 /** Writes a copy of at least four bytes from `offset` bytes back. */
 function writeCopy(pointer: usize, offset: u32, length: u32): usize {
-  if (length < 12 && offset < 2048) {
-    store<u8>(pointer, <u8>(((offset >> 8) << 5) | ((length - 4) << 2) | 1));
-    store<u8>(pointer, <u8>offset, 1);
-    return pointer + 2;
+  if (length > 64) {
+    store<u32>(pointer, (offset << 8) | (59 << 2) | 2);
+    return writeRepeat(pointer + 3, length - 60);
   }
-  const first: u32 = length <= 64 ? length : 60;
-  store<u8>(pointer, <u8>(((first - 1) << 2) | 2));
-  store<u16>(pointer, <u16>offset, 1);
-  return length == first ? pointer + 3 : writeRepeat(pointer + 3, length - first);
+  // The CPU cannot predict which form is needed, so both are computed.
+  const isNear = <u32>(length < 12) & <u32>(offset < 2048);
+  const near = ((offset & 255) << 8) | ((offset >> 8) << 5) | ((length - 4) << 2) | 1;
+  const far = (offset << 8) | ((length - 1) << 2) | 2;
+  store<u32>(pointer, select<u32>(near, far, isNear));
+  return pointer + 3 - isNear;
 }
 
 /** Returns the length of the common prefix at `from` and `to`. `from` is the earlier position. */
@@ -104,44 +123,40 @@ function matchLength(from: usize, to: usize, end: usize): u32 {
   return <u32>(pointer - to);
 }
 
-/** Returns the base of this block's positions in the table. Entries below the base are stale. */
-function beginTable(table: usize, length: u32): u32 {
-  let base = load<u32>(table);
-  if (base > 0x7fffffff || base == 0) {
-    memory.fill(table, 0, TABLE_BYTES);
-    base = 1;
-  }
-  store<u32>(table, base + length);
-  return base;
-}
-
 /**
  * Returns the encoded length, or 0 if compression saves too little. The output is undefined in that
  * case.
  */
 export function encodeBlock(table: usize, start: usize, length: u32, target: usize): u32 {
-  const end = start + length;
   const full = target + length - (length >> GAIN_SHIFT);
-  const base = beginTable(table, length);
-  let out = writeVarint(target, length);
+  const end = encodeElements(table, start, length, writeVarint(target, length), full);
+  return end == 0 ? 0 : <u32>(end - target);
+}
+
+/** Returns the end of the written elements, or 0 if they might reach `full`. */
+export function encodeElements(
+  table: usize,
+  start: usize,
+  length: u32,
+  target: usize,
+  full: usize,
+): usize {
+  const end = start + length;
+  const bits = min(max(32 - clz<u32>(length), MIN_TABLE_BITS), MAX_TABLE_BITS);
+  const shift = <u64>(64 - bits);
+  memory.fill(table, 0, (<usize>2) << bits);
+  let out = target;
   /** Start of the input that has not been encoded yet. */
   let rest = start;
   let pointer = start;
-  let offset: u32 = 0;
-  let missed: u32 = 0;
   while (pointer + MARGIN <= end) {
-    const word = load<u32>(pointer);
-    const entry = entryOf(table, word);
-    const known = load<u32>(entry);
-    const here = base + <u32>(pointer - start);
-    store<u32>(entry, here);
-    const from = start + (known - base);
-    if (known < base || here - known > REACH || load<u32>(from) != word) {
-      pointer += 1 + (missed >> SKIP_SHIFT);
-      missed++;
+    const word = load<u64>(pointer);
+    const distance = inline.always(exchange(table, shift, word, <u32>(pointer - start)));
+    if (load<u32>(pointer - distance) != <u32>word || distance == 0) {
+      pointer += 1 + ((pointer - rest) >> SKIP_SHIFT);
       continue;
     }
-    const distance = here - known;
+    const after = pointer + inline.always(matchLength(pointer - distance, pointer, end));
     while (
       pointer > rest &&
       pointer - distance > start &&
@@ -153,22 +168,17 @@ export function encodeBlock(table: usize, start: usize, length: u32, target: usi
     if (out + literal + ELEMENT_BYTES + ELEMENT_BYTES > full) {
       return 0;
     }
-    if (literal > 0) {
-      out = writeLiteral(out, rest, literal);
-    }
-    const count = matchLength(pointer - distance, pointer, end);
-    out = distance == offset ? writeRepeat(out, count) : writeCopy(out, distance, count);
-    offset = distance;
-    pointer += count;
-    rest = pointer;
-    missed = 0;
-    if (pointer + MARGIN <= end) {
-      store<u32>(entryOf(table, load<u32>(pointer - 2)), base + <u32>(pointer - 2 - start));
+    out = inline.always(writeGap(out, rest, literal));
+    out = inline.always(writeCopy(out, distance, <u32>(after - pointer)));
+    pointer = after;
+    rest = after;
+    if (after + MARGIN <= end) {
+      inline.always(exchange(table, shift, load<u64>(after - 2), <u32>(after - 2 - start)));
     }
   }
   const literal = <u32>(end - rest);
   if (out + literal + ELEMENT_BYTES > full) {
     return 0;
   }
-  return <u32>((literal > 0 ? writeLiteral(out, rest, literal) : out) - target);
+  return literal > 0 ? writeLiteral(out, rest, literal) : out;
 }

@@ -30,6 +30,14 @@ export function copyBytes(
   into.set(start === 0 && end === from.length ? from : from.subarray(start, end), intoOffset);
 }
 
+/** Returns an array of exactly `length` bytes, with arbitrary contents. */
+export type Allocate = (length: number) => Uint8Array;
+
+/** The default `Allocate`, for a caller that has no pool of buffers. */
+export function allocateBytes(length: number): Uint8Array {
+  return new Uint8Array(length);
+}
+
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let offset = 0;

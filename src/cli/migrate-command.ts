@@ -313,9 +313,13 @@ async function reach(
   const login = await logIn(host, settings).catch((failure: unknown) => {
     throw migrationError(`${role}: ${messageOf(failure)}`);
   });
-  const { timers, clock, random } = host;
+  const { timers, clock, random, compression } = host;
   const hashOf = (name: string): string => nameHash(host.crypto, name);
-  return new Side({ timers, clock, random, interruption, hashOf }, role, resources.use(login));
+  return new Side(
+    { timers, clock, random, compression, interruption, hashOf },
+    role,
+    resources.use(login),
+  );
 }
 
 function reportPlan({ streams, notes }: Plan, report: Report): void {

@@ -60,13 +60,13 @@ export async function* examineStore(
   host: Host,
   { directory, options, isThorough }: StoreToExamine,
 ): AsyncGenerator<Diagnostic> {
-  const { clock, timers, random, checksumModule, xxh64, ciphers, memory } = host;
+  const { clock, timers, random, checksumModule, xxh64, ciphers, compression, memory } = host;
   const disk = new UntouchedDisk(host.disk);
   const logged: Diagnostic[] = [];
   const log = collectingLog(logged);
   const opened: { stores: Stores | null } = { stores: null };
   const stores = openStores({
-    host: { clock, timers, random, checksumModule, xxh64, ciphers, memory, disk, log },
+    host: { clock, timers, random, checksumModule, xxh64, ciphers, compression, memory, disk, log },
     options: { ...options, isInMemory: false, scrubRate: 0 },
     directory,
     wake: () => timers.endOfTurn(() => opened.stores?.commitTurn()),

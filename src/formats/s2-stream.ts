@@ -3,38 +3,24 @@
 
 import { concatBytes, copyBytes, utf8Text } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
+import type { ChunkKind, S2Codec } from "../ports/compression.ts";
 
-export const chunkKind = { compressed: 0x00, plain: 0x01 } as const;
+export const chunkKind: { readonly compressed: ChunkKind; readonly plain: ChunkKind } = {
+  compressed: 0x00,
+  plain: 0x01,
+};
 
-export type ChunkKind = (typeof chunkKind)[keyof typeof chunkKind];
-
-/** Decodes the body of a data chunk, which is a checksum followed by the data. */
-export interface ChunkDecoder {
-  readonly maxBodyBytes: number;
-  /** Returns null if the body is corrupt. */
-  open(kind: ChunkKind, body: Uint8Array): Uint8Array | null;
-}
-
-/** Encodes data chunks. */
-export interface ChunkEncoder {
-  /**
-   * Returns the whole chunk for bytes[offset, offset + length), which is valid until the next call.
-   */
-  make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array;
+/** Thrown for invalid S2 data. */
+export class S2Error extends Error {
+  override name = "S2Error";
 }
 
 const identifierChunk = 0xff;
 /** Unknown chunk types from this value on may be skipped. */
 const firstSkippable = 0x80;
 const headerBytes = 4;
-const checksumBytes = 4;
-/** The size of the blocks that are written. The encoders find no matches at a greater distance. */
+/** The size of the blocks that are written. The encoder finds no matches at a greater distance. */
 const writtenBlock = 65_536;
-/** The maximum block size of S2. */
-const longestBlock = 4 << 20;
-const longestChunk = longestBlock + (longestBlock >>> 3) + 64;
-const maskDelta = 0xa282ead8;
 /** The chunk that begins an S2 stream. */
 export const s2Identifier: Uint8Array = Uint8Array.of(
   identifierChunk,
@@ -44,10 +30,6 @@ export const s2Identifier: Uint8Array = Uint8Array.of(
   ...utf8Bytes("S2sTwO"),
 );
 
-const crcPolynomial = 0x82f63b78;
-/** The CRC tables are built on first use, because most servers never need them. */
-let tables: readonly Uint32Array[] | null = null;
-
 const identifiers: ReadonlySet<string> = new Set(["S2sTwO", "sNaPpY"]);
 const identifierBytes = 6;
 const notS2 = "the stream is neither S2 nor snappy";
@@ -56,15 +38,15 @@ const nothing: Uint8Array = new Uint8Array(0);
 
 export class S2StreamWriter {
   readonly #emit: (bytes: Uint8Array) => void;
-  readonly #chunks: ChunkEncoder;
+  readonly #s2: S2Codec;
   readonly #block: Uint8Array = new Uint8Array(writtenBlock);
   #filled = 0;
   #hasBegun = false;
 
   /** The bytes passed to `emit` are valid only during the call. */
-  constructor(emit: (bytes: Uint8Array) => void, chunks: ChunkEncoder = new PortableChunks()) {
+  constructor(emit: (bytes: Uint8Array) => void, s2: S2Codec) {
     this.#emit = emit;
-    this.#chunks = chunks;
+    this.#s2 = s2;
   }
 
   write(bytes: Uint8Array, start = 0, end: number = bytes.length): void {
@@ -89,27 +71,9 @@ export class S2StreamWriter {
       this.#emit(s2Identifier);
     }
     if (this.#filled > 0) {
-      this.#emit(this.#chunks.make(this.#block, 0, this.#filled, true));
+      this.#emit(this.#s2.encodeChunk(this.#block, 0, this.#filled, true));
       this.#filled = 0;
     }
-  }
-}
-
-/** Encodes chunks without the WASM module. */
-class PortableChunks implements ChunkEncoder {
-  readonly #encoder: S2Encoder = new S2Encoder();
-
-  make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array {
-    const plain = bytes.subarray(offset, offset + length);
-    const encoded = compresses ? this.#encoder.encode(plain) : plain;
-    const isSmaller = encoded.length < length - (length >>> 5);
-    const content = isSmaller ? encoded : plain;
-    const header = new Uint8Array(headerBytes + checksumBytes);
-    const view = new DataView(header.buffer);
-    view.setUint32(0, (content.length + checksumBytes) << 8, true);
-    header[0] = isSmaller ? chunkKind.compressed : chunkKind.plain;
-    view.setUint32(headerBytes, masked(crc32c(plain)), true);
-    return concatBytes([header, content]);
   }
 }
 
@@ -118,7 +82,7 @@ class PortableChunks implements ChunkEncoder {
  * as they become complete, and ignores skippable chunks. A corrupt stream yields no further output.
  */
 export class S2ChunkReader {
-  readonly #chunks: ChunkDecoder;
+  readonly #s2: S2Codec;
   /** Input that has not been parsed yet. */
   #rest: Uint8Array = nothing;
   /** The remaining bytes of a chunk that is being skipped. */
@@ -130,8 +94,8 @@ export class S2ChunkReader {
   #isIdentified = false;
   #damage = "";
 
-  constructor(chunks: ChunkDecoder) {
-    this.#chunks = chunks;
+  constructor(s2: S2Codec) {
+    this.#s2 = s2;
   }
 
   get isDamaged(): boolean {
@@ -165,7 +129,7 @@ export class S2ChunkReader {
       }
       const plain = this.#read(body);
       if (plain === null) {
-        this.#fail(this.#kind === identifierChunk ? notS2 : "chunk checksum mismatch");
+        this.#fail(this.#kind === identifierChunk ? notS2 : "a chunk is corrupt");
       } else if (plain.length > 0) {
         return plain;
       }
@@ -237,7 +201,7 @@ export class S2ChunkReader {
     if (kind !== chunkKind.compressed && kind !== chunkKind.plain) {
       return kind < firstSkippable ? `a chunk of type ${kind} cannot be skipped` : null;
     }
-    return length > this.#chunks.maxBodyBytes
+    return length > this.#s2.maxBodyBytes
       ? `a chunk of ${length} bytes exceeds the maximum chunk size`
       : null;
   }
@@ -249,19 +213,17 @@ export class S2ChunkReader {
       return this.#isIdentified ? nothing : null;
     }
     const isPlain = this.#kind === chunkKind.plain;
-    return this.#chunks.open(isPlain ? chunkKind.plain : chunkKind.compressed, body);
+    return this.#s2.decodeChunk(isPlain ? chunkKind.plain : chunkKind.compressed, body);
   }
 }
 
-/** Decodes a stream from a file or a backup, without the WASM module. */
+/** Decodes a stream from a file or a backup. */
 export class S2StreamReader {
   readonly #emit: (bytes: Uint8Array) => void;
-  readonly #reader: S2ChunkReader = new S2ChunkReader({
-    maxBodyBytes: longestChunk,
-    open: openChunk,
-  });
+  readonly #reader: S2ChunkReader;
 
-  constructor(emit: (bytes: Uint8Array) => void) {
+  constructor(emit: (bytes: Uint8Array) => void, s2: S2Codec) {
+    this.#reader = new S2ChunkReader(s2);
     this.#emit = emit;
   }
 
@@ -286,67 +248,4 @@ export class S2StreamReader {
       throw new S2Error("the stream ends within a chunk");
     }
   }
-}
-
-/** Returns null if the checksum does not match. Throws S2Error for other damage. */
-function openChunk(kind: ChunkKind, body: Uint8Array): Uint8Array | null {
-  if (body.length < checksumBytes) {
-    throw new S2Error("a chunk is shorter than its checksum");
-  }
-  const rest = body.subarray(checksumBytes);
-  const plain = kind === chunkKind.compressed ? decodeS2(rest, longestBlock) : rest;
-  const expected = new DataView(body.buffer, body.byteOffset).getUint32(0, true);
-  return masked(crc32c(plain)) === expected ? plain : null;
-}
-
-/** Masks a checksum as the format requires, because a CRC of data that contains CRCs is weak. */
-function masked(sum: number): number {
-  return (((sum >>> 15) | (sum << 17)) + maskDelta) >>> 0;
-}
-
-/** Computes CRC-32C (Castagnoli), the checksum used in S2 stream chunks. */
-export function crc32c(bytes: Uint8Array): number {
-  tables ??= makeTables();
-  const [zero, one, two, three] = tables;
-  let sum = 0xffff_ffff;
-  let at = 0;
-  if (zero === undefined || one === undefined || two === undefined || three === undefined) {
-    return 0;
-  }
-  for (; at + 4 <= bytes.length; at += 4) {
-    sum ^=
-      (bytes[at] ?? 0) |
-      ((bytes[at + 1] ?? 0) << 8) |
-      ((bytes[at + 2] ?? 0) << 16) |
-      ((bytes[at + 3] ?? 0) << 24);
-    sum =
-      (three[sum & 255] ?? 0) ^
-      (two[(sum >>> 8) & 255] ?? 0) ^
-      (one[(sum >>> 16) & 255] ?? 0) ^
-      (zero[sum >>> 24] ?? 0);
-  }
-  for (; at < bytes.length; at++) {
-    sum = (zero[(sum ^ (bytes[at] ?? 0)) & 255] ?? 0) ^ (sum >>> 8);
-  }
-  return ~sum >>> 0;
-}
-
-/**
- * Builds the slicing-by-4 tables: table n contains the effect of a byte that is followed by n more
- * bytes.
- */
-function makeTables(): readonly Uint32Array[] {
-  const first = Uint32Array.from({ length: 256 }, (_, byte) => {
-    let sum = byte;
-    for (let bit = 0; bit < 8; bit++) {
-      sum = (sum & 1) === 1 ? (sum >>> 1) ^ crcPolynomial : sum >>> 1;
-    }
-    return sum;
-  });
-  const made = [first];
-  for (let level = 1; level < 4; level++) {
-    const before = made[level - 1] ?? first;
-    made.push(before.map((sum) => (sum >>> 8) ^ (first[sum & 255] ?? 0)));
-  }
-  return made;
 }

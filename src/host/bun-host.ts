@@ -1,6 +1,6 @@
 // Bundles the Bun implementations of all ports into a `Host`.
 
-import type { Compression } from "../ports/compression.ts";
+import type { Compression, S2Codec } from "../ports/compression.ts";
 import type { OpenJwkSet } from "../ports/crypto.ts";
 import type { Hasher, Host } from "../ports/host.ts";
 import type { Pipe, Socket } from "../ports/network.ts";
@@ -21,6 +21,7 @@ import { openPipe } from "./network/in-process-network.ts";
 import { loadJoseKeys, loadS3Bucket, loadWebsockets } from "./on-demand.ts";
 import { BunTls } from "./tls/bun-tls.ts";
 import { checksumModule, compressionModule, fabricModule } from "./wasm-modules.ts";
+import { WasmS2 } from "./wasm-s2.ts";
 
 const s3TimeoutMillis = 10_000;
 
@@ -81,16 +82,16 @@ function websocketsOnDemand(): Websockets {
   return { ask: (...args) => load().ask(...args), serve: (...args) => load().serve(...args) };
 }
 
+const sharedS2: S2Codec = new WasmS2(compressionModule);
+
 /**
  * Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM
  * module.
  */
 export class BunCompression implements Compression {
+  readonly s2: S2Codec = sharedS2;
+
   gzip(bytes: Uint8Array): Uint8Array {
     return Bun.gzipSync(new Uint8Array(bytes));
-  }
-
-  get s2Module(): WebAssembly.Module {
-    return compressionModule();
   }
 }

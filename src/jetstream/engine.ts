@@ -65,7 +65,7 @@ interface EngineDeps
   readonly hasWatchers: () => boolean;
   readonly turnEnd: TurnEnd;
   readonly hashOf: (name: string) => string;
-  readonly backupEncoder: ApiContext["backupEncoder"];
+  readonly s2: ApiContext["s2"];
   readonly natsHashOf: NatsHashOf;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /**

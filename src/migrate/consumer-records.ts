@@ -50,7 +50,7 @@ export async function readConsumerRecords(
     }
   };
   const archive = new ArchiveReader(take);
-  const compressed = new S2StreamReader((bytes) => archive.write(bytes.slice()));
+  const compressed = new S2StreamReader((bytes) => archive.write(bytes), deps.compression.s2);
   const inbox = client.newInbox();
   let heardAt = deps.clock.monotonicMillis();
   using _subscription = client.subscribe(inbox, {

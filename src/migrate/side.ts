@@ -44,7 +44,7 @@ const interrupted = "interrupted";
 /** Matches the requests that remove temporary assets, which are sent even after an interrupt. */
 const cleanupRequest = /\.(?:STREAM|CONSUMER)\.DELETE\./;
 
-export interface SideDeps extends Pick<Host, "timers" | "clock" | "random"> {
+export interface SideDeps extends Pick<Host, "timers" | "clock" | "random" | "compression"> {
   readonly interruption: Interruption;
   /** The token that stands for a name in subjects and headers. */
   hashOf(name: string): string;

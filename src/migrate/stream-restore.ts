@@ -42,7 +42,8 @@ export async function restoreStream(
     }
   };
   const compressed: Uint8Array[] = [];
-  const archive = new S2StreamWriter((bytes) => compressed.push(bytes.slice()));
+  const { s2 } = target.deps.compression;
+  const archive = new S2StreamWriter((bytes) => compressed.push(bytes.slice()), s2);
   const sendCompressed = async (): Promise<void> => {
     archive.flush();
     const bytes = concatBytes(compressed.splice(0));

@@ -118,26 +118,27 @@ export type CipherName = "chacha20-poly1305" | "aes-256-gcm";
 /** Authenticated encryption. Keys are 32 bytes, nonces 12 bytes, and sealing adds a 16-byte tag. */
 export interface Ciphers {
   /**
-   * A nonce must never be used twice with a key. The result has `headBytes` and `tailBytes` zeros
-   * around it, for the caller's framing.
+   * A nonce must never be used twice with a key. The result is written to the start of `into`, if
+   * that is given.
    */
   seal(
     cipher: CipherName,
     key: Uint8Array,
     nonce: Uint8Array,
     bytes: Uint8Array,
-    headBytes?: number,
-    tailBytes?: number,
+    into?: Uint8Array,
   ): Uint8Array;
   /**
    * Returns null if authentication fails with this key and nonce. The files of nats-server have
-   * longer nonces: 24 bytes with XChaCha20, and 16 with AES.
+   * longer nonces: 24 bytes with XChaCha20, and 16 with AES. `into` must have the length of the
+   * result.
    */
   open(
     cipher: CipherName | "xchacha20-poly1305",
     key: Uint8Array,
     nonce: Uint8Array,
     sealed: Uint8Array,
+    into?: Uint8Array,
   ): Uint8Array | null;
   /**
    * Decrypts without authentication, as the message blocks of nats-server require. It may overwrite

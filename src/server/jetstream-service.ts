@@ -43,7 +43,6 @@ import { DiskProgress } from "../storage/file/disk-progress.ts";
 import { RecordChecksum } from "../storage/log/record-checksum.ts";
 import type { StoreVolumes } from "../storage/space/store-volumes.ts";
 import { Checksum } from "../wasm/checksum.ts";
-import { S2Chunks } from "../wasm/s2-chunks.ts";
 import { logSettings } from "./jetstream-banner.ts";
 import { isLocked, JetStreamError, StoreDirectory } from "./jetstream-directory.ts";
 import { engineSettingsOf, maxStoreOf, systemAccountProblem } from "./jetstream-settings.ts";
@@ -546,7 +545,7 @@ export class JetStreamService implements Service {
         turnEnd: broker.flushList,
         hashOf: (name) => nameHash(host.crypto, name),
         natsHashOf: loadStores().natsHashes(host),
-        backupEncoder: () => S2Chunks.shared(host.compression.s2Module),
+        s2: host.compression.s2,
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),
@@ -577,6 +576,7 @@ export class JetStreamService implements Service {
     const formatDeps = {
       checksum: new RecordChecksum(Checksum.shared(host.checksumModule)),
       copyBytes: host.memory.copy,
+      s2: host.compression.s2,
     };
     return new (loadTieredStorage().TieredStorage)({
       bucket,

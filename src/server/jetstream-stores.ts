@@ -36,6 +36,7 @@ export type StorageHost = Pick<
   | "checksumModule"
   | "xxh64"
   | "ciphers"
+  | "compression"
   | "memory"
   | "isAudited"
 >;
@@ -75,7 +76,7 @@ export function openClusterStorage(
 }
 
 function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" | "wake"> {
-  const { disk, clock, timers, random, log, checksumModule, xxh64, memory } = host;
+  const { disk, clock, timers, random, log, checksumModule, xxh64, memory, compression } = host;
   return {
     disk,
     clock,
@@ -84,6 +85,7 @@ function portsOf(host: StorageHost): Omit<StorageOptions, "syncIntervalMillis" |
     log,
     checksumModule,
     xxh64,
+    compression,
     copyBytes: memory.copy,
     isAudited: host.isAudited === true,
   };
@@ -114,12 +116,12 @@ function sealersOf(host: StorageHost, options: JetStreamOptions): KeyedSealers {
 }
 
 export function sealingOf(
-  { ciphers, random }: StorageHost,
+  { ciphers, random, compression }: StorageHost,
   options: JetStreamOptions,
 ): KeyedSealersOptions {
   const { key, previousKey } = options;
   const cipher = options.cipher === "aes" ? "aes-256-gcm" : "chacha20-poly1305";
-  return { ciphers, random, key, previousKey, cipher };
+  return { ciphers, random, s2: compression.s2, key, previousKey, cipher };
 }
 
 /**

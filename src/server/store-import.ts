@@ -125,7 +125,7 @@ export class StoreImport {
     const keys = [options.key, options.previousKey].filter((key) => key !== null);
     const { disk, ciphers } = host;
     this.#store = new NatsStore(
-      { disk, ciphers, keys, natsHashOf: natsHashes(host) },
+      { disk, ciphers, s2: host.compression.s2, keys, natsHashOf: natsHashes(host) },
       this.original,
     );
   }

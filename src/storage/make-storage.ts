@@ -70,7 +70,10 @@ const extraDescriptors = 3;
 const relaxedSyncMillis = 1000;
 
 export interface StorageOptions
-  extends Pick<Host, "disk" | "clock" | "timers" | "random" | "checksumModule" | "isAudited"> {
+  extends Pick<
+    Host,
+    "disk" | "clock" | "timers" | "random" | "checksumModule" | "compression" | "isAudited"
+  > {
   readonly log: Log;
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
@@ -126,6 +129,7 @@ export function makeStorage(options: StorageOptions): LogDeps {
     log,
     isAudited: options.isAudited === true,
     checksum: new RecordChecksum(checksum, options.xxh64),
+    s2: options.compression.s2,
     copyBytes: options.copyBytes ?? copyBytes,
     directories: new Directories(disk, gate),
     files,

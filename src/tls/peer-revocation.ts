@@ -67,7 +67,14 @@ export class PeerRevocation {
     const cache = new caching.ResponseCache(this.#host, this.#options().ocspCache);
     this.#cache = cache;
     const publish = (event: OcspEvent): void => this.onEvent?.(event);
-    return new verifying.OcspVerifier({ ocsp, cache, clock, log, publish });
+    return new verifying.OcspVerifier({
+      ocsp,
+      cache,
+      s2: this.#host.compression.s2,
+      clock,
+      log,
+      publish,
+    });
   }
 }
 

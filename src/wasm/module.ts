@@ -420,24 +420,3 @@ export function instantiateChecksum(
   const { exports } = new WebAssembly.Instance(module, { env: { abort: stopped, memory } });
   return { ...(exports as unknown as ChecksumExports), memory };
 }
-
-/** What assembly/compression.ts exports. */
-export interface CompressionExports {
-  readonly memory: WebAssembly.Memory;
-  inputStart(): number;
-  outputStart(): number;
-  capacity(): number;
-  checksumOfInput(offset: number, length: number): number;
-  checksumOfOutput(length: number): number;
-  decode(offset: number, length: number): number;
-  encode(offset: number, length: number): number;
-}
-
-/** Pages for two 4 MiB blocks and the lookup tables. */
-const compressionPages = 132;
-
-export function instantiateCompression(module: WebAssembly.Module): CompressionExports {
-  const memory = reserve(compressionPages);
-  const { exports } = new WebAssembly.Instance(module, { env: { abort: stopped, memory } });
-  return { ...(exports as unknown as CompressionExports), memory };
-}

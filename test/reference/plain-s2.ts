@@ -164,35 +164,33 @@ function copy(offset: number, length: number): number[] {
 /** Returns null if compression would save too little. */
 export function plainEncode(bytes: Uint8Array): Uint8Array | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const keyAt = (at: number): number => Math.imul(view.getUint32(at, true), 0x9e3779b1) >>> 18;
+  const bits = Math.min(Math.max(bytes.length.toString(2).length, 8), 14);
+  const keyAt = (at: number): bigint =>
+    BigInt.asUintN(64, view.getBigUint64(at, true) * 0xcf1bbcdcbf9b0000n) >> BigInt(64 - bits);
   const max = bytes.length - (bytes.length >>> 5);
-  const known: Map<number, number> = new Map();
+  const known: Map<bigint, number> = new Map();
   const out = varint(bytes.length);
   let rest = 0;
   let position = 0;
-  let offset = 0;
-  let missed = 0;
   while (position + 8 <= bytes.length) {
     const key = keyAt(position);
-    const from = known.get(key) ?? Number.NEGATIVE_INFINITY;
+    // The table has only the low 16 bits of a position.
+    const distance = (position - (known.get(key) ?? 0)) % 65_536;
+    const from = position - distance;
     known.set(key, position);
-    if (position - from > 65_535 || view.getUint32(from, true) !== view.getUint32(position, true)) {
-      position += 1 + (missed >> 5);
-      missed += 1;
+    if (distance === 0 || view.getUint32(from, true) !== view.getUint32(position, true)) {
+      position += 1 + ((position - rest) >> 6);
       continue;
     }
-    const distance = position - from;
     position -= matchLength(bytes, from - 1, position - 1, -1, position - rest);
     if (out.length + (position - rest) + 20 > max) {
       return null;
     }
     out.push(...literal(bytes.subarray(rest, position)));
     const length = matchLength(bytes, position - distance, position, 1, bytes.length - position);
-    out.push(...(distance === offset ? repeat(length) : copy(distance, length)));
-    offset = distance;
+    out.push(...copy(distance, length));
     position += length;
     rest = position;
-    missed = 0;
     if (position + 8 <= bytes.length) {
       known.set(keyAt(position - 2), position - 2);
     }

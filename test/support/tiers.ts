@@ -57,7 +57,7 @@ export const slowFiles: readonly string[] = [
   "test/unit/links/route/routes.test.ts",
   "test/unit/subjects/pattern-trie.test.ts",
   "test/unit/subjects/subject-tree.test.ts",
-  "test/unit/wasm/s2-chunks.test.ts",
+  "test/unit/host/wasm-s2.test.ts",
 ];
 
 /**

@@ -2,11 +2,15 @@
 // module, and NaCl boxes with a library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+import { freeBuffer } from "../../base/bytes.ts";
 import type { Boxes, CipherName, Ciphers, XWing } from "../../ports/crypto.ts";
 import { loadNacl } from "../libraries.ts";
 import { cipherModule } from "../wasm-modules.ts";
 import { bunXWing } from "./bun-x-wing.ts";
 import { tagBytes, WasmChaCha } from "./wasm-chacha.ts";
+
+/** A shorter result is not worth freeing, and might share its buffer with others. */
+const minFreedBytes = 8 * 1024;
 
 let sharedChaCha: WasmChaCha | null = null;
 
@@ -22,20 +26,17 @@ export class BunCiphers implements Ciphers {
     key: Uint8Array,
     nonce: Uint8Array,
     bytes: Uint8Array,
-    headBytes = 0,
-    tailBytes = 0,
+    into: Uint8Array = new Uint8Array(bytes.length + tagBytes),
   ): Uint8Array {
-    const whole = new Uint8Array(headBytes + bytes.length + tagBytes + tailBytes);
-    const sealed = whole.subarray(headBytes);
     if (cipher === "chacha20-poly1305") {
-      chacha().seal(key, nonce, bytes, sealed);
+      chacha().seal(key, nonce, bytes, into);
     } else {
       const sealing = createCipheriv(cipher, key, nonce);
-      sealed.set(sealing.update(bytes));
+      moveBytes(sealing.update(bytes), into);
       sealing.final();
-      sealed.set(sealing.getAuthTag(), bytes.length);
+      into.set(sealing.getAuthTag(), bytes.length);
     }
-    return whole;
+    return into;
   }
 
   open(
@@ -43,15 +44,17 @@ export class BunCiphers implements Ciphers {
     key: Uint8Array,
     nonce: Uint8Array,
     sealed: Uint8Array,
+    into: Uint8Array = new Uint8Array(Math.max(0, sealed.length - tagBytes)),
   ): Uint8Array | null {
     if (sealed.length < tagBytes) {
       return null;
     }
     if (cipher !== "aes-256-gcm") {
-      return chacha().open(key, nonce, sealed);
+      return chacha().open(key, nonce, sealed, into) ? into : null;
     }
     try {
-      return openAes(key, nonce, sealed);
+      openAes(key, nonce, sealed, into);
+      return into;
     } catch {
       // The cipher throws when the authentication tag does not match.
       return null;
@@ -77,13 +80,23 @@ export class BunCiphers implements Ciphers {
   }
 }
 
-function openAes(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array): Uint8Array {
+function openAes(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array, into: Uint8Array): void {
   const end = sealed.length - tagBytes;
   const opening = createDecipheriv("aes-256-gcm", key, nonce, { authTagLength: tagBytes });
   opening.setAuthTag(sealed.subarray(end));
-  const bytes = opening.update(sealed.subarray(0, end));
+  moveBytes(opening.update(sealed.subarray(0, end)), into);
   opening.final();
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/**
+ * The runtime's ciphers return each result in a new buffer. Freeing a large one at once lets the
+ * next call reuse its pages, where waiting for the garbage collector would cause page faults.
+ */
+function moveBytes(result: Uint8Array, into: Uint8Array): void {
+  into.set(result);
+  if (result.length >= minFreedBytes) {
+    freeBuffer(result.buffer);
+  }
 }
 
 /**

@@ -57,16 +57,17 @@ export class WasmChaCha {
     sealed.set(this.#finishTag(bytes.length), bytes.length);
   }
 
-  /** `sealed` must be at least as long as a tag. Returns null if the tag does not match. */
-  open(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array): Uint8Array | null {
-    const bytes = new Uint8Array(sealed.length - tagBytes);
+  /**
+   * Writes the plaintext to `bytes`, which must be shorter than `sealed` by a tag. Returns false if
+   * the tag does not match.
+   */
+  open(key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array, bytes: Uint8Array): boolean {
     this.#beginTag(key, nonce);
     this.#transform(sealed.subarray(0, bytes.length), bytes, (length) => {
       this.#exports.addToTag(length);
       this.#exports.applyKeyStream(length);
     });
-    const isAuthentic = timingSafeEqual(this.#finishTag(bytes.length), sealed.subarray(-tagBytes));
-    return isAuthentic ? bytes : null;
+    return timingSafeEqual(this.#finishTag(bytes.length), sealed.subarray(-tagBytes));
   }
 
   /** Also resets the block counter. */

@@ -10,8 +10,8 @@ import type { JobQueue } from "../../base/scheduler.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import type { GradualList } from "../../formats/gradual-json.ts";
-import type { ChunkEncoder } from "../../formats/s2-stream.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
@@ -69,8 +69,8 @@ export interface ApiContext {
   readonly systemClient: AccountClient;
   readonly systemAdvisories: Advisories;
   readonly watch: ApiWatch;
-  /** Returns the S2 encoder for backups, which is loaded on first use. */
-  backupEncoder(): ChunkEncoder;
+  /** Encodes and decodes backups. */
+  readonly s2: S2Codec;
   /** Returns a short hash of the name, in letters and digits. */
   hashOf(name: string): string;
   /**

@@ -5,6 +5,7 @@ import { containedError, withoutDetails } from "../../base/input-guard.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { Timer } from "../../base/timer.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { BackupError } from "../backup/backup-error.ts";
@@ -19,6 +20,7 @@ export interface RestoreReceiverDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
   readonly work: JobQueue;
+  readonly s2: S2Codec;
   readonly restore: StreamRestore;
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
@@ -40,7 +42,7 @@ export class RestoreReceiver {
 
   constructor(deps: RestoreReceiverDeps) {
     this.#deps = deps;
-    this.#reader = new BackupReader(deps.restore, deps.wanted);
+    this.#reader = new BackupReader(deps.restore, deps.wanted, deps.s2);
   }
 
   start(): void {

@@ -104,13 +104,7 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
   log.notice(`Starting snapshot for stream ${where}`);
   const began = clock.wallNanos();
   const state = stateJson(stream);
-  const writer = new BackupWriter(
-    stream,
-    state,
-    !wanted.no_consumers,
-    began,
-    context.backupEncoder(),
-  );
+  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began, context.s2);
   call.answer({ config: streamConfigJson(config), state });
   advise(call, "snapshot_create", { stream: name, state });
   const chunkBytes = within(chunkBounds, wanted.chunk_size);
@@ -187,6 +181,7 @@ function receiveBackup(
     accountClient: account.accountClient,
     timers,
     work: context.work,
+    s2: context.s2,
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,

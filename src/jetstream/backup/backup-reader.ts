@@ -16,8 +16,8 @@ import {
   shape,
   timeNanos,
 } from "../../formats/json-kinds.ts";
-import { S2Error } from "../../formats/s2-block.ts";
-import { S2StreamReader } from "../../formats/s2-stream.ts";
+import { S2Error, S2StreamReader } from "../../formats/s2-stream.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import { backedUpOriginsKind, restoredOrigins } from "../stream/source/carried-positions.ts";
 import { encodeOrigins } from "../stream/source/origin-journal.ts";
 import { BackupError } from "./backup-error.ts";
@@ -48,11 +48,12 @@ interface FormatReader {
 export class BackupReader {
   readonly #restore: RestoreTarget;
   readonly #wanted: BackupRequest;
-  readonly #stream: S2StreamReader = new S2StreamReader((bytes) => this.#take(bytes));
+  readonly #stream: S2StreamReader;
   readonly #opening: ByteQueue = new ByteQueue();
   #format: FormatReader | null = null;
 
-  constructor(restore: RestoreTarget, wanted: BackupRequest) {
+  constructor(restore: RestoreTarget, wanted: BackupRequest, s2: S2Codec) {
+    this.#stream = new S2StreamReader((bytes) => this.#take(bytes), s2);
     this.#restore = restore;
     this.#wanted = wanted;
   }

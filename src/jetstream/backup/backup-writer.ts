@@ -11,8 +11,9 @@ import {
   writeArchiveHead,
 } from "../../formats/archive-head.ts";
 import { goJson } from "../../formats/go-json.ts";
-import { type ChunkEncoder, S2StreamWriter } from "../../formats/s2-stream.ts";
+import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import { unreadableNow } from "../api-error.ts";
 import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
@@ -54,9 +55,9 @@ export class BackupWriter {
     state: object,
     hasConsumers: boolean,
     nowNanos: bigint,
-    chunks: ChunkEncoder,
+    s2: S2Codec,
   ) {
-    this.#out = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()), chunks);
+    this.#out = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()), s2);
     this.#stream = stream;
     this.#nowNanos = nowNanos;
     this.#lastSequence = stream.access.store.state.lastSequence;

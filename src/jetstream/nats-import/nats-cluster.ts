@@ -8,6 +8,7 @@ import { failureOf } from "../../base/server-error.ts";
 import { textOfBytes } from "../../base/text.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
 import { S2StreamReader } from "../../formats/s2-stream.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 import { decodeSnapshotRemovals } from "../backup/nats-index.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -137,7 +138,10 @@ export class NatsCluster {
 
   #load(snapshot: Uint8Array): void {
     this.#streams.clear();
-    const all = snapshot.length === 0 ? [] : jsonIn(decompressed(snapshot), "its snapshot");
+    const all =
+      snapshot.length === 0
+        ? []
+        : jsonIn(decompressed(snapshot, this.#store.deps.s2), "its snapshot");
     for (const json of listOf(all)) {
       const consumers = listOf(at(json, "Consumers")).map(
         (one) => [textAt(one, "name"), one] as const,
@@ -151,7 +155,10 @@ export class NatsCluster {
 
   #apply(code: number | undefined, data: Uint8Array): void {
     const isCompressed = code === operation.assignCompressedConsumer;
-    const json = objectIn(isCompressed ? decompressedStream(data) : data, "a log entry");
+    const json = objectIn(
+      isCompressed ? decompressedStream(data, this.#store.deps.s2) : data,
+      "a log entry",
+    );
     const streamKey = keyOf(json, textAt(json, "stream", "name"));
     const consumers = this.#streams.get(keyOf(json, textAt(json, "stream")))?.consumers;
     if (code === operation.assignStream || code === operation.updateStream) {
@@ -245,7 +252,7 @@ export class NatsCluster {
   /** Reads a stream's Raft log. The result is empty if the stream has none. */
   logOf(stream: NatsStream, report: Report): StreamReplay {
     const group = textAt(this.#replicated(stream)?.json, "group", "name");
-    const replay = new StreamReplay();
+    const replay = new StreamReplay(this.#store.deps.s2);
     const apply = (_: LogPosition, type: number, data: Uint8Array): void => {
       if (type === entryType.normal) {
         replay.applyEntry(data);
@@ -342,9 +349,9 @@ function listOf(json: JsonValue | undefined): readonly JsonValue[] {
   return Array.isArray(json) ? json : [];
 }
 
-function decompressedStream(bytes: Uint8Array): Uint8Array {
+function decompressedStream(bytes: Uint8Array, s2: S2Codec): Uint8Array {
   const parts: Uint8Array[] = [];
-  asUnreadable(() => new S2StreamReader((part) => parts.push(part)).write(bytes));
+  asUnreadable(() => new S2StreamReader((part) => parts.push(part), s2).write(bytes));
   return concatBytes(parts);
 }
 

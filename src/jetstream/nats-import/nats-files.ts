@@ -4,6 +4,7 @@
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Ciphers } from "../../ports/crypto.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { checkedContent, type NatsHashOf } from "../backup/message-block.ts";
@@ -28,6 +29,7 @@ export type ReadOnlyDisk = Pick<Disk, "exists" | "isDirectory" | "list" | "size"
 export interface NatsStoreDeps {
   readonly disk: ReadOnlyDisk;
   readonly ciphers: Ciphers;
+  readonly s2: S2Codec;
   readonly natsHashOf: NatsHashOf;
   /** The configured encryption key and the previous one. */
   readonly keys: readonly string[];

@@ -8,8 +8,8 @@ import { atOnce } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
-import { decodeS2, S2Error } from "../../formats/s2-block.ts";
-import { S2StreamReader } from "../../formats/s2-stream.ts";
+import { S2Error, S2StreamReader } from "../../formats/s2-stream.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import {
   type BlockRecord,
   type BlockVisitor,
@@ -297,7 +297,7 @@ export class NatsMessages {
       length += part.length;
     };
     asUnreadable(() => {
-      const stream = new S2StreamReader(add);
+      const stream = new S2StreamReader(add, this.#files.deps.s2);
       stream.write(content.subarray(0, -hashBytes));
       stream.end();
     });
@@ -327,8 +327,14 @@ export function asUnreadable<T>(decompress: () => T): T {
 }
 
 /** Decodes the S2 block of a Raft entry or snapshot. Throws UnreadableFileError. */
-export function decompressed(block: Uint8Array): Uint8Array {
-  return asUnreadable(() => decodeS2(block, maxDecompressedBytes));
+export function decompressed(block: Uint8Array, s2: S2Codec): Uint8Array {
+  const plain = s2.decodeBlock(block, maxDecompressedBytes);
+  if (plain === null) {
+    throw new UnreadableFileError(
+      `an S2 block is corrupt or decompresses to more than ${maxDecompressedBytes} bytes`,
+    );
+  }
+  return plain;
 }
 
 function isInRange(sequence: number, timeNanos: bigint): boolean {

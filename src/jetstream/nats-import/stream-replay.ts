@@ -4,6 +4,7 @@
 
 import { textAt } from "../../base/text.ts";
 import type { JsonValue } from "../../formats/exact-json.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { fieldsOf } from "./import-problem.ts";
@@ -42,6 +43,7 @@ interface Purges {
  * already reflect change nothing.
  */
 export class StreamReplay {
+  readonly #s2: S2Codec;
   readonly #messageTimes: bigint[] = [];
   /** By sequence. */
   readonly #deletions: Map<number, NextMessage> = new Map();
@@ -53,6 +55,10 @@ export class StreamReplay {
   readonly #wildcardPurges: Map<string, Purges> = new Map();
   #nextMessage: NextMessage = { nanos: null };
 
+  constructor(s2: S2Codec) {
+    this.#s2 = s2;
+  }
+
   /** Throws UnreadableFileError for a malformed entry. */
   applyEntry(entry: Uint8Array): void {
     if (entry[0] === operation.deletion) {
@@ -62,7 +68,7 @@ export class StreamReplay {
       const json = objectIn(entry.subarray(1), "a purge");
       this.#addPurge(countOf(json.get("last_seq")), json.get("request"));
     } else {
-      const nanos = messageTime(entry);
+      const nanos = messageTime(entry, this.#s2);
       if (nanos > 0n) {
         this.#messageTimes.push(nanos);
         this.#nextMessage.nanos = nanos;
@@ -150,7 +156,7 @@ function countOf(value: JsonValue | undefined): number {
 }
 
 /** Returns 0 for an entry that is not a message. */
-function messageTime(entry: Uint8Array): bigint {
+function messageTime(entry: Uint8Array, s2: S2Codec): bigint {
   let reader = fieldsOf(entry, "an entry");
   let code = reader.byte();
   if (code === operation.batchMessage || code === operation.batchCommit) {
@@ -159,7 +165,7 @@ function messageTime(entry: Uint8Array): bigint {
     code = reader.byte();
   }
   if (code === operation.compressedMessage) {
-    reader = fieldsOf(decompressed(reader.rest()), "an entry");
+    reader = fieldsOf(decompressed(reader.rest(), s2), "an entry");
   } else if (code !== operation.message) {
     return 0n;
   }

@@ -135,9 +135,9 @@ export class TieredStorage {
   ): Sealer {
     const request = { context: directory, compression, savedKey: wrappedKey, saveKey: () => null };
     const keyed = wrappedKey.length === 0 ? null : this.#sealers.sealerFor(request);
-    const { ciphers, random } = this.#deps.sealing;
+    const { ciphers, random, s2 } = this.#deps.sealing;
     const compresses = compression === "s2";
-    return keyed ?? new AssetSealer({ ciphers, random, encryption: null, compresses });
+    return keyed ?? new AssetSealer({ ciphers, random, s2, encryption: null, compresses });
   }
 }
 

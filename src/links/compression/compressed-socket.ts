@@ -4,9 +4,9 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/server-error.ts";
 import { S2ChunkReader, s2Identifier } from "../../formats/s2-stream.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { S2Chunks } from "../../wasm/s2-chunks.ts";
 
 /**
  * The maximum input of one S2 chunk. One chunk may be buffered here until the socket accepts it.
@@ -21,7 +21,7 @@ const maxOutputBytesPerTurn = 4 * 1024 * 1024;
 const nothing: Uint8Array = new Uint8Array(0);
 
 export interface CompressedSocketDeps {
-  readonly chunks: S2Chunks;
+  readonly s2: S2Codec;
   readonly timers: Timers;
 }
 
@@ -69,7 +69,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#socket = socket;
     this.#handlers = handlers;
     this.#plainBytes = plainBytes;
-    this.#reader = new S2ChunkReader(deps.chunks);
+    this.#reader = new S2ChunkReader(deps.s2);
     socket.redirect(this);
   }
 
@@ -112,7 +112,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
     while (taken < length && this.#send()) {
       const size = Math.min(length - taken, maxChunkBytes);
-      const chunk = this.#deps.chunks.make(bytes, offset + taken, size, this.compresses);
+      const chunk = this.#deps.s2.encodeChunk(bytes, offset + taken, size, this.compresses);
       this.#unsent = this.#isIdentified ? chunk : concatBytes([s2Identifier, chunk]);
       this.#isIdentified = true;
       taken += size;

@@ -6,7 +6,6 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import type { CompressionMode, CompressionOptions } from "../../config/options/link-options.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
-import { S2Chunks } from "../../wasm/s2-chunks.ts";
 import { CompressedSocket } from "./compressed-socket.ts";
 
 /** The mode used for writing. Each side chooses its own and can read all of them. */
@@ -80,7 +79,7 @@ export class LinkCompression {
     const { compression, timers } = this.#host;
     const connection = this.#connection;
     this.#socket = new CompressedSocket(
-      { chunks: S2Chunks.shared(compression.s2Module), timers },
+      { s2: compression.s2, timers },
       connection.socket,
       connection,
       this.#fabric.pendingBytes(connection.slot),

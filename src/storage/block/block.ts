@@ -105,6 +105,17 @@ export class Block implements Cached {
     return new Block(bytes, used, used, buffers !== null && used > blockBytes, buffers);
   }
 
+  /** Like `of`, for records that were opened or gathered, and so differ from the file. */
+  static ofOpened(
+    bytes: Uint8Array<ArrayBuffer>,
+    used: number,
+    buffers: BlockBuffers | null,
+  ): Block {
+    const block = new Block(bytes, used, used, false, buffers);
+    block.isAsOnDisk = false;
+    return block;
+  }
+
   get isPinned(): boolean {
     return this.written < this.used;
   }

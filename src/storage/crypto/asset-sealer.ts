@@ -4,7 +4,8 @@
 // frame: flags (1 = compressed, cipher << 1) | if encrypted: salt (16 bytes), counter (6) | content
 // | if encrypted: tag (16)
 
-import { decodeS2, S2Encoder, S2Error } from "../../formats/s2-block.ts";
+import { type Allocate, allocateBytes } from "../../base/bytes.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 import { cipherNumbers, cipherOf, nonceBytes, tagBytes } from "./asset-key.ts";
@@ -31,6 +32,7 @@ interface Session {
 export interface AssetSealerOptions {
   readonly ciphers: Ciphers;
   readonly random: Random;
+  readonly s2: S2Codec;
   /** Null disables encryption of written data. */
   readonly encryption: { readonly cipher: CipherName; readonly key: Uint8Array } | null;
   readonly compresses: boolean;
@@ -40,7 +42,6 @@ export interface AssetSealerOptions {
 
 export class AssetSealer implements Sealer {
   readonly #options: AssetSealerOptions;
-  readonly #encoder: S2Encoder | null;
   /**
    * The salt and derived key for writing. The salt is new each time the asset is opened, so the
    * frame counter never repeats a nonce.
@@ -51,49 +52,46 @@ export class AssetSealer implements Sealer {
 
   constructor(options: AssetSealerOptions) {
     this.#options = options;
-    this.#encoder = options.compresses ? new S2Encoder() : null;
   }
 
-  seal(bytes: Uint8Array, before = 0, after = 0): Uint8Array {
-    const compressed = bytes.length < minCompressedBytes ? null : this.#compressed(bytes);
+  seal(bytes: Uint8Array, before = 0, after = 0, allocate: Allocate = allocateBytes): Uint8Array {
+    const { ciphers, s2, encryption, compresses } = this.#options;
+    const compressed =
+      compresses && bytes.length >= minCompressedBytes ? s2.encodeBlock(bytes) : null;
     const content = compressed ?? bytes;
     const mark = compressed === null ? 0 : compressedFlag;
-    const { encryption } = this.#options;
     if (encryption === null) {
-      const frame = new Uint8Array(before + 1 + content.length + after);
+      const frame = allocate(before + 1 + content.length + after);
       frame[before] = mark;
       frame.set(content, before + 1);
       return frame;
     }
     const { cipher } = encryption;
     const { head, key } = this.#nextHead(cipher, encryption.key, mark);
-    const { ciphers } = this.#options;
-    const frame = ciphers.seal(cipher, key, nonceOf(head), content, before + headBytes, after);
+    const frame = allocate(before + headBytes + content.length + tagBytes + after);
+    ciphers.seal(cipher, key, nonceOf(head), content, frame.subarray(before + headBytes));
     frame.set(head, before);
     return frame;
   }
 
-  open(bytes: Uint8Array): Uint8Array {
+  open(bytes: Uint8Array, allocate: Allocate = allocateBytes): Uint8Array {
     const marks = bytes[0] ?? -1;
     const cipher = cipherOf(marks >> 1);
     if (this.#options.acceptsPlaintext) {
       // A checksum has already ruled out damage, so bytes that fail authentication were never
       // encrypted.
-      return (cipher === null ? null : this.#decrypted(cipher, bytes)) ?? bytes;
+      return (cipher === null ? null : this.#decrypted(cipher, bytes, allocate)) ?? bytes;
     }
     if (marks > 1 && cipher === null) {
       throw damaged();
     }
-    const content = cipher === null ? bytes.subarray(1) : this.#decrypted(cipher, bytes);
+    const content = cipher === null ? bytes.subarray(1) : this.#decrypted(cipher, bytes, allocate);
     if (content === null) {
       throw damaged();
     }
-    return (marks & compressedFlag) === 0 ? content : decompressed(content);
-  }
-
-  #compressed(bytes: Uint8Array): Uint8Array | null {
-    const encoded = this.#encoder?.encode(bytes) ?? null;
-    return encoded === null || encoded.length >= bytes.length ? null : encoded;
+    return (marks & compressedFlag) === 0
+      ? content
+      : decompressed(content, this.#options.s2, allocate);
   }
 
   /** Returns the head of the next frame, which contains a new nonce, and the key for that frame. */
@@ -118,7 +116,7 @@ export class AssetSealer implements Sealer {
   }
 
   /** Returns null if the bytes fail authentication. */
-  #decrypted(cipher: CipherName, bytes: Uint8Array): Uint8Array | null {
+  #decrypted(cipher: CipherName, bytes: Uint8Array, allocate: Allocate): Uint8Array | null {
     const { encryption, ciphers } = this.#options;
     if (encryption === null) {
       throw new SealError("NO_KEY", "it is encrypted, but no key is configured");
@@ -128,7 +126,13 @@ export class AssetSealer implements Sealer {
     }
     const session = this.#sessionOf(encryption.key, bytes.subarray(1, 1 + saltBytes));
     const sealed = bytes.subarray(headBytes);
-    return ciphers.open(cipher, session.key, nonceOf(bytes), sealed);
+    return ciphers.open(
+      cipher,
+      session.key,
+      nonceOf(bytes),
+      sealed,
+      allocate(sealed.length - tagBytes),
+    );
   }
 
   #sessionOf(key: Uint8Array, salt: Uint8Array): Session {
@@ -151,13 +155,13 @@ export class AssetSealer implements Sealer {
 }
 
 /** Opens a frame that was sealed without a key. Throws SealError for an encrypted one. */
-export function openUnencrypted(bytes: Uint8Array): Uint8Array {
+export function openUnencrypted(bytes: Uint8Array, s2: S2Codec, allocate?: Allocate): Uint8Array {
   const marks = bytes[0] ?? -1;
   if (marks !== 0 && marks !== compressedFlag) {
     throw new SealError("NO_KEY", "it is encrypted, but no key is configured");
   }
   const content = bytes.subarray(1);
-  return marks === 0 ? content : decompressed(content);
+  return marks === 0 ? content : decompressed(content, s2, allocate);
 }
 
 /**
@@ -171,17 +175,14 @@ function nonceOf(head: Uint8Array): Uint8Array {
   return nonce;
 }
 
-function decompressed(content: Uint8Array): Uint8Array {
-  try {
-    return decodeS2(content, maxOpenedBytes);
-  } catch (failure) {
-    if (failure instanceof S2Error) {
-      throw damaged(failure);
-    }
-    throw failure;
+function decompressed(content: Uint8Array, s2: S2Codec, allocate?: Allocate): Uint8Array {
+  const plain = s2.decodeBlock(content, maxOpenedBytes, allocate);
+  if (plain === null) {
+    throw damaged();
   }
+  return plain;
 }
 
-function damaged(cause?: Error): SealError {
-  return new SealError("DAMAGED", "it is damaged or was encrypted with a different key", cause);
+function damaged(): SealError {
+  return new SealError("DAMAGED", "it is damaged or was encrypted with a different key");
 }

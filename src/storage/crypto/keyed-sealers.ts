@@ -2,6 +2,7 @@
 // data key wrapped by the previous server key is rewrapped with the current one. The asset's owner
 // stores the wrapped key.
 
+import type { S2Codec } from "../../ports/compression.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 import { newAssetKey, ServerKey } from "./asset-key.ts";
@@ -11,6 +12,7 @@ import { SealError, type Sealer, type SealerSource, type SealRequest } from "./s
 export interface KeyedSealersOptions {
   readonly ciphers: Ciphers;
   readonly random: Random;
+  readonly s2: S2Codec;
   /**
    * Null disables encryption. Existing encrypted data then cannot be opened, except with
    * `previousKey`.
@@ -43,7 +45,7 @@ export class KeyedSealers implements SealerSource {
   }
 
   sealerFor(request: SealRequest): Sealer | null {
-    const { ciphers, random, cipher } = this.#options;
+    const { ciphers, random, s2, cipher } = this.#options;
     const key = this.#keyFor(request);
     const compresses = request.compression === "s2";
     if (key === null && !compresses) {
@@ -51,7 +53,7 @@ export class KeyedSealers implements SealerSource {
     }
     const encryption = key === null ? null : { cipher, key };
     const { acceptsPlaintext = false } = request;
-    return new AssetSealer({ ciphers, random, encryption, compresses, acceptsPlaintext });
+    return new AssetSealer({ ciphers, random, s2, encryption, compresses, acceptsPlaintext });
   }
 
   /** Returns the asset's data key, or null if it is not encrypted and no key is configured. */

@@ -1,6 +1,7 @@
 // Defines sealing: the compression or encryption, or both, of data on its way to disk. A log seals
 // whole frames of records through this interface, without knowing about ciphers, keys or codecs.
 
+import type { Allocate } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 
 /** Thrown for data that cannot be opened because it is damaged or was sealed with another key. */
@@ -8,16 +9,16 @@ export class SealError extends ServerError {}
 
 export interface Sealer {
   /**
-   * Returns the bytes to store in a new array, between `before` and `after` zeros that spare the
-   * caller a copy when it frames them. The input is not retained.
+   * Returns the bytes to store in an allocated array, with `before` and `after` more bytes that the
+   * caller must fill. They spare it a copy when it frames the data. The input is not retained.
    */
-  seal(bytes: Uint8Array, before?: number, after?: number): Uint8Array;
+  seal(bytes: Uint8Array, before?: number, after?: number, allocate?: Allocate): Uint8Array;
   /**
-   * Returns what `seal` was given, in a new array or as a part of the argument. Throws SealError
-   * for bytes that it did not seal, unless it accepts plaintext: then it returns the argument
-   * itself.
+   * Returns what `seal` was given, in an allocated array or as a part of the argument. Throws
+   * SealError for bytes that it did not seal, unless it accepts plaintext: then it returns the
+   * argument itself.
    */
-  open(bytes: Uint8Array): Uint8Array;
+  open(bytes: Uint8Array, allocate?: Allocate): Uint8Array;
 }
 
 /**
@@ -58,10 +59,22 @@ export function openedOrNull(
   if (sealer === null) {
     return bytes;
   }
+  const opened = tryOpen(sealer, bytes);
+  if (opened === null) {
+    return null;
+  }
+  const isOwn = opened.buffer !== bytes.buffer && opened.length === opened.buffer.byteLength;
+  return isOwn ? opened : opened.slice();
+}
+
+/** Like `Sealer.open`, but returns null instead of throwing SealError. */
+export function tryOpen(
+  sealer: Pick<Sealer, "open">,
+  bytes: Uint8Array,
+  allocate?: Allocate,
+): Uint8Array | null {
   try {
-    const opened = sealer.open(bytes);
-    const isOwn = opened.buffer !== bytes.buffer && opened.length === opened.buffer.byteLength;
-    return isOwn ? opened : opened.slice();
+    return sealer.open(bytes, allocate);
   } catch (failure) {
     if (failure instanceof SealError) {
       return null;

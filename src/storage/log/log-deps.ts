@@ -2,6 +2,7 @@
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { MemoryBudget } from "../../base/memory-budget.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Log } from "../../ports/log.ts";
 import type { BlockCache } from "../block/block-cache.ts";
@@ -23,6 +24,8 @@ export interface LogDeps extends Pick<Host, "disk" | "clock" | "timers" | "rando
   readonly isAudited: boolean;
   readonly checksum: RecordChecksum;
   readonly copyBytes: CopyBytes;
+  /** Opens the compressed frames of a stream that no longer has a sealer. */
+  readonly s2: S2Codec;
   readonly directories: Directories;
   readonly files: OpenFiles;
   readonly coldReads: ColdReads;

@@ -6,6 +6,7 @@ import { assert, required } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { TextBytes } from "../../base/text-bytes.ts";
 import { Block } from "../block/block.ts";
+import { BufferLoan } from "../block/buffer-loan.ts";
 import type { Sealer } from "../crypto/sealing.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -49,6 +50,8 @@ export interface EncodedRecords {
   readonly start: number;
   readonly end: number;
   readonly blocks: readonly PendingBlock[];
+  /** The buffers of the parts, if they are sealed. */
+  readonly loan: BufferLoan | null;
   readonly messageBytes: number;
   readonly budgetedBytes: number;
 }
@@ -239,11 +242,12 @@ export class LogWriter {
       this.#markBlock = null;
     }
     const parts: Uint8Array[] = [];
+    const loan = this.#sealer === null ? null : new BufferLoan(this.#deps.cache.buffers);
     const table = this.#table;
     let offset = start;
     for (const { block, entry } of this.#pending) {
       assert(block.written < block.used, "a pending block has nothing to write");
-      const part = this.#partOf(block);
+      const part = this.#partOf(block, loan);
       if (block.written === 0) {
         table.settle(entry, offset);
       }
@@ -261,6 +265,7 @@ export class LogWriter {
       start,
       end: offset,
       blocks: this.#pending,
+      loan,
       messageBytes: this.#pendingBytes,
       budgetedBytes: this.#pendingBudgetedBytes,
     };
@@ -273,7 +278,8 @@ export class LogWriter {
   }
 
   /** Lets the cache evict the blocks. No record may have been added to them since `takeParts`. */
-  onPartsWritten({ segment, blocks, messageBytes, budgetedBytes }: EncodedRecords): void {
+  onPartsWritten({ segment, blocks, loan, messageBytes, budgetedBytes }: EncodedRecords): void {
+    loan?.end();
     const isUnread = !(this.#cachesBursts || segment.wasRead || this.#wasPreviousRead);
     const isUncached = isUnread && messageBytes >= minUncachedBytes;
     for (const { block, entry } of blocks) {
@@ -379,7 +385,7 @@ export class LogWriter {
     block.isSummed = true;
   }
 
-  #partOf(block: Block): Uint8Array {
+  #partOf(block: Block, loan: BufferLoan | null): Uint8Array {
     const { bytes, view, written, used } = block;
     const { checksum } = this.#deps;
     const { salt } = this.#reader;
@@ -391,7 +397,7 @@ export class LogWriter {
       return part;
     }
     const [first, last] = rangeOf(block, this.#segment.firstSequence);
-    return checksum.frameOf(this.#sealer, part, first, last, salt);
+    return checksum.frameOf(this.#sealer, part, first, last, salt, loan?.allocate);
   }
 }
 

@@ -1,6 +1,7 @@
 // Computes and verifies the checksums of file headers and of runs of records. Records that fit into
 // the checksum module's window are processed in one call; a longer record is processed separately.
 
+import type { Allocate } from "../../base/bytes.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Checksum } from "../../wasm/checksum.ts";
@@ -114,8 +115,9 @@ export class RecordChecksum {
     first: number,
     last: number,
     salt: bigint,
+    allocate?: Allocate,
   ): Uint8Array {
-    const frame = sealer.seal(records, fieldOffset.content, checksumBytes);
+    const frame = sealer.seal(records, fieldOffset.content, checksumBytes, allocate);
     const view = new DataView(frame.buffer, frame.byteOffset);
     writeChange(frame, view, 0, frame.length, recordKind.sealed, first, last);
     this.seal(frame, view, 0, frame.length, salt);

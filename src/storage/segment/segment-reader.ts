@@ -6,9 +6,10 @@ import { concatBytes } from "../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
+import { BufferLoan } from "../block/buffer-loan.ts";
 import { maxSingleReadBytes, type Records } from "../block/single-record.ts";
 import { openUnencrypted } from "../crypto/asset-sealer.ts";
-import { openedOrNull, type Sealer } from "../crypto/sealing.ts";
+import { openedOrNull, type Sealer, tryOpen } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import {
   checksumBytes,
@@ -47,7 +48,7 @@ export interface ScanEnd {
 
 export class SegmentReader {
   readonly #deps: LogDeps;
-  readonly #sealer: Sealer | null;
+  readonly #sealer: Pick<Sealer, "open">;
   /** The file offset of the block that `singleRecord` read last. */
   #singleStart = -1;
   salt: bigint;
@@ -55,7 +56,11 @@ export class SegmentReader {
 
   constructor(deps: LogDeps, sealer: Sealer | null, salt: bigint) {
     this.#deps = deps;
-    this.#sealer = sealer;
+    // A stream whose compression was turned off has no sealer, but may still have compressed
+    // frames.
+    this.#sealer = sealer ?? {
+      open: (bytes, allocate) => openUnencrypted(bytes, deps.s2, allocate),
+    };
     this.salt = salt;
     this.heads = new RecordHeads(deps);
   }
@@ -316,17 +321,38 @@ export class SegmentReader {
    * invalid.
    */
   #opened(bytes: Uint8Array, view: DataView, at: number): Uint8Array | null {
-    const end = at + view.getUint32(at, true) - checksumBytes;
-    const content = bytes.subarray(at + fieldOffset.content, end);
-    // A stream whose compression was turned off has no sealer, but may still have compressed
-    // frames.
-    const opened = openedOrNull(this.#sealer ?? { open: openUnencrypted }, content);
-    if (opened === null) {
+    const opened = openedOrNull(this.#sealer, frameContent(bytes, view, at));
+    return opened !== null && this.#areSound(opened) ? opened : null;
+  }
+
+  #areSound(records: Uint8Array): boolean {
+    const view = new DataView(records.buffer, records.byteOffset, records.length);
+    return (
+      this.#deps.checksum.check(records, view, 0, records.length, this.salt) === records.length
+    );
+  }
+
+  /**
+   * Opens the usual block of a sealed segment, which is one valid frame, into a pooled buffer.
+   * Returns null for any other block.
+   */
+  #openedBlock(bytes: Uint8Array, view: DataView, buffers: BlockBuffers): Block | null {
+    const isOneFrame =
+      bytes[fieldOffset.kind] === recordKind.sealed &&
+      view.getUint32(0, true) === bytes.length &&
+      this.#deps.checksum.isSound(bytes, view, 0, bytes.length, this.salt);
+    if (!isOneFrame) {
       return null;
     }
-    const inner = new DataView(opened.buffer);
-    const good = this.#deps.checksum.check(opened, inner, 0, opened.length, this.salt);
-    return good === opened.length ? opened : null;
+    const loan = new BufferLoan(buffers);
+    const opened = tryOpen(this.#sealer, frameContent(bytes, view, 0), loan.allocate);
+    let block: Block | null = null;
+    if (opened !== null && this.#areSound(opened)) {
+      const pooled = loan.keep(opened);
+      block = Block.ofOpened(pooled ?? opened.slice(), opened.length, pooled && buffers);
+    }
+    loan.end();
+    return block;
   }
 
   /** Reads the file from `start` to `end`, or to the end of the file if that comes first. */
@@ -369,6 +395,15 @@ export class SegmentReader {
     ) {
       return Block.of(buffer, count, buffers);
     }
+    const block =
+      (buffers && this.#openedBlock(bytes, view, buffers)) ?? this.#gathered(segment, bytes);
+    if (isTaken) {
+      buffers.give(buffer);
+    }
+    return block;
+  }
+
+  #gathered(segment: Segment, bytes: Uint8Array): Block {
     const gathered = new Gathered(this);
     this.walk(bytes, 0, gathered);
     const isDamaged = gathered.damagedBytes > 0;
@@ -378,11 +413,7 @@ export class SegmentReader {
       );
     }
     const whole = gathered.joined();
-    if (isTaken) {
-      buffers.give(buffer);
-    }
-    const block = Block.of(whole, whole.length, null);
-    block.isAsOnDisk = false;
+    const block = Block.ofOpened(whole, whole.length, null);
     block.isDamaged = isDamaged;
     return block;
   }
@@ -394,6 +425,10 @@ export class SegmentReader {
     builder.table.end = segment.end;
     return builder.table;
   }
+}
+
+function frameContent(bytes: Uint8Array, view: DataView, at: number): Uint8Array {
+  return bytes.subarray(at + fieldOffset.content, at + view.getUint32(at, true) - checksumBytes);
 }
 
 function visitEach(bytes: Uint8Array, view: DataView, end: number, visitor: RecordVisitor): void {

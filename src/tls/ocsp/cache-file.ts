@@ -6,6 +6,7 @@ import { utf8Bytes } from "../../base/text.ts";
 import { goTime } from "../../formats/go-time.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import { S2StreamReader, S2StreamWriter } from "../../formats/s2-stream.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Host } from "../../ports/host.ts";
 import type { OcspAssertion } from "../../ports/ocsp.ts";
@@ -20,9 +21,10 @@ export function recordOf(
   response: Uint8Array,
   { status, nextUpdateMillis }: OcspAssertion,
   nowNanos: bigint,
+  s2: S2Codec,
 ): JsonObject {
   const chunks: Uint8Array[] = [];
-  const writer = new S2StreamWriter((chunk) => chunks.push(chunk.slice()));
+  const writer = new S2StreamWriter((chunk) => chunks.push(chunk.slice()), s2);
   writer.write(response);
   writer.flush();
   return {
@@ -37,10 +39,10 @@ export function recordOf(
 }
 
 /** Returns no bytes if the record is damaged. */
-export function responseIn(record: JsonObject): Uint8Array {
+export function responseIn(record: JsonObject, s2: S2Codec): Uint8Array {
   const chunks: Uint8Array[] = [];
   try {
-    const reader = new S2StreamReader((chunk) => chunks.push(chunk.slice()));
+    const reader = new S2StreamReader((chunk) => chunks.push(chunk), s2);
     reader.write(Uint8Array.fromBase64(String(record["resp"])));
     return concatBytes(chunks);
   } catch {

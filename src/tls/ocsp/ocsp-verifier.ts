@@ -7,6 +7,7 @@ import { type Result, refused } from "../../base/result.ts";
 import type { OcspPeerOptions } from "../../config/options/ocsp-options.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { S2Codec } from "../../ports/compression.ts";
 import type { Log } from "../../ports/log.ts";
 import type { ChainLink, Ocsp, OcspAssertion, OcspCertificate } from "../../ports/ocsp.ts";
 import { responseIn } from "./cache-file.ts";
@@ -26,6 +27,7 @@ export interface OcspEvent {
 interface OcspVerifierDeps {
   readonly ocsp: Ocsp;
   readonly cache: ResponseCache;
+  readonly s2: S2Codec;
   readonly clock: Pick<Clock, "wallMillis">;
   readonly log: Log;
   readonly publish: (event: OcspEvent) => void;
@@ -133,7 +135,7 @@ export class OcspVerifier {
   async #cachedAssertion(link: ChainLink): Promise<OcspAssertion | null> {
     const cached = this.#deps.cache.find(link.certificate.fingerprint);
     if (cached?.assertion === null) {
-      const verified = await this.#deps.ocsp.verify(responseIn(cached.record), link);
+      const verified = await this.#deps.ocsp.verify(responseIn(cached.record, this.#deps.s2), link);
       cached.assertion = verified.ok ? verified.value : null;
     }
     return cached?.assertion ?? null;

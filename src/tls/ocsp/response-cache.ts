@@ -26,7 +26,7 @@ interface CachedResponse {
   assertion: OcspAssertion | null;
 }
 
-type ResponseCacheDeps = Pick<Host, "disk" | "timers" | "random" | "clock" | "log">;
+type ResponseCacheDeps = Pick<Host, "disk" | "timers" | "random" | "clock" | "log" | "compression">;
 
 export class ResponseCache {
   readonly #deps: ResponseCacheDeps;
@@ -103,7 +103,8 @@ export class ResponseCache {
     assertion: OcspAssertion,
   ): void {
     if (this.#options.type === "local") {
-      const record = recordOf(subject, response, assertion, this.#deps.clock.wallNanos());
+      const { clock, compression } = this.#deps;
+      const record = recordOf(subject, response, assertion, clock.wallNanos(), compression.s2);
       this.#insert(fingerprint, { record, assertion });
       this.#saveLater();
     }

@@ -10,6 +10,7 @@ import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { openFileStores } from "../../../src/jetstream/store/file/file-stores.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
+import { compression } from "../../support/compression.ts";
 import { countContract } from "./count-contract.ts";
 import { messageStoreContract, type OpenedStore } from "./message-store-contract.ts";
 import { damagedRecordsContract, recordsContract } from "./records-contract.ts";
@@ -26,6 +27,7 @@ function openStores(directory: string, syncIntervalMillis: number): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
+    compression,
     directory: `${directory}/jetstream`,
     syncIntervalMillis,
     sealers: null,

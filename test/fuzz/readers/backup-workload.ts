@@ -5,6 +5,7 @@ import { archiveHead, archiveMagic } from "../../../src/formats/archive-head.ts"
 import { type ArchiveEntry, ArchiveReader } from "../../../src/formats/archive-reader.ts";
 import { S2StreamReader } from "../../../src/formats/s2-stream.ts";
 import type { SimulatedClient } from "../../simulation/host/simulated-client.ts";
+import { s2 } from "../../support/compression.ts";
 import { blockOf, compressed, tarOf } from "../../unit/jetstream/backup/old-backup.ts";
 import { startStandalone } from "./server-workloads.ts";
 import type { World } from "./world.ts";
@@ -45,7 +46,7 @@ async function takeBackup(
   await world.run(150);
   const entries: ArchiveEntry[] = [];
   const archive = new ArchiveReader((entry) => entries.push(entry));
-  const stream = new S2StreamReader((bytes) => archive.write(bytes.slice()));
+  const stream = new S2StreamReader((bytes) => archive.write(bytes), s2);
   client.subscribe("backup", ({ body, reply }) => {
     stream.write(new Uint8Array(Buffer.from(body, "latin1")));
     if (reply !== "") {

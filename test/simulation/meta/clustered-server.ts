@@ -34,8 +34,8 @@ export class ClusteredServer {
 
   begin(): void {
     const { network, ...host } = this.machine.begin();
-    const { disk, clock, timers, random, log, checksumModule } = host;
-    const ports = { disk, clock, timers, random, log, checksumModule };
+    const { disk, clock, timers, random, log, checksumModule, compression } = host;
+    const ports = { disk, clock, timers, random, log, checksumModule, compression };
     const storage = makeStorage({ ...ports, syncIntervalMillis: 0, wake: () => undefined });
     const messages = new SocketTransport(network, timers, this.#others, messagePort);
     const bytes = { fileBytes: 1e9, memoryBytes: 1e9 };

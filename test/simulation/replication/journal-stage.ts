@@ -12,6 +12,7 @@ import { Journal } from "../../../src/replication/journal/journal.ts";
 import type { Sealer } from "../../../src/storage/crypto/sealing.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
 import { makeStorage } from "../../../src/storage/make-storage.ts";
+import { compression } from "../../support/compression.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -197,6 +198,7 @@ export class JournalStage {
       random: this.random,
       log: new KeepingLog(),
       checksumModule: checksumModule(),
+      compression,
       syncIntervalMillis: 0,
       wake: ignore,
     });

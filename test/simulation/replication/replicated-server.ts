@@ -136,7 +136,7 @@ export class ReplicatedServer {
     const pause = new Pause();
     const timers = new PausingTimers(host.timers, pause);
     const clock: Clock = host.clock;
-    const { disk, random, log, checksumModule } = host;
+    const { disk, random, log, checksumModule, compression } = host;
     const storage = makeStorage({
       disk,
       clock,
@@ -144,6 +144,7 @@ export class ReplicatedServer {
       random,
       log,
       checksumModule,
+      compression,
       syncIntervalMillis: 0,
       wake: () => undefined,
     });

@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
+import { s2 } from "../../support/compression.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -52,7 +53,7 @@ class AssetStage {
     const { random } = this;
     const ciphers = new BunCiphers();
     const cipher = "aes-256-gcm";
-    return new KeyedSealers({ ciphers, random, key: "secret", previousKey: null, cipher });
+    return new KeyedSealers({ ciphers, random, s2, key: "secret", previousKey: null, cipher });
   }
 
   async live(): Promise<void> {

@@ -8,6 +8,7 @@ import { checksumModule } from "../../../src/host/wasm-modules.ts";
 import { CheckpointWriter, readCheckpoint } from "../../../src/storage/log/checkpoint-file.ts";
 import { makeStorage } from "../../../src/storage/make-storage.ts";
 import { SegmentTable } from "../../../src/storage/segment/segment-table.ts";
+import { compression } from "../../support/compression.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -21,6 +22,7 @@ test.each([0, 16_384, 70_000])("%d runs are saved as they were at the start", (c
     random,
     log: new SilentLog(),
     checksumModule: checksumModule(),
+    compression,
     syncIntervalMillis: 0,
     wake: () => undefined,
   });

@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
+import { s2 } from "../../support/compression.ts";
 import { seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -21,6 +22,7 @@ test("a stream opens with the server's new key, even after the old key is remove
     const sealersOf = (key: string, previousKey: string | null): KeyedSealers =>
       new KeyedSealers({
         ciphers: new BunCiphers(),
+        s2,
         random,
         key,
         previousKey,

@@ -12,6 +12,7 @@ import {
 } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../src/jetstream/store/stores.ts";
+import { compression } from "../../support/compression.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -35,6 +36,7 @@ function open(disk: SimulatedDisk, time: SimulatedTime, log: KeepingLog): Opened
     random: new SimulatedRandom(1),
     log,
     checksumModule,
+    compression,
     directory: storeDirectory,
     syncIntervalMillis: 0,
     sealers: null,

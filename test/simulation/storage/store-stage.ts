@@ -23,6 +23,7 @@ import type { Log } from "../../../src/ports/log.ts";
 import type { SealerSource } from "../../../src/storage/crypto/sealing.ts";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";
 import type { DiskBudget } from "../../../src/storage/space/disk-budget.ts";
+import { compression } from "../../support/compression.ts";
 import { KeepingLog } from "../host/keeping-log.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
@@ -75,6 +76,7 @@ export function openStores(
     log: new KeepingLog(),
     isAudited: true,
     checksumModule,
+    compression,
     directory: storeDirectory,
     syncIntervalMillis: 0,
     sealers: isSealed === true ? { sealerFor: () => new ToySealer() } : null,

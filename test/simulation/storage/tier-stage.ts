@@ -33,6 +33,7 @@ import { objectKey, TieredStorage } from "../../../src/jetstream/tier/tiered-sto
 import { messageLength, writeMessage } from "../../../src/storage/log/record.ts";
 import { RecordChecksum } from "../../../src/storage/log/record-checksum.ts";
 import { Checksum } from "../../../src/wasm/checksum.ts";
+import { s2 } from "../../support/compression.ts";
 import { mixedWord } from "../../support/renaming/words.ts";
 import { KeptLog } from "../../unit/broker/broker-rig.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
@@ -46,6 +47,7 @@ export const tierDirectory: string = `${messagesDirectory}/tier`;
 export const formatDeps: ObjectFormatDeps = {
   checksum: new RecordChecksum(Checksum.shared(checksumModule())),
   copyBytes,
+  s2,
 };
 const subjects = ["a.1", "a.2", `a.${mixedWord}`, "b.\udcff", "b.2", "rare"] as const;
 const filters = [[], ["a.1"], ["rare"], ["a.*"], ["b.2", "rare"], ["none"]].map(
@@ -68,6 +70,7 @@ export function tieredStorageOn(
     settings: () => defaultTieredStorageOptions,
     sealing: {
       ciphers: new BunCiphers(),
+      s2,
       random,
       key: null,
       previousKey: null,

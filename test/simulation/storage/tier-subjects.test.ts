@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/crypto/bun-ciphers.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
 import { framed } from "../../../src/storage/file/atomic-file.ts";
+import { s2 } from "../../support/compression.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { messagesDirectory } from "./store-stage.ts";
 import { formatDeps, TierStage, type TierVariety, tierDirectory } from "./tier-stage.ts";
@@ -62,6 +63,7 @@ test.each([null, "key"])("a subject is stored once for many objects (key: %p)", 
   const random = new SimulatedRandom(1);
   const sealing = {
     ciphers: new BunCiphers(),
+    s2,
     random,
     previousKey: null,
     cipher: "aes-256-gcm",

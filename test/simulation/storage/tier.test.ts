@@ -7,6 +7,7 @@ import { readMessage, readNext } from "../../../src/jetstream/store/message-read
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
+import { s2 } from "../../support/compression.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { messagesDirectory } from "./store-stage.ts";
 import { TierStage, type TierVariety, tierDirectory } from "./tier-stage.ts";
@@ -227,6 +228,7 @@ describe("recovery", () => {
     const sealersOf = (key: string, previousKey: string | null): KeyedSealers =>
       new KeyedSealers({
         ciphers: new BunCiphers(),
+        s2,
         random: new SimulatedRandom(key.length),
         key,
         previousKey,

@@ -1,6 +1,7 @@
 // Implements a fake cipher for tests. Like a real one, it changes the bytes and their length, and
 // detects tampering.
 
+import { type Allocate, allocateBytes } from "../../../src/base/bytes.ts";
 import { SealError, type Sealer } from "../../../src/storage/crypto/sealing.ts";
 
 const mask = 0x5a;
@@ -15,10 +16,10 @@ function sumOf(bytes: Uint8Array): number {
 }
 
 export class ToySealer implements Sealer {
-  seal(bytes: Uint8Array, before = 0, after = 0): Uint8Array {
-    const whole = new Uint8Array(before + headBytes + bytes.length + after);
+  seal(bytes: Uint8Array, before = 0, after = 0, allocate: Allocate = allocateBytes): Uint8Array {
+    const whole = allocate(before + headBytes + bytes.length + after);
     const sealed = whole.subarray(before);
-    new DataView(whole.buffer).setUint32(before, sumOf(bytes), true);
+    new DataView(whole.buffer, whole.byteOffset).setUint32(before, sumOf(bytes), true);
     sealed[headBytes - 1] = 1;
     for (let at = 0; at < bytes.length; at++) {
       sealed[headBytes + at] = (bytes[at] ?? 0) ^ mask;
@@ -26,8 +27,9 @@ export class ToySealer implements Sealer {
     return whole;
   }
 
-  open(sealed: Uint8Array): Uint8Array {
-    const bytes = sealed.slice(headBytes).map((byte) => byte ^ mask);
+  open(sealed: Uint8Array, allocate: Allocate = allocateBytes): Uint8Array {
+    const bytes = allocate(Math.max(0, sealed.length - headBytes));
+    bytes.set(sealed.subarray(headBytes).map((byte) => byte ^ mask));
     const view = new DataView(sealed.buffer, sealed.byteOffset, sealed.byteLength);
     if (sealed.length < headBytes || view.getUint32(0, true) !== sumOf(bytes)) {
       throw new SealError("toy-sealer", "these bytes were not sealed so");

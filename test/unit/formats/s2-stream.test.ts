@@ -1,19 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import fc from "fast-check";
 import { S2ChunkReader } from "../../../src/formats/s2-stream.ts";
-import { S2Chunks } from "../../../src/wasm/s2-chunks.ts";
+import { s2 } from "../../support/compression.ts";
 import { goStreams } from "../links/compression/go-streams.ts";
-
-const chunks = new S2Chunks(
-  new WebAssembly.Module(readFileSync(join(import.meta.dir, "../../../wasm/compression.wasm"))),
-);
 
 const identifier = Buffer.from("\xff\x06\0\0S2sTwO", "latin1");
 
 /** Feeds the pieces to the reader and returns all of its output. */
-function read(pieces: readonly Uint8Array[], reader = new S2ChunkReader(chunks)): string {
+function read(pieces: readonly Uint8Array[], reader = new S2ChunkReader(s2)): string {
   const parts: Uint8Array[] = [];
   for (const piece of pieces) {
     reader.push(piece);
@@ -50,14 +44,14 @@ describe("a reader of S2 streams", () => {
   }
 
   test("reads byte by byte, with identifiers and skippable chunks anywhere", () => {
-    const made = chunks.make(Buffer.from("hello"), 0, 5, false).slice();
+    const made = s2.encodeChunk(Buffer.from("hello"), 0, 5, false).slice();
     const padding = Buffer.from("\xfe\x03\0\0abc\x80\0\0\0", "latin1");
     const whole = Buffer.concat([identifier, padding, identifier, made, padding, identifier, made]);
     expect(read([...whole].map((byte) => Uint8Array.of(byte)))).toBe("hellohello");
   });
 
   for (const [what, bytes] of [
-    ["a stream without an identifier", chunks.make(Buffer.from("hello"), 0, 5, false).slice()],
+    ["a stream without an identifier", s2.encodeChunk(Buffer.from("hello"), 0, 5, false).slice()],
     ["a wrong identifier", Buffer.from("\xff\x06\0\0S3sTwO", "latin1")],
     ["an identifier of another length", Buffer.from("\xff\x07\0\0S2sTwOo", "latin1")],
     ["a kind that may not be skipped", Buffer.concat([identifier, Buffer.from("\x02\0\0\0")])],
@@ -69,10 +63,10 @@ describe("a reader of S2 streams", () => {
     ["plain text", Buffer.from("PING\r\n")],
   ] as const) {
     test(`finds damage: ${what}`, () => {
-      const reader = new S2ChunkReader(chunks);
+      const reader = new S2ChunkReader(s2);
       expect(read([bytes], reader)).toBe("");
       expect(reader.isDamaged).toBe(true);
-      expect(read([identifier, chunks.make(Buffer.from("x"), 0, 1, false)], reader)).toBe("");
+      expect(read([identifier, s2.encodeChunk(Buffer.from("x"), 0, 1, false)], reader)).toBe("");
     });
   }
 

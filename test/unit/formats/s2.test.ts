@@ -1,7 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { createHash } from "node:crypto";
 import fc from "fast-check";
-import { decodeS2, S2Encoder, S2Error } from "../../../src/formats/s2-block.ts";
-import { crc32c, S2StreamReader, S2StreamWriter } from "../../../src/formats/s2-stream.ts";
+import { crc32c } from "../../../src/formats/crc32c.ts";
+import { S2Error, S2StreamReader, S2StreamWriter } from "../../../src/formats/s2-stream.ts";
+import { s2 } from "../../support/compression.ts";
 
 const hex = (digits: string): Uint8Array => new Uint8Array(Buffer.from(digits, "hex"));
 const text = (words: string): Uint8Array => new TextEncoder().encode(words);
@@ -32,7 +34,7 @@ const compressible = fc
 
 function readAll(bytes: Uint8Array, step: number): Uint8Array {
   const parts: Uint8Array[] = [];
-  const reader = new S2StreamReader((part) => parts.push(part.slice()));
+  const reader = new S2StreamReader((part) => parts.push(part.slice()), s2);
   for (let at = 0; at < bytes.length; at += step) {
     reader.write(bytes.subarray(at, at + step));
   }
@@ -42,7 +44,7 @@ function readAll(bytes: Uint8Array, step: number): Uint8Array {
 
 function written(bytes: Uint8Array, step: number): Uint8Array {
   const parts: Uint8Array[] = [];
-  const writer = new S2StreamWriter((part) => parts.push(part.slice()));
+  const writer = new S2StreamWriter((part) => parts.push(part.slice()), s2);
   for (let at = 0; at < bytes.length; at += step) {
     writer.write(bytes.subarray(at, at + step));
   }
@@ -50,51 +52,49 @@ function written(bytes: Uint8Array, step: number): Uint8Array {
   return new Uint8Array(Buffer.concat(parts));
 }
 
+/** Returns the bytes themselves if they are not worth compressing. */
+function roundTrip(bytes: Uint8Array): Uint8Array | null {
+  const block = s2.encodeBlock(bytes)?.slice();
+  return block === undefined ? bytes : s2.decodeBlock(block, bytes.length);
+}
+
 describe("a block of S2", () => {
   test("from another encoder is decoded", () => {
-    expect(decodeS2(hex(madeElsewhere.block), 100_000)).toEqual(text(repeated));
+    expect(s2.decodeBlock(hex(madeElsewhere.block), 100_000)).toEqual(text(repeated));
   });
 
   test("of any bytes round-trips", () => {
-    const encoder = new S2Encoder();
     fc.assert(
       fc.property(compressible, (bytes) => {
-        expect(decodeS2(encoder.encode(bytes), 1_000_000)).toEqual(bytes);
+        expect(roundTrip(bytes)).toEqual(bytes);
       }),
       { numRuns: 200 },
     );
     const far = new Uint8Array(200_000);
     far.set(text("the same words, far apart"), 0);
     far.set(text("the same words, far apart"), 199_900);
-    expect(decodeS2(encoder.encode(far), 200_000)).toEqual(far);
+    expect(roundTrip(far)).toEqual(far);
   });
 
-  test("is much smaller when bytes repeat, and hardly larger when they do not", () => {
-    const encoder = new S2Encoder();
-    expect(encoder.encode(text(repeated)).length).toBeLessThan(repeated.length / 15);
-    const noise = Uint8Array.from({ length: 50_000 }, (_, index) => {
-      const mixed = Math.imul(index + 1, 2_654_435_761);
-      return (mixed ^ (mixed >>> 15)) & 255;
-    });
-    expect(encoder.encode(noise).length).toBeLessThan(noise.length + 1000);
+  test("is much smaller when bytes repeat, and is not made when they do not", () => {
+    expect(s2.encodeBlock(text(repeated))?.length).toBeLessThan(repeated.length / 15);
+    expect(
+      s2.encodeBlock(new Uint8Array(createHash("shake128", { outputLength: 50_000 }).digest())),
+    ).toBeNull();
   });
 
   test("that is truncated or corrupted is rejected or decoded, and has no other effect", () => {
     const good = hex(madeElsewhere.block);
     for (let length = 0; length < good.length; length++) {
-      expect(() => decodeS2(good.subarray(0, length), 100_000)).toThrow(S2Error);
+      expect(s2.decodeBlock(good.subarray(0, length), 100_000)).toBeNull();
     }
     for (let bit = 0; bit < good.length * 8; bit++) {
       const changed = good.slice();
       changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      try {
-        expect(decodeS2(changed, 1_000_000).length).toBeLessThanOrEqual(1_000_000);
-      } catch (failure) {
-        expect(failure).toBeInstanceOf(S2Error);
-      }
+      expect(s2.decodeBlock(changed, 1_000_000)?.length ?? 0).toBeLessThanOrEqual(1_000_000);
     }
-    expect(() => decodeS2(hex("ffffffffff7f"), 100)).toThrow(S2Error);
-    expect(() => decodeS2(good, 100)).toThrow("exceeds the limit of 100");
+    expect(s2.decodeBlock(hex("ffffffffff7f"), 100)).toBeNull();
+    expect(s2.decodeBlock(good, repeated.length - 1)).toBeNull();
   });
 });
 

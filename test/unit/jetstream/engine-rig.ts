@@ -5,7 +5,6 @@ import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../src/broker/message.ts";
 import { Router } from "../../../src/broker/router.ts";
-import { compressionModule } from "../../../src/host/wasm-modules.ts";
 import type { ApiConsumer, ConsumerAction } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
 import type { AccountAssets } from "../../../src/jetstream/assets/account-assets.ts";
@@ -19,9 +18,9 @@ import { MemoryStores } from "../../../src/jetstream/store/memory/memory-stores.
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";
-import { S2Chunks } from "../../../src/wasm/s2-chunks.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
+import { s2 } from "../../support/compression.ts";
 import { EngineFollower } from "../../support/jetstream/replica-gate.ts";
 import { natsHashOf } from "../../support/nats-hash.ts";
 import { CountingRandom, KeptLog } from "../broker/broker-rig.ts";
@@ -273,7 +272,7 @@ export class EngineRig {
           return { [Symbol.dispose]: () => this.#hooks.delete(action) };
         },
       },
-      backupEncoder: () => S2Chunks.shared(compressionModule()),
+      s2,
       hashOf: (name) => `${name}HASHHASH`.slice(0, 8),
       natsHashOf,
       requester: () => null,

@@ -9,6 +9,7 @@ import { KeepingLog } from "../../simulation/host/keeping-log.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
+import { compression } from "../../support/compression.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
@@ -42,6 +43,7 @@ export function storageRig(syncIntervalMillis = 0, options: RigOptions = {}): St
     random,
     log: new KeepingLog(),
     checksumModule,
+    compression,
     syncIntervalMillis,
     smallFilesBytes,
     wake: () => {

@@ -16,6 +16,7 @@ import { BunOcsp } from "../../../src/host/tls/bun-ocsp.ts";
 import { OcspVerifier } from "../../../src/tls/ocsp/ocsp-verifier.ts";
 import { maxCachedResponses, ResponseCache } from "../../../src/tls/ocsp/response-cache.ts";
 import { type Issued, issueCertificate } from "../../support/certificate-authority.ts";
+import { s2 } from "../../support/compression.ts";
 import { hasOpenssl, OcspResponder } from "../../support/ocsp-responder.ts";
 
 const host = { ...new BunHost(), log: new SilentLog() };
@@ -35,6 +36,7 @@ class Rig implements AsyncDisposable {
     this.cache = new ResponseCache(host, { ...defaultOcspCacheOptions, directory });
     const clock = { wallMillis: () => Date.now() + this.aheadMillis };
     this.#verifier = new OcspVerifier({
+      s2,
       ocsp,
       cache: this.cache,
       clock,

@@ -5,7 +5,7 @@
 // file: sealed fields | CRC-32C
 
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";
-import { crc32c } from "../../../formats/s2-stream.ts";
+import { crc32c } from "../../../formats/crc32c.ts";
 import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
 import { bytes, decode, encode, list, record, text } from "../../codec.ts";
 import type { Archive } from "../../store/store-tier.ts";

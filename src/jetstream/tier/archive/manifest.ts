@@ -8,7 +8,7 @@
 
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";
 import { utf8Bytes } from "../../../base/text.ts";
-import { crc32c } from "../../../formats/s2-stream.ts";
+import { crc32c } from "../../../formats/crc32c.ts";
 import { openedOrNull, type Sealer } from "../../../storage/crypto/sealing.ts";
 import {
   appendedList,

@@ -116,7 +116,7 @@ export class BlockRange implements Download {
   }
 
   /** Verifies and opens a block of a range that has arrived. Throws SealError. */
-  open(deps: Pick<LogDeps, "checksum">, sealer: Sealer, block: number): Block {
+  open(deps: Pick<LogDeps, "checksum" | "s2">, sealer: Sealer, block: number): Block {
     const table = this.#table;
     const from = required(table.offsets[block], "the object has the block") - this.start;
     const to = required(table.offsets[block + 1], "the object has the block") - this.start;

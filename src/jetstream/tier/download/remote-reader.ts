@@ -54,7 +54,10 @@ const errorLifetimeMillis = 120_000;
 /** Thrown for every cache miss, so it is created only once. */
 const downloading: UnreadableError = new UnreadableError("the message is being downloaded");
 
-export type RemoteReaderDeps = Pick<LogDeps, "checksum" | "clock" | "timers" | "random" | "log">;
+export type RemoteReaderDeps = Pick<
+  LogDeps,
+  "checksum" | "s2" | "clock" | "timers" | "random" | "log"
+>;
 
 export class RemoteReader {
   readonly #storage: TieredStorage | null;

@@ -7,6 +7,7 @@
 import { concatBytes, equalBytes } from "../../../base/bytes.ts";
 import type { RecordRange } from "../../../base/delivery-batch.ts";
 import { utf8Bytes } from "../../../base/text.ts";
+import type { S2Codec } from "../../../ports/compression.ts";
 import { sealedBlockBytes } from "../../../storage/block/block.ts";
 import { openUnencrypted } from "../../../storage/crypto/asset-sealer.ts";
 import { SealError, type Sealer } from "../../../storage/crypto/sealing.ts";
@@ -43,7 +44,7 @@ const plainFrame = 0;
 const copyAheadBytes = 8 * 1024;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-export type ObjectFormatDeps = Pick<LogDeps, "checksum" | "copyBytes">;
+export type ObjectFormatDeps = Pick<LogDeps, "checksum" | "copyBytes" | "s2">;
 
 export interface WrittenObject {
   readonly object: RemoteObject;
@@ -282,8 +283,8 @@ function indexChecksum(
  * Throws SealError. A frame says how it was sealed, so it can be opened after the stream's
  * compression has changed.
  */
-function openFrame(sealer: Sealer | null, frame: Uint8Array): Uint8Array {
-  return sealer === null ? openUnencrypted(frame) : sealer.open(frame);
+function openFrame(sealer: Sealer | null, frame: Uint8Array, s2: S2Codec): Uint8Array {
+  return sealer === null ? openUnencrypted(frame, s2) : sealer.open(frame);
 }
 
 function damaged(what: string): SealError {
@@ -295,7 +296,7 @@ function damaged(what: string): SealError {
  * of it. Throws SealError.
  */
 export function openIndex(
-  deps: Pick<LogDeps, "checksum">,
+  deps: Pick<LogDeps, "checksum" | "s2">,
   sealer: Sealer | null,
   object: RemoteObject,
   tail: Uint8Array,
@@ -312,7 +313,7 @@ export function openIndex(
   if (stored !== indexChecksum(deps, object.name, sealed)) {
     throw damaged("its index has a wrong checksum");
   }
-  const bytes = openFrame(sealer, sealed).slice();
+  const bytes = openFrame(sealer, sealed, deps.s2).slice();
   if (!isIndexOf(object, ObjectIndex.decode(bytes))) {
     throw damaged("its index is malformed");
   }
@@ -336,7 +337,7 @@ export function isIndexOf(object: RemoteObject, index: ObjectIndex | null): bool
  * SealError.
  */
 export function openBlock(
-  deps: Pick<LogDeps, "checksum">,
+  deps: Pick<LogDeps, "checksum" | "s2">,
   sealer: Sealer | null,
   blocks: BlockTable,
   block: number,
@@ -345,7 +346,7 @@ export function openBlock(
   if (deps.checksum.of(stored) !== blocks.checksums[block]) {
     throw damaged(`block ${block} has a wrong checksum`);
   }
-  const records = openFrame(sealer, stored);
+  const records = openFrame(sealer, stored, deps.s2);
   const view = new DataView(records.buffer, records.byteOffset, records.length);
   let at = 0;
   while (isPlausible(view, at, records.length - at)) {

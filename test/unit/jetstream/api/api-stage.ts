@@ -4,7 +4,6 @@
 import { RecentRejections } from "../../../../src/base/recent-rejections.ts";
 import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
-import { compressionModule } from "../../../../src/host/wasm-modules.ts";
 import {
   type AccountBytes,
   type AccountUsage,
@@ -31,7 +30,7 @@ import type { SourceStatus } from "../../../../src/jetstream/stream/source/sourc
 import type { OnPurged, StreamAccess } from "../../../../src/jetstream/stream/stream-access.ts";
 import type { Log } from "../../../../src/ports/log.ts";
 import type { WalkPosition } from "../../../../src/subjects/subject-walk.ts";
-import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
+import { s2 } from "../../../support/compression.ts";
 import { passing, StageAccountClient } from "./stage-account-client.ts";
 
 export const nowNanos = 1_700_000_000_123_456_789n;
@@ -424,7 +423,7 @@ export class Stage {
         every: () => ({ [Symbol.dispose]: () => undefined }),
         endOfTurn,
       },
-      backupEncoder: () => S2Chunks.shared(compressionModule()),
+      s2,
       hashOf: (name) => `#${name.length}`,
       log: log as unknown as Log,
       counts: this.counts,

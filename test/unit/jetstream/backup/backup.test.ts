@@ -2,7 +2,6 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { atOnce } from "../../../../src/base/gradual.ts";
 import { archiveHead, archiveMagic } from "../../../../src/formats/archive-head.ts";
-import { compressionModule } from "../../../../src/host/wasm-modules.ts";
 import type {
   ApiConsumer,
   ApiStream,
@@ -18,9 +17,9 @@ import { messageTag, runOfOne } from "../../../../src/jetstream/store/message-st
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import { headerBlock } from "../../../../src/protocol/headers.ts";
-import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
 import { newMessage } from "../../../contract/message-store/message-store-contract.ts";
 import { anyText, validText } from "../../../support/any-text.ts";
+import { s2 } from "../../../support/compression.ts";
 import { natsHashOf } from "../../../support/nats-hash.ts";
 import { askedConfig } from "../consumer/consumer-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
@@ -61,11 +60,15 @@ class Restored implements StreamRestore {
 }
 
 function reading(restored: Restored, first = 0, last = 0): BackupReader {
-  return new BackupReader(restored, {
-    firstSequence: first,
-    lastSequence: last,
-    nowMicros: time + 1_000_000_000,
-  });
+  return new BackupReader(
+    restored,
+    {
+      firstSequence: first,
+      lastSequence: last,
+      nowMicros: time + 1_000_000_000,
+    },
+    s2,
+  );
 }
 
 function read(restored: Restored, bytes: Uint8Array, step = 1000, first = 0, last = 0): void {
@@ -163,13 +166,7 @@ function streamOf(
 function written(stream: ApiStream, step = 4096, hasConsumers = true): Uint8Array {
   const { firstSequence, lastSequence } = stream.access.store.state;
   const described = { first_seq: firstSequence, last_seq: lastSequence, consumer_count: 99 };
-  const writer = new BackupWriter(
-    stream,
-    described,
-    hasConsumers,
-    5n,
-    S2Chunks.shared(compressionModule()),
-  );
+  const writer = new BackupWriter(stream, described, hasConsumers, 5n, s2);
   const chunks: Uint8Array[] = [];
   do {
     chunks.push(writer.take(step).slice());

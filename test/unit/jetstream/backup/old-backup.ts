@@ -3,6 +3,7 @@
 
 import { S2StreamWriter } from "../../../../src/formats/s2-stream.ts";
 import { PlainHighwayHash } from "../../../reference/plain-highway-hash.ts";
+import { s2 } from "../../../support/compression.ts";
 
 export interface BlockEntry {
   readonly sequence: number;
@@ -90,7 +91,7 @@ function tarEntry(name: string, content: Uint8Array, kind: string): readonly Uin
 /** Compresses the archive as it is sent on the wire. */
 export function compressed(bytes: Uint8Array): Uint8Array {
   const parts: Uint8Array[] = [];
-  const writer = new S2StreamWriter((part) => parts.push(part.slice()));
+  const writer = new S2StreamWriter((part) => parts.push(part.slice()), s2);
   writer.write(bytes);
   writer.flush();
   return new Uint8Array(Buffer.concat(parts));

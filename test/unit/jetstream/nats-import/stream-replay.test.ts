@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { concatBytes } from "../../../../src/base/bytes.ts";
 import { utf8Bytes } from "../../../../src/base/text.ts";
 import { StreamReplay } from "../../../../src/jetstream/nats-import/stream-replay.ts";
+import { s2 } from "../../../support/compression.ts";
 
 const entry = (code: number, json: string): Uint8Array =>
   concatBytes([Uint8Array.of(code), utf8Bytes(json)]);
@@ -22,7 +23,7 @@ function message(sequence: number): Uint8Array {
  * `ü.0`.
  */
 function replayed(entries: readonly Uint8Array[]): { replay: StreamReplay; retained: number[] } {
-  const replay = new StreamReplay();
+  const replay = new StreamReplay(s2);
   for (const one of entries) {
     replay.applyEntry(one);
   }

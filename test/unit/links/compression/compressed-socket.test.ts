@@ -1,27 +1,22 @@
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { Scheduler } from "../../../../src/base/scheduler.ts";
 import { S2ChunkReader } from "../../../../src/formats/s2-stream.ts";
 import { CompressedSocket } from "../../../../src/links/compression/compressed-socket.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
 import type { Timers } from "../../../../src/ports/timers.ts";
-import { S2Chunks } from "../../../../src/wasm/s2-chunks.ts";
+import { s2 } from "../../../support/compression.ts";
 import { FakeSocket } from "../../broker/broker-rig.ts";
 
-const chunks = new S2Chunks(
-  new WebAssembly.Module(readFileSync(join(import.meta.dir, "../../../../wasm/compression.wasm"))),
-);
 const identifier = Buffer.from("\xff\x06\0\0S2sTwO", "latin1");
 
 function packed(text: string): Uint8Array {
   const bytes = Buffer.from(text, "latin1");
-  return chunks.make(bytes, 0, bytes.length, true).slice();
+  return s2.encodeChunk(bytes, 0, bytes.length, true).slice();
 }
 
 /** Decompresses the output, whose first `plain` bytes are not compressed. */
 function unpacked(written: Uint8Array, plain = 0): string {
-  const reader = new S2ChunkReader(chunks);
+  const reader = new S2ChunkReader(s2);
   reader.push(written.subarray(plain));
   let text = Buffer.from(written.subarray(0, plain)).toString("latin1");
   for (let part = reader.next(); part !== null; part = reader.next()) {
@@ -48,7 +43,7 @@ class Rig implements SocketHandlers {
       every: () => ({ [Symbol.dispose]: (): void => undefined }),
       endOfTurn: () => undefined,
     };
-    this.socket = new CompressedSocket({ chunks, timers }, this.inner, this, plainBytes);
+    this.socket = new CompressedSocket({ s2, timers }, this.inner, this, plainBytes);
   }
 
   say(text: string): number {

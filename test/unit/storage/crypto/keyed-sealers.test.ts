@@ -4,6 +4,7 @@ import { BunRandom } from "../../../../src/host/crypto/bun-random.ts";
 import type { CipherName } from "../../../../src/ports/crypto.ts";
 import { KeyedSealers } from "../../../../src/storage/crypto/keyed-sealers.ts";
 import { SealError, type Sealer } from "../../../../src/storage/crypto/sealing.ts";
+import { s2 } from "../../../support/compression.ts";
 
 const text = (written: string): Uint8Array => new TextEncoder().encode(written);
 const secret = text(
@@ -26,6 +27,7 @@ class Asset {
     const { key = null, previousKey = null, cipher = "chacha20-poly1305" } = keys;
     const sealers = new KeyedSealers({
       ciphers: new BunCiphers(),
+      s2,
       random: new BunRandom(),
       key,
       previousKey,

@@ -16,6 +16,7 @@ import { type MessageStore, runOfOne } from "../../../../../src/jetstream/store/
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import type { StreamStoreOptions } from "../../../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../../../src/storage/crypto/keyed-sealers.ts";
+import { compression as codecs, s2 } from "../../../../support/compression.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
@@ -34,10 +35,12 @@ async function withStore(
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
+    compression: codecs,
     directory,
     syncIntervalMillis: 0,
     sealers: new KeyedSealers({
       ciphers: new BunCiphers(),
+      s2,
       random: new BunRandom(),
       key: null,
       previousKey: null,

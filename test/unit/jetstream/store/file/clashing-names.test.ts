@@ -53,9 +53,18 @@ const foldingDisk: Disk = new Proxy(host.disk, {
 });
 
 function open(disk: Disk = foldingDisk): Stores {
-  const { clock, timers, random, checksumModule } = host;
+  const { clock, timers, random, checksumModule, compression } = host;
   const wake = (): void => undefined;
-  const ports = { disk, clock, timers, random, checksumModule, log: new SilentLog(), wake };
+  const ports = {
+    disk,
+    clock,
+    timers,
+    random,
+    checksumModule,
+    compression,
+    log: new SilentLog(),
+    wake,
+  };
   const memory = new MemoryStores({ wake });
   return openFileStores({ ...ports, directory, syncIntervalMillis: 0, sealers: null, memory });
 }

@@ -27,6 +27,7 @@ import {
 } from "../../../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../../../src/jetstream/store/stores.ts";
+import { compression } from "../../../../support/compression.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "midge-half-batch-"));
 const checksumModule = new WebAssembly.Module(
@@ -45,6 +46,7 @@ function openStores(path: string): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
+    compression,
     directory: path,
     syncIntervalMillis: 0,
     sealers: null,

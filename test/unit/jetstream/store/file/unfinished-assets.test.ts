@@ -20,6 +20,7 @@ import { SilentLog } from "../../../../../src/host/logging/silent-log.ts";
 import { openFileStores } from "../../../../../src/jetstream/store/file/file-stores.ts";
 import { MemoryStores } from "../../../../../src/jetstream/store/memory/memory-stores.ts";
 import type { Stores } from "../../../../../src/jetstream/store/stores.ts";
+import { compression } from "../../../../support/compression.ts";
 
 const checksumModule: WebAssembly.Module = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../../../wasm/checksum.wasm")),
@@ -45,6 +46,7 @@ function openStores(): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
+    compression,
     directory,
     syncIntervalMillis: 0,
     sealers: null,

@@ -16,6 +16,7 @@ import { attemptRead } from "../../../../../src/jetstream/store/unreadable.ts";
 import { DownloadCache } from "../../../../../src/jetstream/tier/download/download-cache.ts";
 import { RemoteReader } from "../../../../../src/jetstream/tier/download/remote-reader.ts";
 import type { RemoteSource } from "../../../../../src/jetstream/tier/download/remote-scan.ts";
+import type { ObjectFormatDeps } from "../../../../../src/jetstream/tier/format/object-format.ts";
 import {
   ObjectWriter,
   type WrittenObject,
@@ -29,9 +30,11 @@ import { Checksum } from "../../../../../src/wasm/checksum.ts";
 import { SimulatedObjectStore } from "../../../../simulation/host/simulated-object-store.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../../../simulation/host/simulated-time.ts";
+import { s2 } from "../../../../support/compression.ts";
 import { KeptLog } from "../../../broker/broker-rig.ts";
 
-export const formatDeps: { checksum: RecordChecksum; copyBytes: typeof copyBytes } = {
+export const formatDeps: ObjectFormatDeps = {
+  s2,
   checksum: new RecordChecksum(Checksum.shared(checksumModule())),
   copyBytes,
 };
@@ -114,7 +117,7 @@ export class RemoteRig implements RemoteSource {
       url: "s3://bucket",
       formatDeps,
       settings: () => options,
-      sealing: { ciphers: new BunCiphers(), random, key, previousKey, cipher: "aes-256-gcm" },
+      sealing: { ciphers: new BunCiphers(), s2, random, key, previousKey, cipher: "aes-256-gcm" },
     });
   }
 
