@@ -547,6 +547,14 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.ledger.needs(sequence, this.#core.awaitsAcks);
   }
 
+  beginsAfter({ sequence, timeMicros }: MessageView): boolean {
+    const { optStartSequence, optStartTimeNanos } = this.#core.config;
+    return (
+      sequence < optStartSequence ||
+      (optStartTimeNanos !== null && timeMicros < optStartTimeNanos / bigNanosPerMicro)
+    );
+  }
+
   // --- events from the consumer's components
 
   touch(): void {

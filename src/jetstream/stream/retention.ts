@@ -247,7 +247,7 @@ export class Retention {
   /**
    * Appends to `found`, in order and within one turn's limits, the sequences of the range that no
    * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
-   * A work queue keeps messages that match no consumer.
+   * A work queue keeps messages that match no consumer, or that precede the start of a source.
    */
   #unneeded(range: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -273,7 +273,10 @@ export class Retention {
         this.#store.describe(present, this.#message)
       ) {
         const groups = this.#groups.matching(this.#message.subject);
-        if (!(isQueue && groups.length === 0) && !isNeededBy(groups, present, leaving)) {
+        if (
+          (!isQueue || isMeantFor(groups, this.#message)) &&
+          !isNeededBy(groups, present, leaving)
+        ) {
           found.push(present);
         }
       }
@@ -347,6 +350,17 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
     }
   }
   return [...apart, apart.length === ranges.length ? added : { from, upTo }];
+}
+
+function isMeantFor(groups: readonly FilterGroup[], message: MessageView): boolean {
+  for (const group of groups) {
+    for (const listener of group.listeners) {
+      if (listener.beginsAfter?.(message) !== true) {
+        return true;
+      }
+    }
+  }
+  return false;
 }
 
 function isNeededBy(

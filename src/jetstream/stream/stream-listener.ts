@@ -1,6 +1,7 @@
 // Defines the interface through which a stream notifies its consumers of stored and removed
 // messages. It is all that a stream knows of them.
 
+import type { MessageView } from "../store/message-view.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
 
 /**
@@ -40,4 +41,6 @@ export interface StreamListener {
    * work-queue retention.
    */
   needs(sequence: number): boolean;
+  /** Whether the message precedes the listener's configured start, so that it never gets it. */
+  beginsAfter?(message: MessageView): boolean;
 }
