@@ -55,6 +55,9 @@ export class WorkQueueFilters {
 
   /** Checks the new filters of the consumer `name` against those of the other consumers. */
   checkChanged(name: string, config: ConsumerConfig): ApiError | null {
+    if (!countsOnWorkQueue(config)) {
+      return null;
+    }
     const own = this.#byName.get(name);
     this.delete(name);
     const refusal = this.#checkOverlap(config);
