@@ -155,7 +155,7 @@ function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
       isClustered: () => jetStream.hasReplicas,
       metaGroup: () => jetStream.engine?.cluster?.identity.presentGroup ?? "",
       dissolvedGroups: () => jetStream.engine?.cluster?.identity.dissolvedGroups ?? [],
-      onRivalHub: (hub) => jetStream.engine?.cluster?.meetRival(hub),
+      onRivalHub: (hub) => jetStream.engine?.cluster?.meetHub(hub),
       maybeShared: () => maybeShared(deps.options),
       relayedRequests,
       onHubLost: (account) => jetStream.engine?.unlinked(account),

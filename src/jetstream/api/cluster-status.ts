@@ -72,6 +72,10 @@ export interface ClusterStatus {
   readonly identity: ClusterIdentity;
   /** Reports that a gateway or a hub belongs to another meta group. */
   meetRival(rival: RivalGroup): void;
+  /** Like `meetRival`, for a hub to which this server is linked. It is called repeatedly. */
+  meetHub(hub: RivalGroup): void;
+  /** This server has left a dissolved meta group, and does not reach the leader of the next. */
+  readonly isStranded: boolean;
   /** Whether this server is the meta leader. */
   readonly isLeading: boolean;
   /** Whether this server has caught up with a meta leader, and has one now. */

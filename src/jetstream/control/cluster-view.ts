@@ -63,6 +63,15 @@ export class ClusterView implements ClusterStatus {
     this.#deps.meta.dissolution.meet(rival);
   }
 
+  meetHub(hub: RivalGroup): void {
+    this.#deps.meta.dissolution.meetHub(hub);
+  }
+
+  get isStranded(): boolean {
+    const { group, presentGroup, dissolution } = this.#deps.meta;
+    return presentGroup === "" && group?.leader === "" && dissolution.groups.length > 0;
+  }
+
   get isLeading(): boolean {
     return this.#deps.meta.isLeading;
   }

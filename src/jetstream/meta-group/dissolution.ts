@@ -11,6 +11,9 @@ import type { MetaEntry } from "./meta-entry.ts";
 import type { DissolutionMessage } from "./meta-message.ts";
 import type { MetaState } from "./meta-state.ts";
 
+/** A member repeats its report of a hub several times within this many announcements. */
+const maxHubReportAge = 3;
+
 /** What a server of another meta group has advertised. */
 export interface RivalGroup {
   readonly streamGroup: string;
@@ -24,6 +27,7 @@ interface LocalMeta {
   readonly state: MetaState | null;
   readonly isCurrent: boolean;
   readonly isObserver: boolean;
+  readonly isLeading: boolean;
   report(entry: MetaEntry): void;
 }
 
@@ -40,6 +44,8 @@ export class Dissolution {
   #groups: readonly string[];
   /** The linked servers that last announced another group. */
   readonly #rivals: Set<PeerId> = new Set();
+  /** On the leader: the members that have recently reported a link to a hub of another group. */
+  readonly #hubs: Map<PeerId, { readonly group: string; age: number }> = new Map();
   /** The leadership in which this server proposed the dissolution. */
   #proposal: { readonly group: ReplicaGroup; readonly term: number } | null = null;
 
@@ -81,23 +87,64 @@ export class Dissolution {
    * Asks the leader for the dissolution if this group should give way. Of two empty groups, the one
    * with the lower name stays. The request may be lost, so callers repeat it.
    */
-  meet({ streamGroup: other, isGroupEmpty, dissolvedGroups }: RivalGroup): void {
-    const { group, state, isObserver } = this.#meta;
-    if (group === null || other === group.name || this.#groups.includes(other)) {
-      return;
-    }
-    if (dissolvedGroups.includes(group.name)) {
-      this.remember(group.name);
-    } else if (state?.isEmpty && !isObserver && (!isGroupEmpty || other < group.name)) {
+  meet(rival: RivalGroup): void {
+    const { group } = this.#meta;
+    const isLower = group !== null && rival.streamGroup < group.name;
+    if (this.#mayGiveWayTo(rival) && (!rival.isGroupEmpty || isLower)) {
       this.#meta.report({ kind: "dissolved" });
     }
   }
 
-  receive(message: DissolutionMessage): void {
+  /**
+   * Like `meet`, for this server's hub. A leaf node server reaches the hub's group only over its
+   * own link, so the group gives way only when all its members have reported one.
+   */
+  meetHub(hub: RivalGroup): void {
+    const { group, isLeading } = this.#meta;
+    if (group === null || !this.#mayGiveWayTo(hub)) {
+      return;
+    }
+    const message = { kind: "hub", group: hub.streamGroup } as const;
+    if (isLeading) {
+      this.receive(this.#deps.replicator.peer, message);
+    } else if (group.leader !== "") {
+      this.#deps.send(peerOf(group.leader), message);
+    }
+  }
+
+  #mayGiveWayTo({ streamGroup: other, dissolvedGroups }: RivalGroup): boolean {
+    const { group, state, isObserver } = this.#meta;
+    if (group === null || other === group.name || this.#groups.includes(other)) {
+      return false;
+    }
+    if (dissolvedGroups.includes(group.name)) {
+      this.remember(group.name);
+      return false;
+    }
+    return state?.isEmpty === true && !isObserver;
+  }
+
+  receive(from: PeerId, message: DissolutionMessage): void {
     if (message.kind === "dissolved") {
       this.remember(message.group);
-    } else {
+    } else if (message.kind === "rival") {
       this.meet({ streamGroup: message.group, isGroupEmpty: message.isEmpty, dissolvedGroups: [] });
+    } else {
+      this.#noteHub(from, message.group);
+    }
+  }
+
+  #noteHub(from: PeerId, hub: string): void {
+    const { group, isLeading } = this.#meta;
+    if (group === null || !isLeading) {
+      return;
+    }
+    const members = [this.#deps.replicator.peer, ...group.peers.map(peerOf)];
+    if (members.includes(from)) {
+      this.#hubs.set(from, { group: hub, age: 0 });
+    }
+    if (members.every((peer) => this.#hubs.get(peer)?.group === hub)) {
+      this.meet({ streamGroup: hub, isGroupEmpty: false, dissolvedGroups: [] });
     }
   }
 
@@ -120,6 +167,11 @@ export class Dissolution {
    * cannot dissolve a new cluster.
    */
   announce(): void {
+    for (const [peer, report] of this.#hubs) {
+      if (++report.age > maxHubReportAge) {
+        this.#hubs.delete(peer);
+      }
+    }
     const { group, state, isCurrent } = this.#meta;
     if (group === null || state === null || !isCurrent || group.leader === "") {
       return;

@@ -577,8 +577,12 @@ export class MetaGroup {
       if (this.#group?.name === message.group) {
         this.#membership.receive(this.#group, from, message);
       }
-    } else if (message?.kind === "rival" || message?.kind === "dissolved") {
-      this.dissolution.receive(message);
+    } else if (
+      message?.kind === "rival" ||
+      message?.kind === "dissolved" ||
+      message?.kind === "hub"
+    ) {
+      this.dissolution.receive(from, message);
       this.#work();
     } else if (message !== null) {
       this.#onBootstrapMessage(from, message);

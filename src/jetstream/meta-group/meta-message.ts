@@ -29,6 +29,8 @@ export type MemberMessage =
 export type DissolutionMessage =
   /** The sender belongs to another group than the receiver, and that group has a leader. */
   | { readonly kind: "rival"; readonly group: string; readonly isEmpty: boolean }
+  /** To the leader: the sender is a leaf node of a hub that belongs to this other group. */
+  | { readonly kind: "hub"; readonly group: string }
   /** The group has committed its dissolution. */
   | { readonly kind: "dissolved"; readonly group: string };
 
@@ -65,6 +67,7 @@ const messageCodec = variants<MetaMessage>({
   voter: [102, { group: name() }],
   rival: [103, { group: name(), isEmpty: flag }],
   dissolved: [104, { group: name() }],
+  hub: [105, { group: name() }],
 });
 
 export function encodeMetaMessage(message: MetaMessage): Uint8Array {

@@ -102,7 +102,19 @@ export function separateMetaGroup(cluster: string): Finding {
     problem:
       "it is configured to share this cluster's JetStream, but has a separate meta group, so each side has its own streams and buckets",
     advice:
-      "nothing was deleted; to join them, back up and delete the streams of the leaf cluster, or of either side of a gateway (with tiered streams, move its store directories away instead), and restore them when it has joined, which needs a quorum and Midge 1.8 on all its servers; to keep them separate, link them as leaf node and hub with different JetStream domains",
+      "nothing was deleted; to join them, back up and delete the streams of the leaf cluster, or of either side of a gateway (with tiered streams, move its store directories away instead), and restore them when it has joined, which needs a quorum and Midge 1.8 on all its servers, and in a leaf cluster all servers running with the system account's remote; to keep them separate, link them as leaf node and hub with different JetStream domains",
+  };
+}
+
+export function strandedServer(name: string): Finding {
+  return {
+    check: "wrong_store",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem:
+      "its cluster had no streams and gave up its meta group to join a hub or supercluster, but this server has no link to that group's leader, so it has no JetStream",
+    advice:
+      "to join, give every server of its cluster the leaf node remotes, including the system account's, or the gateway; to return to a separate JetStream, back up any streams on its cluster, stop all its servers, move their store directories away, give them a JetStream domain or `extension_hint: no_extend`, start them, and remove the former ones from the hub with `nats server cluster peer-remove`",
   };
 }
 

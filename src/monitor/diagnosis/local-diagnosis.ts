@@ -27,6 +27,7 @@ import {
   metaQuorumLost,
   replicaDiverged,
   separateMetaGroup,
+  strandedServer,
   serverDown,
   unresolvedRoute,
 } from "./cluster-checks.ts";
@@ -217,6 +218,9 @@ export class LocalDiagnosis {
       yield foreignStores(name, foreignServers);
     }
     const status = this.#view.jetStream()?.context.cluster?.status;
+    if (status?.isStranded) {
+      yield strandedServer(name);
+    }
     if (status?.isJoined !== true) {
       return;
     }

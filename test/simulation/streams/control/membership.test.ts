@@ -68,7 +68,9 @@ describe("a meta group without streams", () => {
     await world.fill(0, "S", 2);
     world.kill(4);
     await world.connect([0, 1, 2, 3]);
-    await world.expectUnited([0, 1, 2, 3]);
+    // A leaf cluster waits for that member, which may have no link to the hub.
+    await world.expectUnited(link === "leaf nodes" ? [2, 3] : [0, 1, 2, 3]);
+    expect(world.groupOf(2) === world.groupOf(0)).toBe(link !== "leaf nodes");
     await world.connect([0, 1, 2, 3], 0);
     await world.connect([4]);
     await world.expectUnited();
@@ -109,6 +111,60 @@ describe("a meta group without streams", () => {
     await world.form(world.west, "leaf nodes");
     await world.form(world.east, "leaf nodes");
     await world.expectUnited();
+  });
+});
+
+describe("a leaf cluster without streams in which one server has the hub's remotes", () => {
+  async function withOneUplink(): Promise<TwoSites> {
+    const world = await new TwoSites("leaf nodes", 2, 3).form();
+    await world.connect([...world.east, 2]);
+    await world.run(6000);
+    return world;
+  }
+
+  /** Does what a server of 1.8 did when it reached the hub. */
+  async function stranded(): Promise<TwoSites> {
+    const world = await withOneUplink();
+    const hub = { streamGroup: world.groupOf(0), isGroupEmpty: false, dissolvedGroups: [] };
+    world.at(2).jetStream.engine?.cluster?.meetRival(hub);
+    await world.run(15_000);
+    await world.connect([2]);
+    world.kill(3);
+    world.start(3);
+    await world.run(5000);
+    const findings = await world.doctor(3);
+    expect(findings.map(({ advice }) => advice).join()).toContain(
+      "to return to a separate JetStream",
+    );
+    return world;
+  }
+
+  test("keeps its meta group until the others have them too", async () => {
+    const world = await withOneUplink();
+    await world.expectUnited(world.west);
+    expect(world.groupOf(2)).not.toBe(world.groupOf(0));
+    await world.connect([3, 4]);
+    await world.expectUnited();
+  });
+
+  test("and that has joined nevertheless recovers when the others get them", async () => {
+    const world = await stranded();
+    await world.connect([3, 4]);
+    await world.expectUnited();
+  });
+
+  test("and that has joined nevertheless can return to its own JetStream", async () => {
+    const world = await stranded();
+    for (const index of world.west) {
+      world.kill(index);
+    }
+    for (const index of world.west) {
+      const config = world.configOf(index, index === 2 ? "leaf nodes" : "none");
+      world.start(index, config.replace("/data", "/data/new, extension_hint: no_extend"));
+    }
+    await world.expectUnited(world.west);
+    expect(await world.remove(0, 2)).toMatchObject({ success: true });
+    await world.expectUnited(world.east);
   });
 });
 
