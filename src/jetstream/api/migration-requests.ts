@@ -96,6 +96,9 @@ function stateIn(
   try {
     const { state } = readConsumerRecord(name, utf8Bytes(call.text));
     const last = Math.max(access.store.state.lastSequence, Number(config.optStartSequence) - 1);
+    if (!isStorable(state)) {
+      return "the state has an invalid sequence or count";
+    }
     return state.deliveredStream > last || state.floorStream > state.deliveredStream
       ? "the state is ahead of the stream"
       : state;
@@ -105,6 +108,16 @@ function stateIn(
     }
     throw failure;
   }
+}
+
+function isStorable(state: ConsumerBackup): boolean {
+  const { deliveredConsumer, floorConsumer, pending, redelivered } = state;
+  const isCount = (count: number): boolean => Number.isSafeInteger(count + 1);
+  return (
+    [deliveredConsumer, floorConsumer].every(isCount) &&
+    pending.every(({ sequence, consumerSequence }) => sequence > 0 && isCount(consumerSequence)) &&
+    [...redelivered].every(([sequence, count]) => sequence > 0 && isCount(count))
+  );
 }
 
 /** Adds the parts of the state that follow from the stored messages. */
