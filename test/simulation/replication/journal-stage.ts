@@ -53,10 +53,11 @@ export class JournalStage {
   durable = 0;
   failure: string | null = null;
 
-  constructor(seed: number, segmentBytes = 40_000) {
+  /** A third of the journals are encrypted, unless `mayEncrypt` is false. */
+  constructor(seed: number, segmentBytes = 40_000, mayEncrypt = true) {
     this.segmentBytes = segmentBytes;
     this.random = new SimulatedRandom(seed);
-    this.#sealer = this.random.isOne(3) ? new ToySealer() : null;
+    this.#sealer = this.random.isOne(3) && mayEncrypt ? new ToySealer() : null;
     this.disk = new SimulatedDisk({ random: this.random, timers: this.time });
     this.disk.makeDirectory("/data");
     this.disk.syncDirectoryNow("/");

@@ -50,7 +50,8 @@ test.each([
     const segment = files.get(`${journalDirectory}/0000000001.raft`) ?? new Uint8Array();
     const sector = Math.floor(segment.findLastIndex(Boolean) / 512) * 512;
     segment.fill(0, sector, sector + lost);
-    const stage = new JournalStage(1);
+    // The archived journals are not encrypted.
+    const stage = new JournalStage(1, undefined, false);
     stage.disk = SimulatedDisk.withFiles(files, { random: stage.random, timers: stage.time });
     for (let added = 0; added < 3; added++) {
       stage.restart(false);
