@@ -5,7 +5,7 @@
 /**
  * JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0.
  */
-export const protocolLevel = 14;
+export const protocolLevel = 15;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -61,6 +61,8 @@ export const featureLevels = {
   dissolution: 14,
   /** Fires schedules in the time zones `Local`, `posix/` and `right/`. */
   zoneAliases: 14,
+  /** Keeps the details of the source positions that an `origins` entry marks as unchanged. */
+  changedPositions: 15,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -5,7 +5,7 @@
 //
 // SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store
 // must contain. With "mqtt" or "mqtt-text" for SERVERS, one server stores MQTT sessions instead,
-// for test/simulation/mqtt/release-sessions.test.ts.
+// for test/simulation/mqtt/release-sessions.test.ts. With "sources", it stores edited sources.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,7 +33,7 @@ const trimMillis = 14_000;
 
 const [size = "1", ...command] = process.argv.slice(2);
 const mqttPort: number = size.startsWith("mqtt") ? freePort() : 0;
-const names: readonly string[] = ["one", "two", "three"].slice(0, mqttPort > 0 ? 1 : Number(size));
+const names: readonly string[] = ["one", "two", "three"].slice(0, Number(size) || 1);
 const directory: string = mkdtempSync(join(tmpdir(), "midge-release-"));
 
 function startAll(): Promise<readonly ServerProcess[]> {
@@ -179,13 +179,46 @@ async function writeText(): Promise<void> {
   await publish(rooms, "3");
 }
 
+/** Each origin gets four messages. Its copy's only source is edited after it has copied some. */
+async function writeSources(connection: NatsConnection): Promise<void> {
+  const api = (subject: string, body: object): Promise<unknown> =>
+    connection.request(`$JS.API.STREAM.${subject}`, JSON.stringify(body));
+  const moved = (keys: string): object => ({
+    name: "limits",
+    subject_transforms: [...keys].map((key) => ({ src: `limits.${key}`, dest: `moved.${key}` })),
+  });
+  const far = { name: "interest", external: { api: "$JS.far.API" } };
+  const edits = {
+    // The limit stops this source before the messages that it has copied.
+    limits: [{ sources: [moved("b")] }, { sources: [moved("ab")], max_msgs: 2, discard: "new" }],
+    workqueue: [
+      { sources: [{ name: "workqueue", opt_start_seq: 3 }] },
+      { sources: [{ name: "workqueue" }] },
+    ],
+    interest: [{ sources: [{ name: "interest" }] }, { sources: [{ name: "interest" }, far] }],
+  };
+  for (const [retention, [before, after]] of Object.entries(edits)) {
+    const name = `${retention}_copy`;
+    await api(`CREATE.${retention}`, { name: retention, retention, subjects: [`${retention}.*`] });
+    await api(`CREATE.${name}`, { name, ...before });
+    await Bun.sleep(1000);
+    for (const [at, key] of [..."abab"].entries()) {
+      await connection.request(`${retention}.${key}`, `m${at + 1}`);
+    }
+    await Bun.sleep(3000);
+    await api(`UPDATE.${name}`, { name, ...after });
+    await Bun.sleep(3000);
+  }
+}
+
 let servers: readonly ServerProcess[] = await startAll();
 try {
   if (size === "mqtt-text") {
     await writeText();
   } else {
     const connection = await connect({ servers: servers.map(({ url }) => url) });
-    await (mqttPort > 0 ? writeSessions(connection) : write(connection));
+    const writeStreams = size === "sources" ? writeSources : write;
+    await (mqttPort > 0 ? writeSessions(connection) : writeStreams(connection));
     await connection.close();
   }
 } finally {

@@ -263,6 +263,9 @@ export class ReplicatedStream implements ReplicatedState {
       get takesChanges() {
         return hasFeature(commonLevel(), "changes");
       },
+      get takesChangedPositions() {
+        return hasFeature(commonLevel(), "changedPositions");
+      },
       get takesTier() {
         return hasFeature(commonLevel(), "tier");
       },

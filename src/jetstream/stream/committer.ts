@@ -35,6 +35,8 @@ export interface Committer {
   readonly takesReplacing: boolean;
   /** Whether every replica is known to be able to apply a `tier` entry. */
   readonly takesTier: boolean;
+  /** Whether every replica is known to keep the details that an `origins` entry omits. */
+  readonly takesChangedPositions: boolean;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false
    * if it does not exist, and throws UnreadableError if it cannot be read. `subject` is null if the
@@ -118,6 +120,7 @@ export class LocalCommitter implements Committer {
   readonly waitingBytes = 0;
   readonly takesReplacing = true;
   readonly takesTier = true;
+  readonly takesChangedPositions = true;
   readonly #target: CommitTarget;
   readonly #store: MessageStore;
   readonly #log: EntryLog | null;

@@ -39,7 +39,7 @@ import {
 import {
   newPosition,
   positionsState,
-} from "../../../src/jetstream/stream/source/source-positions.ts";
+} from "../../../src/jetstream/stream/source/stored-position.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 import { nameOfSegment, streamPrefix } from "../../../src/jetstream/tier/tiered-storage.ts";
 import type { DiskFile } from "../../../src/ports/disk.ts";

@@ -39,6 +39,8 @@ export interface ReplicatedLog {
   readonly takesChanges: boolean;
   /** Whether every replica can read the entries of tiered storage. */
   readonly takesTier?: boolean;
+  /** Whether every replica keeps the details that an `origins` entry omits. */
+  readonly takesChangedPositions?: boolean;
   readonly refusal: CommitRefusal | null;
   /** The size of the entries in memory. */
   readonly memoryBytes?: () => number;
@@ -109,6 +111,10 @@ export class LogCommitter implements Committer {
   /** Only a `changes` entry can express `replaces`. */
   get takesReplacing(): boolean {
     return this.#mayShare;
+  }
+
+  get takesChangedPositions(): boolean {
+    return this.#log.takesChangedPositions === true;
   }
 
   get takesTier(): boolean {

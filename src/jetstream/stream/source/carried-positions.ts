@@ -15,10 +15,10 @@ import {
 import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migration-copy.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { sourceKind } from "../config/stream-config-json.ts";
-import { startOf } from "./inherited-position.ts";
 import { mirrorState, positionIn } from "./mirror-position.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
-import { detailsOf, newPosition, type Position, positionsState } from "./source-positions.ts";
+import { startOf } from "./source-start.ts";
+import { detailsOf, newPosition, type Position, positionsState } from "./stored-position.ts";
 
 /** An identity is written into headers. */
 const identityForm = /^\w{0,64}$/;
@@ -140,7 +140,10 @@ export function migratedOrigins(
   }
   const positions = new Map<string, Position>();
   for (const { source, seq } of decoded.value.positions) {
-    positions.set(sourceIndexName(source, hashOf), { ...newPosition(seq), start: startOf(source) });
+    positions.set(sourceIndexName(source, hashOf), {
+      ...newPosition(seq),
+      starts: [startOf(source)],
+    });
   }
   return positionsState(positions, decoded.value.up_to);
 }

@@ -20,6 +20,8 @@ export interface Candidate {
   readonly history: OriginHistory;
   /** Like the history's method, with any further evidence that the copy has. */
   compare(sequence: number, timeMicros: number): Likeness;
+  /** False if the message precedes the start of the position, or now has another destination. */
+  covers?(message: SeenMessage): boolean;
 }
 
 /** The result for one candidate. */
@@ -87,6 +89,11 @@ export class HistorySearch<C extends Candidate> {
     const candidate = required(this.#candidates[0], "a position to verify");
     this.#current = new Comparison(candidate, this.origin, true);
     return this.origin.isDurable ? "read" : this.#current.seek(from);
+  }
+
+  /** The origin's first message, or null if the search has not seen it. */
+  get first(): SeenMessage | null {
+    return this.#first;
   }
 
   /** Whether all delivered messages were copied before, so that the origin may delete them. */
@@ -174,7 +181,8 @@ class Comparison<C extends Candidate> {
   #bisects: boolean;
   #hasTriedEnd = false;
   #hasSkipped = false;
-  #hasOtherSubjects = false;
+  /** The origin has shown a message that must not be confirmed, because it was never copied. */
+  #hasUncopied = false;
 
   constructor(candidate: C, origin: SearchedOrigin, waits: boolean) {
     const changed = candidate.identity === origin.identity ? "reset" : "other";
@@ -219,9 +227,10 @@ class Comparison<C extends Candidate> {
       return this.#passedPosition(message);
     }
     if (!candidate.filter.matches(subject)) {
-      this.#hasOtherSubjects = true;
+      this.#hasUncopied = true;
       return this.#hasTriedEnd ? "read" : this.#narrow();
     }
+    this.#hasUncopied ||= this.#origin.isDurable && candidate.covers?.(message) === false;
     if (sequence <= this.#last) {
       return "read";
     }
@@ -234,7 +243,7 @@ class Comparison<C extends Candidate> {
     this.#learned.add(sequence, timeMicros);
     this.#plausible = likeness === "unknown" ? this.#plausible : message;
     this.#same = likeness === "same" ? message : this.#same;
-    this.isConfirmed = likeness === "same" && !this.#hasOtherSubjects;
+    this.isConfirmed = likeness === "same" && !this.#hasUncopied;
     return sequence === candidate.sequence ? this.#finish(0) : this.#narrow();
   }
 
@@ -242,7 +251,7 @@ class Comparison<C extends Candidate> {
     if (this.isAhead) {
       return this.#stepBack();
     }
-    this.isConfirmed = this.#common === this.#last && !this.#hasOtherSubjects;
+    this.isConfirmed = this.#common === this.#last && !this.#hasUncopied;
     if (this.isConfirmed && (this.#waits || hasMore)) {
       return "read";
     }
@@ -304,8 +313,10 @@ class Comparison<C extends Candidate> {
     const settled = isCertain ? Math.max(common, this.#next - 1) : common;
     const isRelated = candidate.isSameName || common > 0;
     // A new message with an old timestamp may be a copied one under another sequence.
-    const mayRepeat =
-      !isCertain || (isRelated && this.#hasOldClock && settled < candidate.sequence);
+    const isOldAgain = isRelated && this.#hasOldClock && settled < candidate.sequence;
+    // Every earlier timestamp is plausible before the first sample, so those suggest no relation.
+    const isSimilar = isRelated || this.#last >= candidate.history.firstSequence;
+    const mayRepeat = (!isCertain && isSimilar) || isOldAgain;
     const history = this.#learned.upTo(settled);
     const last = common === this.#same.sequence ? this.#same : this.#plausible;
     history.add(last.sequence, last.timeMicros);

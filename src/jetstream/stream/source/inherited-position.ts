@@ -1,99 +1,185 @@
-// Derives the position of an edited source from the positions that the stream remembers. Subjects
-// that were copied keep their position, and other subjects are read from the configured start.
+// Derives the position of a new or edited source from the positions that the stream remembers. It
+// skips only messages that were copied to the same destination, and reads all others from the
+// configured start.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
-import { collide, isSubset } from "../../../subjects/overlap.ts";
-import { SubjectFilter } from "../../store/subject-filter.ts";
-import type { StreamSourceConfig } from "../config/stream-config.ts";
-import type { Agreement, Candidate } from "./history-search.ts";
+import type { Agreement, Candidate, SeenMessage } from "./history-search.ts";
 import { type Likeness, OriginHistory } from "./origin-history.ts";
-import { filtersInName, originInName } from "./source-header.ts";
-import { maxCandidates, type Position } from "./source-positions.ts";
+import { originInName, selectionInName } from "./source-header.ts";
+import type { SourceSelection } from "./source-selection.ts";
+import { isForward, nextOf, sequenceIn } from "./source-start.ts";
+import {
+  type CopiedRange,
+  copyStartOf,
+  isAfterStart,
+  maxCandidates,
+  type Position,
+} from "./stored-position.ts";
 
-const timeMark = "@";
-
-/** The configured start in its stored form, which is "" if there is none. */
-export function startOf({ optStartSequence, optStartTimeNanos }: StreamSourceConfig): string {
-  if (optStartSequence > 0n) {
-    return String(optStartSequence);
-  }
-  return optStartTimeNanos === null ? "" : `${timeMark}${optStartTimeNanos}`;
+/** A source as it is configured. */
+export interface WantedSource {
+  readonly indexName: string;
+  readonly selection: SourceSelection;
+  /** See `startOf`. */
+  readonly start: string;
 }
 
 /**
- * Whether this start was newly given, so that it wins over the position. Applications compute start
- * times whenever they declare a stream, so another time does not move a running source.
+ * How a source finds its position. "continue" uses its own, if it has one. "derive" compares the
+ * origin with the remembered positions. "restart" ignores them, and begins at the configured start.
  */
-export function overrides(start: string, position: Position): boolean {
-  if (start === "" || start === position.start) {
-    return false;
+export type Beginning = "continue" | "derive" | "restart";
+
+export interface SourceCandidate extends Candidate {
+  readonly isOwn: boolean;
+  readonly position: Position;
+  readonly range: CopiedRange;
+}
+
+/** `removed` has the positions of removed sources. `isEmpty` refers to the sourcing stream. */
+export function beginningOf(
+  wanted: WantedSource,
+  own: Position | undefined,
+  removed: ReadonlyMap<string, Position>,
+  isEmpty: boolean,
+): Beginning {
+  const { start, selection } = wanted;
+  const isSequence = sequenceIn(start) > 0;
+  const isSameSelection = own?.selection?.equals(selection) ?? true;
+  if (own !== undefined && !own.isRemoved) {
+    const isNew = own.starts.length > 0 && !own.starts.includes(start);
+    if (isNew && isSequence && sequenceIn(start) < nextOf(own)) {
+      return "restart";
+    }
+    return isSameSelection ? "continue" : "derive";
   }
-  const isOtherTime = start.startsWith(timeMark) && position.start?.startsWith(timeMark);
-  return position.isRemoved || (position.start !== null && !isOtherTime);
+  const others = inheritable(wanted, removed).filter(({ isOwn }) => !isOwn);
+  const related = others.filter(({ isSameName }) => isSameName).map(({ position }) => position);
+  const isNew = start !== "" && ![own, ...related].some((one) => one?.starts.includes(start));
+  if (own === undefined) {
+    return others.length === 0 ? "continue" : derivedUnless(isNew && isSequence);
+  }
+  const beginning = beginningAfterRemoval(start, own, isNew, isEmpty);
+  return beginning === "continue" && (others.length > 0 || !isSameSelection) ? "derive" : beginning;
+}
+
+/** For a source that is added again. `isNew` means that no related position has had this start. */
+function beginningAfterRemoval(
+  start: string,
+  own: Position,
+  isNew: boolean,
+  isEmpty: boolean,
+): Beginning {
+  // nats-server remembers a removed source only by its stored messages. So users empty the stream
+  // in order to refill it, or to skip messages.
+  const isForgotten = own.isWithdrawn && isEmpty;
+  if (isForward(start, own)) {
+    return derivedUnless(isForgotten);
+  }
+  if ((sequenceIn(start) > 0 && (isNew || isForgotten)) || (isNew && own.isWithdrawn)) {
+    return "restart";
+  }
+  return own.starts.every((one) => one === start) ? "continue" : "derive";
+}
+
+function derivedUnless(restarts: boolean): Beginning {
+  return restarts ? "restart" : "derive";
 }
 
 /** The positions of removed sources that may apply to this one, the most recent last. */
 export function inheritable(
-  indexName: string,
-  start: string,
+  wanted: WantedSource,
   positions: ReadonlyMap<string, Position>,
-): readonly (readonly [string, Position])[] {
-  const filters = filtersInName(indexName);
-  const found: (readonly [string, Position])[] = [];
+): readonly SourceCandidate[] {
+  const found: SourceCandidate[] = [];
   positions.forEach((position, name) => {
-    if (
-      position.isRemoved &&
-      position.sequence > 0 &&
-      !overrides(start, position) &&
-      filtersInName(name).some((theirs) => filters.some((ours) => collide(ours, theirs)))
-    ) {
-      found.push([name, position]);
+    const selection =
+      position.isRemoved && position.sequence > 0
+        ? (position.selection ?? selectionInName(name))
+        : null;
+    if (selection?.sharesSubjectsWith(wanted.selection)) {
+      found.push(candidateOf(wanted, name, position, selection));
     }
   });
-  const isSameName = (name: string): boolean => originInName(name) === originInName(indexName);
   // Under another name, only a history can show that the origin is the same.
-  const related = found.filter(([name, { history }]) => isSameName(name) || history.lastMicros > 0);
+  const related = found.filter(({ isSameName, history }) => isSameName || history.lastMicros > 0);
   return related.slice(-maxCandidates);
 }
 
 /** `name` is the index name under which the position is stored. */
-export function candidateOf(indexName: string, name: string, position: Position): Candidate {
+export function candidateOf(
+  wanted: WantedSource,
+  name: string,
+  position: Position,
+  selection: SourceSelection,
+): SourceCandidate {
   const { sequence, identity, history, seenMillis } = position;
   // Backups of earlier releases have only the time of the last contact, and rely on it.
   const seenMicros = history.lastMicros === 0 ? seenMillis * microsPerMilli : 0;
   const byContact = (timeMicros: number): Likeness =>
     timeMicros < seenMicros ? "same" : "unknown";
+  const range = { selection, ...copyStartOf(position), upTo: sequence };
   return {
     sequence,
     identity,
     history,
-    isSameName: originInName(name) === originInName(indexName),
-    filter: new SubjectFilter(filtersInName(name)),
+    position,
+    range,
+    isOwn: name === wanted.indexName,
+    isSameName: originInName(name) === originInName(wanted.indexName),
+    filter: selection.filter,
     compare: (at, micros) => (seenMicros > 0 ? byContact(micros) : history.compare(at, micros)),
+    covers: (message) =>
+      isAfterStart(range, message) && isSelectedAlike(selection, wanted.selection, message),
   };
 }
 
-/** Starts after the best agreement that covers all subjects. The others exempt their subjects. */
+/** Whether `copied` has the message's subject, with the destination that `wanted` gives it. */
+export function isSelectedAlike(
+  copied: SourceSelection,
+  wanted: SourceSelection,
+  { subject }: Pick<SeenMessage, "subject">,
+): boolean {
+  return (
+    copied.filter.matches(subject) &&
+    (copied === wanted || copied.destinationOf(subject) === wanted.destinationOf(subject))
+  );
+}
+
+export interface Inheritance
+  extends Pick<Position, "sequence" | "history" | "copied" | "from" | "fromMicros"> {
+  /** The position that the source continues, if any. */
+  readonly continued: Position | undefined;
+}
+
+/**
+ * Continues the best agreement that covers all subjects and satisfies `mayContinue`. The others
+ * exempt the messages that they cover.
+ */
 export function inherit(
-  indexName: string,
-  agreements: readonly Agreement[],
-): Pick<Position, "sequence" | "history" | "copied"> {
-  const filters = filtersInName(indexName);
-  const ranges = agreements
+  selection: SourceSelection,
+  agreements: readonly Agreement<SourceCandidate>[],
+  mayContinue: (candidate: SourceCandidate) => boolean,
+): Inheritance {
+  const ranked = agreements
     .filter(({ common, candidate }) => common > 0 || candidate.isSameName)
     .map(({ candidate, settled, history }) => ({
-      filter: candidate.filter,
+      candidate,
       history,
-      upTo: Math.min(candidate.sequence, settled),
+      range: { ...candidate.range, upTo: Math.min(candidate.sequence, settled) },
     }))
-    .toSorted((one, other) => one.upTo - other.upTo);
-  const whole = ranges.findLast(({ filter }) =>
-    filters.every((ours) => filter.patterns.some((theirs) => isSubset(ours, theirs))),
+    .filter(({ range }) => range.upTo > 0)
+    .toSorted((one, other) => one.range.upTo - other.range.upTo);
+  const whole = ranked.findLast(
+    ({ candidate, range }) => range.selection.includes(selection) && mayContinue(candidate),
   );
-  const sequence = whole?.upTo ?? 0;
+  const sequence = whole?.range.upTo ?? 0;
   return {
     sequence,
+    from: whole?.range.from ?? 0,
+    fromMicros: whole?.range.fromMicros ?? 0,
     history: whole?.history ?? new OriginHistory(),
-    copied: ranges.filter(({ upTo }) => upTo > sequence),
+    copied: ranked.map(({ range }) => range).filter(({ upTo }) => upTo > sequence),
+    continued: whole?.candidate.position,
   };
 }

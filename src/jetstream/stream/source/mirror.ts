@@ -19,11 +19,13 @@ import { type Branch, MirrorPosition } from "./mirror-position.ts";
 import type { Likeness, OriginHistory } from "./origin-history.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { OriginRecord } from "./origin-record.ts";
+import type { OriginSink } from "./origin-sink.ts";
 import { bestAgreement, type ResumedOrigin } from "./position-check.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import type { HashOf } from "./source-header.ts";
-import { type OriginSink, SourceReader } from "./source-reader.ts";
+import { SourceReader } from "./source-reader.ts";
 import { keepsPosition, type OriginConsumer } from "./source-request.ts";
+import { SourceSelection } from "./source-selection.ts";
 
 /** A mirror may serve direct gets for its origin once it lags by fewer messages than this. */
 const maxLagToServe = 10;
@@ -35,12 +37,14 @@ export class Mirror implements OriginSink {
   readonly isEdited = false;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
-  readonly formerConsumerNames: readonly string[];
+  readonly selection: SourceSelection;
   readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #view: MessageView = new MessageView();
   readonly #position: MirrorPosition;
+  /** The name of nats-server's consumer, until its deletion was requested. */
+  #formerConsumerName: string;
   #direct: Disposable | null = null;
   #isOriginLinearizable = false;
 
@@ -54,7 +58,8 @@ export class Mirror implements OriginSink {
     this.#position = new MirrorPosition(core, journal);
     this.source = source;
     this.consumerName = `JS_MIRROR_${hashOf(readerId(core))}`;
-    this.formerConsumerNames = [`JS_MIRROR_${hashOf(natsReaderId(core))}`];
+    this.#formerConsumerName = `JS_MIRROR_${hashOf(natsReaderId(core))}`;
+    this.selection = SourceSelection.of(source);
     this.reader = new SourceReader(core, this);
   }
 
@@ -163,6 +168,14 @@ export class Mirror implements OriginSink {
     if (isLinearizable) {
       this.#endDirect();
       this.#position.setNear(false);
+    }
+  }
+
+  consumerReady(): void {
+    if (this.reader.isDurable && this.#formerConsumerName !== this.consumerName) {
+      // Left behind, it would keep an interest stream from ever removing a message.
+      this.reader.deleteConsumer(this.#formerConsumerName);
+      this.#formerConsumerName = this.consumerName;
     }
   }
 

@@ -53,6 +53,11 @@ export class OriginHistory {
     return this.#at(this.#samples.length - (count + 1) * width);
   }
 
+  /** The sequence of the first sample, which is never discarded, or 0. */
+  get firstSequence(): number {
+    return this.#at(0);
+  }
+
   /** The timestamp of the last sample, or 0. */
   get lastMicros(): number {
     return this.#at(this.#samples.length - width + time);

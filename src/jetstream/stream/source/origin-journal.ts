@@ -1,6 +1,7 @@
-// Persists a stream's positions in its mirror or sources as one JSON array that is replaced as a
-// whole. A new state is written only after the messages it accounts for are durable: otherwise a
-// crash could skip messages of the origin.
+// Persists a stream's positions in its mirror or sources as one JSON array. A state that omits
+// unchanged details is appended, and any other replaces the journal. A new state is written only
+// after the messages it accounts for are durable: otherwise a crash could skip messages of the
+// origin.
 
 import { assert } from "../../../base/assert.ts";
 import { utf8Text } from "../../../base/bytes.ts";
@@ -9,11 +10,17 @@ import { TicketQueue } from "../../../base/ticket-queue.ts";
 import { parseJson } from "../../../formats/json-fields.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
 import type { StreamCore } from "../stream-core.ts";
+import { completeState } from "./stored-position.ts";
+
+/** The journal is rewritten when its appended states exceed this. */
+const maxChangeBytes = 256 * 1024;
 
 type SourcingStream = Pick<StreamCore, "whenDurable" | "failure" | "isReplicated" | "store">;
 
 interface UnwrittenState {
   readonly state: readonly unknown[];
+  /** The state as it was given, which may omit details. */
+  readonly change: readonly unknown[];
   /** The store's ticket for the messages that the state accounts for. */
   readonly ticket: number;
   readonly waiting: (() => void)[];
@@ -32,6 +39,8 @@ export function decodeOrigins(bytes: Uint8Array): readonly unknown[] {
 export class OriginJournal {
   readonly #journal: StateJournal;
   #state: readonly unknown[];
+  /** The last state that was given to the journal, if it was appended. */
+  #appended: readonly unknown[] | null = null;
   readonly #waiting: TicketQueue<() => void> = new TicketQueue();
   readonly #stream: SourcingStream;
   /**
@@ -45,6 +54,10 @@ export class OriginJournal {
     this.#journal = journal;
     const found = journal.takeRecovered();
     this.#state = found === null ? [] : decodeOrigins(found.snapshot);
+    for (const change of found?.changes ?? []) {
+      this.#state = completeState(decodeOrigins(change), this.#state);
+      this.#appended = this.#state;
+    }
     journal.onDurable = (): void => this.#release(journal.durable);
     // After a journal failure, release the waiting callers anyway. Losing a position in a crash is
     // better than no longer following the origin.
@@ -56,9 +69,10 @@ export class OriginJournal {
     return this.#state;
   }
 
-  replace(state: readonly unknown[]): void {
+  replace(change: readonly unknown[]): void {
+    const state = completeState(change, this.#state);
     this.#state = state;
-    this.#unwritten.push({ state, ticket: this.#stream.store.written, waiting: [] });
+    this.#unwritten.push({ state, change, ticket: this.#stream.store.written, waiting: [] });
     this.#stream.whenDurable(() => {
       const { isReplicated, failure, store } = this.#stream;
       // A replica gets its unsynced messages back from the Raft log.
@@ -73,10 +87,21 @@ export class OriginJournal {
   #writeOldest(): void {
     const oldest = this.#unwritten.shift();
     if (oldest !== undefined && this.#stream.failure === null) {
-      this.#journal.replace(encodeOrigins(oldest.state));
+      this.#write(oldest);
     }
     for (const onDurable of oldest?.waiting ?? []) {
       this.#whenWritten(onDurable);
+    }
+  }
+
+  #write({ state, change }: UnwrittenState): void {
+    const journal = this.#journal;
+    this.#appended = change !== state && journal.changeBytes < maxChangeBytes ? state : null;
+    if (this.#appended === null) {
+      journal.replace(encodeOrigins(state));
+    } else {
+      journal.append(encodeOrigins(change));
+      journal.wantDurable();
     }
   }
 
@@ -104,6 +129,10 @@ export class OriginJournal {
   close(): Promise<void> {
     while (this.#unwritten.length > 0) {
       this.#writeOldest();
+    }
+    if (this.#appended !== null && this.#stream.failure === null) {
+      // Earlier releases read only the snapshot.
+      this.#journal.replace(encodeOrigins(this.#appended));
     }
     return this.#journal.close();
   }

@@ -12,7 +12,7 @@ import {
   type SearchedOrigin,
   type SearchStep,
 } from "./history-search.ts";
-import type { OriginHistory } from "./origin-history.ts";
+import type { MessageStamp, OriginHistory } from "./origin-history.ts";
 import type { OriginRecord } from "./origin-record.ts";
 import { keepsPosition, type OriginConsumer, type OriginStream } from "./source-request.ts";
 
@@ -29,6 +29,8 @@ export interface CopyPosition<C extends Candidate = Candidate> {
   readonly record: Readonly<OriginRecord>;
   /** From an edit until `resume`: the position has yet to be derived from the candidates. */
   readonly isEdited: boolean;
+  /** The sequence at which to read from the beginning, or 0 for the configured start. */
+  firstSequence?(isOriginChanged: boolean): number;
   current(): C;
   /** All positions that may apply to the origin, the likeliest last. */
   candidates(): readonly C[];
@@ -36,8 +38,15 @@ export interface CopyPosition<C extends Candidate = Candidate> {
   verified(history: OriginHistory): void;
   /** The origin is no longer the stream that was copied. `resume` follows eventually. */
   originChanged?(): void;
-  /** Sets the position, and calls back when it is durable. */
-  resume(agreements: readonly Agreement<C>[], origin: ResumedOrigin, onReady: () => void): void;
+  /**
+   * Sets the position, and calls back when it is durable. The origin has nothing before `first`.
+   */
+  resume(
+    agreements: readonly Agreement<C>[],
+    origin: ResumedOrigin,
+    onReady: () => void,
+    first: MessageStamp,
+  ): void;
 }
 
 export interface ResumedOrigin extends Omit<OriginRecord, "history"> {
@@ -52,6 +61,8 @@ export class PositionCheck {
   #change: SearchedOrigin["change"] = "none";
   /** The start of the consumer that the search is waiting for. */
   #wanted: number | null = null;
+  /** The sequence at which the last consumer began. */
+  #began = 0;
 
   constructor(core: StreamCore, copy: CopyPosition) {
     this.#core = core;
@@ -76,7 +87,8 @@ export class PositionCheck {
   get start(): number {
     const { position, record } = this.#copy;
     const continues = this.hasPosition && position > 0 && !record.isDurable;
-    return this.#wanted ?? (continues ? position + 1 : 0);
+    const start = this.#wanted ?? (continues ? position + 1 : 0);
+    return start || (this.#copy.firstSequence?.(this.#change === "proven") ?? 0);
   }
 
   seek(sequence: number): void {
@@ -85,9 +97,13 @@ export class PositionCheck {
 
   originChanged(): void {
     this.#change = "proven";
+    this.cancel();
+    this.#copy.originChanged?.();
+  }
+
+  cancel(): void {
     this.search = null;
     this.#wanted = null;
-    this.#copy.originChanged?.();
   }
 
   /** Whether the origin's message proves that it has reused a copied sequence. */
@@ -101,6 +117,7 @@ export class PositionCheck {
   opened(consumer: OriginConsumer, { identity, previous }: OriginStream): SearchStep {
     const isWanted = this.#wanted !== null;
     this.#wanted = null;
+    this.#began = consumer.deliveredSequence + 1;
     if (this.search !== null && isWanted) {
       return this.search.opened(consumer.pending);
     }
@@ -169,7 +186,8 @@ export class PositionCheck {
     }
     this.search = null;
     this.#change = "none";
-    copy.resume(agreements, { identity, isDurable, repeatedMillis }, onReady);
+    const first = search.first ?? { sequence: this.#began, timeMicros: 0 };
+    copy.resume(agreements, { identity, isDurable, repeatedMillis }, onReady, first);
   }
 
   #report({ candidate, common, settled, mayRepeat }: Agreement): void {
@@ -180,6 +198,8 @@ export class PositionCheck {
       log.warn(
         `${subject} has changed, and there is no evidence which of its messages after sequence ${settled} were copied before; copying all of them, which may repeat some`,
       );
+    } else if (isEdited && common === 0 && !candidate.isSameName) {
+      log.notice(`${subject} has no message in common with the removed sources`);
     } else if (isEdited || settled >= candidate.sequence) {
       log.notice(
         `${subject} has changed; subjects that were copied continue after its sequence ${settled}`,

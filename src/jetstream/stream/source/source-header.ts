@@ -6,6 +6,7 @@
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { goTime } from "../../../formats/go-time.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
+import { SourceSelection } from "./source-selection.ts";
 
 const everything = ">";
 /** Separates multiple filters or destinations of one source. */
@@ -84,10 +85,32 @@ export function originInName(indexName: string): string {
   return nameInHeaders(indexName).split(":C=")[0] ?? "";
 }
 
-/** The filters of an existing consumer are unknown, and everything that it delivers is copied. */
-export function filtersInName(indexName: string): readonly string[] {
-  const [name = "", filters = ""] = indexName.split(" ");
-  return name.includes(":C=") ? [everything] : filters.split(separator);
+/** Whether the index name is that of a source of this stream, with any API prefix. */
+export function namesStream(indexName: string, stream: string): boolean {
+  const origin = nameInHeaders(indexName);
+  return origin === stream || origin.slice(0, origin.lastIndexOf(":") + 1) === `${stream}:`;
+}
+
+/** For a position of an earlier release. Null for a source's `consumer`, whose filters it lacks. */
+export function selectionInName(indexName: string): SourceSelection | null {
+  const [name = "", filters = "", ...rest] = indexName.split(" ");
+  const sources = filters.split(separator);
+  const transforms = rest
+    .join(" ")
+    .split(separator)
+    .map((dest, at) => ({ src: sources[at] ?? "", dest: dest === everything ? "" : dest }));
+  return name.includes(":C=") ? null : new SourceSelection(sources, transforms);
+}
+
+/** The name of an earlier position of a source. No stream has a dot in its name. */
+export function formerName(indexName: string, lastMicros: number): string {
+  return `${lastMicros}.${indexName}`;
+}
+
+/** The index name in a result of `formerName`, or null for any other name. */
+export function formerSourceIn(name: string): string | null {
+  const dot = nameInHeaders(name).indexOf(".");
+  return dot === -1 ? null : name.slice(dot + 1);
 }
 
 /** `subject` is the message's subject in the origin. `identity` may be "". */

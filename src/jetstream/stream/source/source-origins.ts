@@ -83,8 +83,9 @@ export class Origins {
 
   /** Applies the state from an `origins` entry, proposed by this server or by the leader. */
   applied(state: readonly unknown[]): void {
-    this.#openJournal().replace(state);
-    this.#positions?.replaced(state);
+    const journal = this.#openJournal();
+    journal.replace(state);
+    this.#positions?.replaced(journal.state);
     if (!isCopyIn(state)) {
       // A follower must stop before it applies a message with another sequence than the origin's.
       this.#core.direct.serveOrigin("");

@@ -3,18 +3,15 @@
 // Positions after the last such entry are read from the `Nats-Stream-Source` headers of the stored
 // messages. If acknowledgements remove those messages, the entry is proposed at once.
 
-import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
+import { textOfLatin1 } from "../../../base/latin1-text.ts";
 import { Timer } from "../../../base/timer.ts";
-import { omitEmpty } from "../../../formats/go-json.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { attemptRead } from "../../store/unreadable.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
-import { maxSamples, OriginHistory } from "./origin-history.ts";
 import type { OriginJournal } from "./origin-journal.ts";
-import { fieldsOf, type OriginRecord, recordIn, recordJson } from "./origin-record.ts";
 import {
   type HashOf,
   natsIndexName,
@@ -22,92 +19,19 @@ import {
   type SourcePosition,
   sourceIndexName,
 } from "./source-header.ts";
+import { newPosition, type Position, positionsState, rowsIn } from "./stored-position.ts";
 
 /** The longest delay between a change and its entry. */
 const writeAfterMillis = 1_000;
 /** An entry lists all positions, so a stream with many sources waits longer between entries. */
 const positionsPerMilli = 10;
-/** The most positions kept, including those of sources that were removed from the configuration. */
-const maxRemembered = 10_000;
 /**
  * After a crash, this many of the newest headers are also searched for sources that were just
  * removed from the configuration.
  */
 const maxExtraHeaders = 10_000;
 
-/** The most removed sources whose history is kept and compared with the origin of a source. */
-export const maxCandidates = 256;
-/** The histories of a stream's sources share this many samples, because each entry has them all. */
-const maxSharedSamples = 2048;
-const minSamples = 6;
-
 type Positions = Map<string, Position>;
-
-export interface Position extends OriginRecord {
-  /** The last origin sequence taken, or 0 if there is none. */
-  sequence: number;
-  /** The identity of the origin stream, or "" if it is unknown. */
-  identity: string;
-  /**
-   * From a restore until the origin responds: the wall time at which the backed-up stream last
-   * heard from it. Otherwise 0.
-   */
-  seenMillis: number;
-  /**
-   * After the restore of a backup without positions: the time from which the origin is read while
-   * `sequence` is 0. Otherwise 0.
-   */
-  startMicros: number;
-  /** The configured start from which the position was reached. Null if it is unknown. */
-  start: string | null;
-  /** The position belongs to no configured source. */
-  isRemoved: boolean;
-  /** With `isRemoved`: a user removed the source without putting another in its place. */
-  isWithdrawn: boolean;
-  /** The messages after `sequence` that were copied before an edit, in the order of `upTo`. */
-  copied: readonly { readonly filter: SubjectFilter; readonly upTo: number }[];
-}
-
-/** `details` is the result of `detailsOf`. Whatever is absent or malformed gets its default. */
-export function newPosition(sequence = 0, identity = "", details: unknown = null): Position {
-  const fields = fieldsOf(details);
-  const copied = fields
-    .array("copied")
-    .slice(-maxCandidates)
-    .map(fieldsOf)
-    .map((range) => ({
-      filter: new SubjectFilter(textOfLatin1(range.string("filters", "")).split(" ")),
-      upTo: range.integer("up_to", 0),
-    }));
-  const start = fields.has("start") ? fields.string("start", "") : null;
-  const isRemoved = fields.boolean("removed", false);
-  return {
-    sequence,
-    identity,
-    seenMillis: 0,
-    startMicros: 0,
-    start,
-    isRemoved,
-    isWithdrawn: fields.boolean("withdrawn", false),
-    copied,
-    ...recordIn(fields),
-  };
-}
-
-/** The parts of a position that releases before 1.8 do not have, as JSON. */
-export function detailsOf(position: Position, samples?: number): object {
-  const copied = position.copied.map(({ filter, upTo }) => ({
-    filters: bytesAsLatin1(filter.patterns.join(" ")),
-    up_to: upTo,
-  }));
-  return {
-    ...recordJson(position, samples),
-    ...(position.start !== null && { start: position.start }),
-    removed: omitEmpty(position.isRemoved),
-    withdrawn: omitEmpty(position.isRemoved && position.isWithdrawn),
-    copied: omitEmpty(copied),
-  };
-}
 
 /**
  * A search for the last header of each source. It may take many attempts, if the messages have to
@@ -139,6 +63,8 @@ export class SourcePositions {
   #proposedAt = Number.NEGATIVE_INFINITY;
   /** `#ahead` has changed since it was last proposed. */
   #isDirty = false;
+  /** The positions that have changed since the last proposal. Null before this leader's first. */
+  #changed: Set<string> | null = null;
   /** `#positions` has changed since the last entry. */
   #isUnsaved = false;
   /** The last sequence of this stream that the journal accounts for. */
@@ -304,10 +230,14 @@ export class SourcePositions {
     const position = positions.get(indexName) ?? newPosition();
     positions.delete(indexName);
     positions.set(indexName, position);
+    this.#changed?.add(indexName);
     return position;
   }
 
-  /** The first message after a pause is saved at once. It reveals a reset to an image from then. */
+  /**
+   * The first message after a pause is saved at once. Its sample reveals whether the origin was
+   * reset to a disk image that was taken during the pause.
+   */
   get #delayMillis(): number {
     const sinceMillis = Math.floor(this.#core.clock.monotonicMillis() - this.#proposedAt);
     return this.#core.config.retention === "limits"
@@ -330,7 +260,10 @@ export class SourcePositions {
   #propose(onCommitted: () => void = (): void => {}): void {
     this.#isDirty = false;
     this.#proposedAt = this.#core.clock.monotonicMillis();
-    const state = positionsState(this.#ahead ?? this.#positions, this.#core.view.lastSequence);
+    const { committer, view } = this.#core;
+    const changed = committer.takesChangedPositions ? this.#changed : null;
+    const state = positionsState(this.#ahead ?? this.#positions, view.lastSequence, changed);
+    this.#changed = new Set();
     this.#core.propose({ kind: "origins", state }, onCommitted);
   }
 
@@ -348,6 +281,7 @@ export class SourcePositions {
       this.#propose();
     }
     this.#ahead = null;
+    this.#changed = null;
     this.#search = null;
     this.#isDirty = false;
   }
@@ -383,14 +317,12 @@ export class SourcePositions {
    * Loads the positions from a journal state. Returns the last sequence of this stream that the
    * state accounts for.
    */
-  #take([upTo, positions]: readonly unknown[]): number {
-    if (typeof upTo !== "number" || !Array.isArray(positions)) {
+  #take(state: readonly unknown[]): number {
+    const [upTo] = state;
+    if (typeof upTo !== "number") {
       return 0;
     }
-    for (const entry of positions) {
-      const [name, sequence, identity = "", seen, start, details]: unknown[] = Array.isArray(entry)
-        ? entry
-        : [];
+    for (const [name, sequence, identity = "", seen, start, details] of rowsIn(state)) {
       if (
         typeof name === "string" &&
         typeof sequence === "number" &&
@@ -450,32 +382,4 @@ export class SourcePositions {
       }
     }
   }
-}
-
-/** `upTo` is the last sequence of the stream that the positions account for. */
-export function positionsState(positions: Positions, upTo: number): readonly unknown[] {
-  for (const name of positions.keys()) {
-    if (positions.size <= maxRemembered) {
-      break;
-    }
-    positions.delete(name);
-  }
-  const removed = [...positions.values()].filter(({ isRemoved }) => isRemoved);
-  for (const position of removed.slice(0, -maxCandidates)) {
-    position.history = new OriginHistory();
-  }
-  const share = Math.floor(maxSharedSamples / positions.size);
-  const samples = Math.max(minSamples, Math.min(share, maxSamples));
-  const rows = [...positions].map(([name, position]) => {
-    const { sequence, identity, seenMillis, startMicros } = position;
-    return [
-      bytesAsLatin1(name),
-      sequence,
-      identity,
-      seenMillis,
-      startMicros,
-      detailsOf(position, samples),
-    ];
-  });
-  return [upTo, rows];
 }

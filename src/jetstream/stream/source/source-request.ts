@@ -55,6 +55,7 @@ export interface OriginConsumer {
   readonly name: string;
   readonly deliverSubject: string;
   readonly ackPolicy: string;
+  readonly filters: readonly string[];
   /**
    * The last stream sequence that the consumer has delivered, not counting unacknowledged messages.
    */
@@ -111,12 +112,17 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   };
 }
 
+/** Whether each request resets this same consumer, instead of creating another. */
+export function isDurable({ ackPolicy }: OriginConsumer): boolean {
+  return ackPolicy === "flow_control";
+}
+
 /**
  * Whether the consumer keeps its own position, on an origin whose history can be compared. See
  * `PositionCheck.start`.
  */
-export function keepsPosition({ ackPolicy }: OriginConsumer, identity: string): boolean {
-  return ackPolicy === "flow_control" && identity !== "";
+export function keepsPosition(consumer: OriginConsumer, identity: string): boolean {
+  return isDurable(consumer) && identity !== "";
 }
 
 /** Resets an existing consumer on the origin, so that it redelivers its unacknowledged messages. */
@@ -192,6 +198,9 @@ export function parseResponse(body: Uint8Array): OriginResponse | null {
     name,
     deliverSubject: configured.string("deliver_subject", ""),
     ackPolicy: configured.string("ack_policy", ""),
+    filters: [configured.string("filter_subject", ""), ...configured.array("filter_subjects")]
+      .filter((filter) => typeof filter === "string")
+      .filter(isValidSubject),
     deliveredSequence: delivered === null ? 0 : new Fields(delivered).integer("stream_seq", 0),
     pending: fields.integer("num_pending", 0),
     nowMicros: nowNanos === null ? Number.POSITIVE_INFINITY : Number(nowNanos / bigNanosPerMicro),

@@ -1,41 +1,24 @@
-// Implements the sources of a stream. Each source has its own reader. Every stored message gets a
-// Nats-Stream-Source header, so that the position can be recovered after a restart.
+// Keeps the sources of a stream in line with its configuration, and deletes the consumers on the
+// origins that edits have made obsolete.
 
-import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
 import { extensionKeys } from "../../../formats/extension-keys.ts";
-import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
-import type { ApiError } from "../../api-error.ts";
 import { ReadRetry } from "../../store/read-waits.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
-import { MessageDraft } from "../publish/message-draft.ts";
-import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { backedUpSource } from "./carried-positions.ts";
-import type { Agreement, Candidate } from "./history-search.ts";
-import { candidateOf, inherit, inheritable, overrides, startOf } from "./inherited-position.ts";
-import { fillFromOrigin, natsReaderId, readerId } from "./mirror.ts";
-import type { OriginHistory } from "./origin-history.ts";
-import type { ResumedOrigin } from "./position-check.ts";
-import type { SourceDelivery } from "./source-delivery.ts";
-import {
-  type HashOf,
-  nameInHeaders,
-  natsIndexName,
-  sourceHeader,
-  sourceIndexName,
-} from "./source-header.ts";
-import type { Position, SourcePositions } from "./source-positions.ts";
-import { type OriginSink, SourceReader } from "./source-reader.ts";
-import { keepsPosition, type OriginConsumer, placeholderName } from "./source-request.ts";
-
-const sourceHeaderName = "Nats-Stream-Source";
+import { natsReaderId, readerId } from "./mirror.ts";
+import { Source } from "./source.ts";
+import { type ConsumerNaming, compareConsumers } from "./source-consumers.ts";
+import { type HashOf, nameInHeaders, sourceIndexName } from "./source-header.ts";
+import type { SourcePositions } from "./source-positions.ts";
+import type { SourceReader } from "./source-reader.ts";
+import type { Position } from "./stored-position.ts";
 
 export class Sources {
   readonly #core: StreamCore;
   readonly #retry: ReadRetry;
-  readonly #hashOf: HashOf;
+  readonly #naming: ConsumerNaming;
   readonly #positions: SourcePositions;
   /** By index name. */
   readonly #sources: Map<string, Source> = new Map();
@@ -44,7 +27,7 @@ export class Sources {
   constructor(core: StreamCore, hashOf: HashOf, positions: SourcePositions) {
     this.#core = core;
     this.#retry = new ReadRetry(core.timers);
-    this.#hashOf = hashOf;
+    this.#naming = { id: readerId(core), natsId: natsReaderId(core), hashOf };
     this.#positions = positions;
   }
 
@@ -77,28 +60,48 @@ export class Sources {
   }
 
   start(): void {
-    this.#match(this.#core.config.sources);
+    this.#sources.clear();
+    const added = this.#match(this.#core.config.sources);
     this.#isRecovered = this.#positions.recover([...this.#sources.keys()], nameInHeaders);
     if (!this.#isRecovered) {
       // Starting from incompletely recovered positions would store messages twice.
       this.#retry.again(this.#core.store, () => this.start());
       return;
     }
-    this.#begin([...this.#sources.values()]);
+    this.#begin(added);
   }
 
   #begin(added: readonly Source[]): void {
     // A migration removes sources to close a stream, and puts them back if it is interrupted.
-    const isClosed = this.#core.config.metadata?.[extensionKeys.migration.closed] !== undefined;
-    const isWithdrawn = added.length === 0 && !isClosed;
-    for (const [name, { isRemoved }] of [...this.#positions.all]) {
-      if (!isRemoved && !this.#sources.has(name)) {
-        this.#positions.update(name, { isRemoved: true, isWithdrawn });
+    if (this.#core.config.metadata?.[extensionKeys.migration.closed] === undefined) {
+      for (const [name, { isRemoved }] of [...this.#positions.all]) {
+        if (!isRemoved && !this.#sources.has(name)) {
+          this.#positions.update(name, { isRemoved: true, isWithdrawn: added.length === 0 });
+        }
       }
     }
-    const removed = new Map([...this.#positions.all].filter(([, { isRemoved }]) => isRemoved));
+    const removed = this.#removed;
     for (const source of added) {
-      source.start(removed);
+      source.prepare(removed);
+    }
+    this.#nameConsumers(added);
+    for (const { reader, change } of added) {
+      reader.start(change.isStale);
+    }
+  }
+
+  get #removed(): ReadonlyMap<string, Position> {
+    return new Map([...this.#positions.all].filter(([, { isRemoved }]) => isRemoved));
+  }
+
+  #nameConsumers(sources: readonly Source[]): void {
+    const removed = this.#removed;
+    const byStream = Map.groupBy(this.#sources.values(), ({ source }) => source.name);
+    for (const source of sources) {
+      const { source: config, indexName } = source;
+      const isOnly = byStream.get(config.name)?.length === 1;
+      const compared = { config, indexName, isOnly, own: this.#positions.all.get(indexName) };
+      source.change = compareConsumers(compared, removed, this.#naming);
     }
   }
 
@@ -119,28 +122,22 @@ export class Sources {
   /** Adds and removes sources to match the configuration. Returns the added ones. */
   #match(configs: readonly StreamSourceConfig[]): readonly Source[] {
     const wanted = new Map(
-      configs.map((config) => [sourceIndexName(config, this.#hashOf), config] as const),
+      configs.map((config) => [sourceIndexName(config, this.#naming.hashOf), config] as const),
     );
     const removed: Source[] = [];
     for (const [indexName, source] of this.#sources) {
       const config = wanted.get(indexName);
-      if (config === undefined || source.isRestartedBy(config)) {
+      if (config === undefined || !source.reconfigure(config)) {
         removed.push(source);
         this.#sources.delete(indexName);
       }
     }
     const added: Source[] = [];
+    const onConsumer = (source: Source): void => this.#deleteObsolete(source);
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
-        const names = consumerNames(this.#core, config, indexName, configs, this.#hashOf);
-        const source: Source = new Source(
-          this.#core,
-          config,
-          indexName,
-          names,
-          this.#positions,
-          () => this.#deleteReplaced(source),
-        );
+        const deps = { core: this.#core, positions: this.#positions, onConsumer };
+        const source = new Source(config, indexName, deps);
         this.#sources.set(indexName, source);
         added.push(source);
       }
@@ -153,19 +150,31 @@ export class Sources {
 
   /** An interest stream deletes messages with their last consumer, so an edit keeps it for now. */
   #retire(source: Source, added: readonly Source[]): void {
-    const { reader, record, origin } = source;
-    const isDurable = record.isDurable || reader.isDurable || source.isSuccessor;
-    if (isDurable && added.some((next) => next.origin === origin)) {
+    const { reader, record, origin, indexName, change } = source;
+    const isDurable = record.isDurable || reader.isDurable || change.predecessors.length > 0;
+    if (
+      isDurable &&
+      source.source.consumer === null &&
+      added.some((next) => next.origin === origin)
+    ) {
       reader.stop();
-      this.#positions.update(source.indexName, { isDurable });
+      // A source that has no position yet must not seem to have one.
+      const isRemoved = !this.#positions.all.has(indexName) || record.isRemoved;
+      const consumer = record.consumer === change.name || !record.isDurable ? change.name : "";
+      this.#positions.update(indexName, { isDurable, consumer, isRemoved });
     } else {
       reader.abandon();
-      this.#deleteReplaced(source);
+      if (change.predecessors.length > 0) {
+        this.#deleteObsolete(source);
+      }
     }
   }
 
   /** Deletes all consumers on the origins, because the stream is being deleted. */
   abandon(): void {
+    if (!this.#isRecovered) {
+      this.#nameConsumers([...this.#sources.values()]);
+    }
     for (const [name, source] of this.#sources) {
       this.#sources.delete(name);
       this.#retire(source, []);
@@ -173,266 +182,34 @@ export class Sources {
   }
 
   /**
-   * Deletes the durable consumers from before an edit, once all successors have their own. The
-   * names follow from the stored positions, so the next leader can finish an interrupted edit.
+   * Deletes the durable consumers from before an edit, once all successors have their own. Until
+   * then their positions stay marked as durable, so that the next leader can finish the edit.
    */
-  #deleteReplaced({ isSuccessor, origin, reader, indexName }: Source): void {
-    if (!isSuccessor) {
+  #deleteObsolete(caller: Source): void {
+    const { reader, change, origin, source } = caller;
+    if (change.predecessors.length === 0 && !(reader.isDurable && change.obsolete.length > 0)) {
       return;
     }
-    const current = [...this.#sources.values()].filter((one) => one.origin === origin);
-    if (current.some((one) => one.isSuccessor && !one.hasConsumer)) {
-      return;
-    }
-    const replaced = durableIn(this.#positions.all, origin);
-    const id = this.#hashOf(readerId(this.#core));
-    const names = new Set(
-      ["", indexName, ...replaced, ...current.map((one) => one.indexName)]
-        .map((name) => consumerNameOf(id, bytesAsLatin1(name), this.#hashOf))
-        .flatMap((name) => [name, placeholderName(name)]),
+    const siblings = [...this.#sources.values()].filter((one) => one.source.name === source.name);
+    const successors = siblings.filter(
+      (one) => one.origin === origin && one.change.predecessors.length > 0,
     );
-    for (const source of current) {
-      source.isSuccessor = false;
-      names.delete(source.consumerName);
+    if (successors.some(({ hasConsumer }) => !hasConsumer)) {
+      return;
     }
-    for (const name of names) {
+    const used = new Set(siblings.map(({ consumerName }) => consumerName));
+    const obsolete = new Set<string>();
+    for (const one of new Set([caller, ...successors])) {
+      for (const name of one.change.obsolete.filter((other) => !used.has(other))) {
+        obsolete.add(name);
+      }
+      for (const name of one.change.predecessors.filter((other) => !this.#sources.has(other))) {
+        this.#positions.update(name, { isDurable: false });
+      }
+      one.change = { name: one.consumerName, isStale: false, predecessors: [], obsolete: [] };
+    }
+    for (const name of obsolete) {
       reader.deleteConsumer(name);
     }
-    for (const name of replaced.filter((one) => !this.#sources.has(one))) {
-      this.#positions.update(name, { isDurable: false });
-    }
   }
-}
-
-/** The index names of the removed sources that may have left a durable consumer on this origin. */
-function durableIn(positions: ReadonlyMap<string, Position>, origin: string): readonly string[] {
-  const names: string[] = [];
-  positions.forEach(({ isRemoved, isDurable }, name) => {
-    if (isRemoved && isDurable && nameInHeaders(name) === origin) {
-      names.push(name);
-    }
-  });
-  return names;
-}
-
-class Source implements OriginSink {
-  readonly kind = "source" as const;
-  source: StreamSourceConfig;
-  readonly consumerName: string;
-  readonly formerConsumerNames: readonly string[];
-  readonly reader: SourceReader;
-  readonly indexName: string;
-  /** The part of the index name that does not depend on filters and transforms. */
-  readonly origin: string;
-  isEdited = false;
-  /** The origin may still have a durable consumer from before an edit. */
-  isSuccessor = false;
-  hasConsumer = false;
-  readonly #core: StreamCore;
-  readonly #onConsumer: () => void;
-  readonly #positions: SourcePositions;
-  readonly #draft: MessageDraft = new MessageDraft();
-
-  constructor(
-    core: StreamCore,
-    source: StreamSourceConfig,
-    indexName: string,
-    names: ConsumerNames,
-    positions: SourcePositions,
-    onConsumer: () => void,
-  ) {
-    this.#onConsumer = onConsumer;
-    this.origin = nameInHeaders(indexName);
-    this.#core = core;
-    this.source = source;
-    this.indexName = indexName;
-    this.consumerName = names.current;
-    this.formerConsumerNames = names.former;
-    this.#positions = positions;
-    this.reader = new SourceReader(core, this);
-  }
-
-  /** `removed` has the positions of the removed sources. */
-  start(removed: ReadonlyMap<string, Position>): void {
-    const [name, start] = [this.indexName, this.#start];
-    const own = this.#positions.all.get(name);
-    const isAdded = own === undefined || own.isRemoved;
-    const isEmpty = this.#core.store.state.messages === 0;
-    if (isAdded && own?.isWithdrawn && isEmpty && this.source.optStartSequence > 0n) {
-      // This is how users refill a stream on nats-server, so even the former start counts as new.
-      for (const [other] of inheritable(name, start, removed)) {
-        this.#positions.update(other, { start: null });
-      }
-    }
-    this.isEdited =
-      (own !== undefined && overrides(start, own)) ||
-      (isAdded && inheritable(name, start, removed).some(([other]) => other !== name));
-    this.isSuccessor =
-      this.source.consumer === null &&
-      ((this.isEdited && this.record.isDurable) || durableIn(removed, this.origin).length > 0);
-    if (own !== undefined) {
-      this.#positions.update(
-        name,
-        this.isEdited ? { isRemoved: true } : { isRemoved: false, start },
-      );
-    }
-    this.reader.start(this.isSuccessor);
-  }
-
-  /** Returns false, and notes the new start, if the source can continue as it is. */
-  isRestartedBy(config: StreamSourceConfig): boolean {
-    const start = startOf(config);
-    if (start === this.#start) {
-      return false;
-    }
-    if (this.isEdited || overrides(start, { ...this.record, start: this.#start })) {
-      return true;
-    }
-    this.source = config;
-    this.#positions.update(this.indexName, { start });
-    return false;
-  }
-
-  consumerReady(): void {
-    this.hasConsumer = true;
-    this.#onConsumer();
-  }
-
-  get #start(): string {
-    return startOf(this.source);
-  }
-
-  get record(): Readonly<Position> {
-    return this.#positions.of(this.indexName);
-  }
-
-  get position(): number {
-    return this.record.sequence;
-  }
-
-  get identity(): string {
-    return this.record.identity;
-  }
-
-  get startMicros(): number {
-    return this.isEdited ? 0 : this.record.startMicros;
-  }
-
-  current(): Candidate {
-    return candidateOf(this.indexName, this.indexName, this.record);
-  }
-
-  candidates(): readonly Candidate[] {
-    const removed = inheritable(this.indexName, this.#start, this.#positions.all).map(
-      ([name, position]) => candidateOf(this.indexName, name, position),
-    );
-    return this.isEdited ? removed : [...removed, this.current()];
-  }
-
-  verified(history: OriginHistory): void {
-    this.#positions.update(this.indexName, { history });
-  }
-
-  resume(agreements: readonly Agreement[], origin: ResumedOrigin, onReady: () => void): void {
-    const name = this.indexName;
-    const { record, startMicros } = this;
-    const inherited = inherit(name, agreements);
-    if (!this.isEdited && inherited.sequence < record.sequence) {
-      // A later restore may bring this history back. No stream has a dot in its name.
-      this.#positions.update(`${record.history.lastMicros}.${name}`, {
-        ...record,
-        isRemoved: true,
-      });
-    }
-    const start = this.#start;
-    this.isEdited = false;
-    this.#positions.update(name, {
-      ...inherited,
-      ...origin,
-      start,
-      startMicros,
-      seenMillis: 0,
-      isRemoved: false,
-    });
-    this.#positions.save(onReady);
-  }
-
-  opened(consumer: OriginConsumer, identity: string): number {
-    const isDurable = keepsPosition(consumer, identity);
-    this.#positions.update(this.indexName, {
-      identity,
-      isDurable,
-      start: this.#start,
-      seenMillis: 0,
-    });
-    return Math.max(this.position, consumer.deliveredSequence);
-  }
-
-  store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
-    const { streamSequence, timeMicros } = delivery;
-    const refusal = this.#wasCopied(message, streamSequence)
-      ? null
-      : this.#copy(message, delivery, subject);
-    if (refusal === null) {
-      this.#positions.moved(this.indexName, streamSequence, timeMicros);
-    }
-    return refusal;
-  }
-
-  #wasCopied(message: PassingMessage, sequence: number): boolean {
-    for (const { filter, upTo } of this.record.copied) {
-      if (sequence <= upTo && filter.matches(message.displaySubject)) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  #copy(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
-    const draft = this.#draft;
-    fillFromOrigin(draft, message, subject);
-    const header = sourceHeader(
-      this.indexName,
-      delivery.streamSequence,
-      message.displaySubject,
-      this.identity,
-    );
-    // If the origin sourced the message itself, its header is replaced.
-    const block = draft.headers.has(natsHeader.streamSource)
-      ? withoutHeader(draft.headerBlock, sourceHeaderName)
-      : draft.headerBlock;
-    draft.setHeaders(withHeader(block, sourceHeaderName, header));
-    return this.#core.publishing.storeCopy(draft);
-  }
-}
-
-interface ConsumerNames {
-  readonly current: string;
-  readonly former: readonly string[];
-}
-
-/**
- * Sources of the same origin stream need distinct consumer names. An only source gets a name that
- * does not depend on its filters. For ASCII, the name is the one that nats-server uses, so that an
- * imported stream takes over its durable consumer on the origin.
- */
-function consumerNames(
-  core: StreamCore,
-  config: StreamSourceConfig,
-  indexName: string,
-  all: readonly StreamSourceConfig[],
-  hashOf: HashOf,
-): ConsumerNames {
-  const isOnly = all.filter(({ name }) => name === config.name).length === 1;
-  const nameOf = (base: string, source: string): string =>
-    consumerNameOf(base, isOnly ? "" : source, hashOf);
-  const [id, own] = [readerId(core), bytesAsLatin1(indexName)];
-  const ofNatsServer = nameOf(hashOf(natsReaderId(core)), natsIndexName(config, hashOf));
-  // Releases before 1.0 did not hash the id first.
-  return { current: nameOf(hashOf(id), own), former: [nameOf(id, own), ofNatsServer] };
-}
-
-/** `indexName` is "" for the only source of an origin. */
-function consumerNameOf(id: string, indexName: string, hashOf: HashOf): string {
-  return `JS_SRC_${hashOf(indexName === "" ? id : `${id} ${indexName}`)}`;
 }

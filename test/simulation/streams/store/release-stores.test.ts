@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
 import { store as edited } from "../../../support/release-stores/8ef10403.ts";
 import { store as unstamped } from "../../../support/release-stores/13f6a981.ts";
+import { store as sourced } from "../../../support/release-stores/41ff6c01-sources.ts";
 import { store as checkpointed } from "../../../support/release-stores/635b3c41.ts";
 import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
 import type { Received } from "../../host/simulated-client.ts";
@@ -78,6 +79,35 @@ test.each([
     expect((await get("deleted"))?.headers).toContain("KV-Operation: DEL");
     const logged = cluster.alive.flatMap((at) => cluster.complaintsOf(at));
     expect(logged.filter((line) => /JetStream|Replication/.test(line))).toEqual([]);
+  });
+});
+
+test("the edited sources of commit 41ff6c01 continue, and confirm only what they copied", async () => {
+  const cluster = new StreamCluster(1, []);
+  await unpack(cluster, sourced);
+  cluster.start(0, { cluster: null });
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    const api = async (subject: string, body = ""): Promise<Record<string, unknown>> =>
+      JSON.parse(await cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success));
+    const edit = async (name: string, changes: object): Promise<void> => {
+      const { config } = await api(`INFO.${name}`);
+      await api(`UPDATE.${name}`, JSON.stringify({ ...(config as object), ...changes }));
+      await cluster.pause(5000);
+    };
+    const bodies = async (name: string): Promise<string> =>
+      (await untilReplicasAgree(cluster, name)).map(({ body }) => body).join(" ");
+    for (const origin of ["limits", "workqueue", "interest"]) {
+      await cluster.client(0).request(`${origin}.a`, "m5");
+    }
+    await edit("limits_copy", { max_msgs: -1 });
+    expect(await bodies("limits_copy")).toBe("m2 m4 m1 m3 m5");
+    expect(await bodies("interest_copy")).toBe("m1 m2 m3 m4 m5");
+    expect(await api("INFO.interest")).toMatchObject({ state: { messages: 0, consumer_count: 1 } });
+    expect(await bodies("workqueue_copy")).toBe("m3 m4 m5");
+    await edit("workqueue_copy", { sources: [] });
+    await edit("workqueue_copy", { sources: [{ name: "workqueue" }] });
+    expect(await bodies("workqueue_copy")).toBe("m3 m4 m5 m1 m2");
   });
 });
 

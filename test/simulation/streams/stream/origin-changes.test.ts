@@ -298,7 +298,7 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs();
   });
 
-  test("a newly given start wins over the remembered position, but only once", async () => {
+  test("a new start moves a source back, but only once, and never forward", async () => {
     const sites = await queued(replicas, origin);
     await sites.write(3);
     await sites.edit("Q", { sources: [] });
@@ -307,7 +307,98 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.restartHub();
     await sites.edit("Q", { sources: [{ ...origin, opt_start_seq: 6 }] });
     await sites.write(3);
-    await sites.expectJobs([1, 2, 3, 2, 3, 6]);
+    for (const start of [{}, { opt_start_seq: 6 }, { opt_start_seq: 2 }, { opt_start_seq: 5 }]) {
+      await sites.edit("Q", { sources: [{ ...origin, ...start }] });
+      await sites.run(2000);
+    }
+    await sites.expectJobs([1, 2, 3, 2, 3, 4, 5, 6, 5, 6]);
+  });
+
+  test.each(["limits", "interest"])(
+    "a redeclared start skips no backlog of a %s origin, even if nothing was copied yet",
+    async (retention) => {
+      const sites = await CopySites.of(replicas);
+      const full = { max_bytes: 1, discard: "new" };
+      await sites.create("S", { subjects, retention });
+      const sources = [{ ...origin, opt_start_seq: 1 }];
+      await sites.createWorked("Q", { retention: "workqueue", sources });
+      await sites.edit("Q", full);
+      await sites.write(3);
+      const now = new Date(sites.host(0).clock.wallMillis()).toISOString();
+      for (const start of [{ opt_start_seq: 4 }, { opt_start_time: now }]) {
+        await sites.edit("Q", { ...full, sources: [{ ...origin, ...start }] });
+        await sites.run(2000);
+      }
+      await sites.restartHub();
+      await sites.edit("Q", { sources: [{ ...origin, opt_start_time: now }] });
+      await sites.expectJobs();
+    },
+  );
+
+  test("a work queue's jobs before a dropped start are copied, not confirmed", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention: "workqueue" });
+    await sites.write(4);
+    await sites.createWorked("Q", { sources: [{ ...origin, opt_start_seq: 3 }] });
+    await sites.run(3000);
+    await sites.edit("Q", { sources: [origin] });
+    const { consumers } = await sites.api("CONSUMER.NAMES.S");
+    await sites.api(`CONSUMER.DELETE.S.${consumers}`);
+    await sites.expectJobs([3, 4, 1, 2]);
+  });
+
+  test("a bucket that fetches older values ends with the latest", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.write(2);
+    const sources = [{ ...origin, opt_start_seq: 2 }];
+    await sites.createWorked("B", { subjects: ["b"], max_msgs_per_subject: 1, sources });
+    await sites.run(1000);
+    await sites.edit("B", { sources: [withKeys("ab")] });
+    await sites.settle();
+    const stored = await sites.api("STREAM.MSG.GET.B", { last_by_subj: "s.a" });
+    expect(stored).toMatchObject({ message: { data: btoa("2") } });
+  });
+
+  test("an unrelated origin whose messages precede the copied ones raises no warning", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("OTHER", { subjects });
+    await sites.write(2);
+    await sites.edit("OTHER", { subjects: ["other"] });
+    await sites.create("S", { subjects, first_seq: 10 });
+    await sites.write(2);
+    await sites.createWorked("Q", { sources: [origin] });
+    await sites.run(1000);
+    await sites.edit("Q", { sources: [{ name: "OTHER" }] });
+    await sites.expectJobs([3, 4, 1, 2]);
+    expect(sites.log).not.toContain("there is no evidence");
+  });
+
+  test("a source keeps its consumer when one of the same stream name is added", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.startEdge();
+    await sites.create("S", { subjects, retention: "interest" }, edge);
+    await sites.createWorked("Q", { sources: [inDomain("edge")] });
+    await sites.write(2, "a", edge);
+    await sites.edit("Q", { sources: [inDomain("edge"), inDomain("other")] });
+    await sites.run(2000);
+    await sites.restartHub();
+    await sites.write(2, "a", edge);
+    await sites.expectJobs();
+    const { state } = await sites.api("STREAM.INFO.S", null, edge);
+    expect(state).toMatchObject({ messages: 0, consumer_count: 1 });
+  });
+
+  test("a filtered source reconnects to a work queue that has a worker", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.startEdge();
+    await sites.create("S", { subjects, retention: "workqueue" }, edge);
+    const config = { durable_name: "W", ack_policy: "explicit" };
+    await sites.api("CONSUMER.CREATE.S.W", { stream_name: "S", config }, edge);
+    await sites.createWorked("Q", { sources: [{ ...inDomain("edge"), filter_subject: "s.*" }] });
+    await sites.restartHub();
+    await sites.write(2, "a", edge);
+    await sites.expectJobs();
   });
 
   test("the same start refills an empty stream, unless a migration removed the source", async () => {

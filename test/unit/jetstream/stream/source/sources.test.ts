@@ -7,10 +7,16 @@ import type {
 } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import { SourceDelivery } from "../../../../../src/jetstream/stream/source/source-delivery.ts";
 import {
+  formerName,
   parseSourceHeader,
   sourceHeader,
   sourceIndexName,
 } from "../../../../../src/jetstream/stream/source/source-header.ts";
+import {
+  newPosition,
+  positionsState,
+  rowsIn,
+} from "../../../../../src/jetstream/stream/source/stored-position.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
 import { OriginTwin } from "../origin-twin.ts";
 import { AccountRig } from "../stream-rig.ts";
@@ -290,6 +296,40 @@ test("a durable consumer has nats-server's name, and replaces that of an earlier
     { config: { name: "JS_SRC_#2" } },
     { subject: "$JS.API.CONSUMER.DELETE.O.JS_SRC_#3" },
   ]);
+});
+
+test("a source requests its consumer again when the deliver prefix is corrected", () => {
+  const rig = new SourceRig({ external: { api: "$JS.API", deliver: "wrong" } });
+  rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
+  const sources = [{ ...origin, external: { api: "$JS.API", deliver: "right" } }];
+  rig.stream.update({ ...rig.stream.config, sources });
+  rig.time.advance(200);
+  expect(rig.origin.last.config["deliver_subject"]).toStartWith("right.");
+  expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
+});
+
+test("a work queue proposes only the details of the source that has moved", () => {
+  const sources = Array.from({ length: 16 }, (_, at) => ({ ...origin, name: `O${at}` }));
+  const rig = new SourceRig({}, { retention: "workqueue", sources });
+  const applied = spyOn(rig.stream.origins, "applied");
+  rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
+  rig.time.advance(100);
+  const detailed = (state: readonly unknown[]): number =>
+    rowsIn(state).filter((row) => typeof row[5] === "object").length;
+  expect(applied.mock.calls.map(([state]) => detailed(state))).toEqual([1]);
+  rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
+  rig.restart();
+  const kept = rig.stream.origins.state() ?? [];
+  expect(JSON.stringify(kept).match(/"consumer":"JS_SRC/g)).toHaveLength(16);
+  expect(rowsIn(kept).filter((row) => row[1] === 7)).toHaveLength(1);
+});
+
+test("a source keeps the positions of its origin's four latest predecessors", () => {
+  const former = [1, 2, 3, 4, 5, 6].map((micros) => formerName("O > >", micros));
+  const positions = new Map(former.map((name) => [name, { ...newPosition(1), isRemoved: true }]));
+  positions.set("P a.b >", { ...newPosition(1), isRemoved: true });
+  const names = rowsIn(positionsState(positions, 0)).map(([name]) => name);
+  expect(names).toEqual([...former.slice(2), "P a.b >"]);
 });
 
 test("a message with a duplicate id is skipped", () => {

@@ -1,0 +1,89 @@
+// Plays seeded sequences of edits of a stream's sources, and checks what each source owes the copy.
+// test/compare/source-edits.ts plays the same sequences beside nats-server.
+
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { bytesAsLatin1, textOfLatin1 } from "../../../../src/base/latin1-text.ts";
+import {
+  type EditOutcome,
+  type EditPlan,
+  EditPlayer,
+  editPlan,
+  identityOf,
+  keyOf,
+  selects,
+  writesPerStep,
+} from "../../../support/procedures/source-edits.ts";
+import { seeds } from "../../../support/seeds.ts";
+import { CopySites, range } from "../support/copy-sites.ts";
+
+setDefaultTimeout(120_000);
+
+async function play(plan: EditPlan, restarts: boolean): Promise<readonly EditOutcome[]> {
+  const sites = await CopySites.of(1);
+  let client = sites.client(0, "a");
+  let settled = 0;
+  await sites.run(20);
+  return new EditPlayer(
+    {
+      request: async (subject, body) => {
+        const sent = client.request(bytesAsLatin1(subject), bytesAsLatin1(body), "", 5000);
+        return JSON.parse(textOfLatin1((await sites.finish(sent))?.body ?? ""));
+      },
+      nowMillis: () => sites.host(0).clock.wallMillis(),
+      settle: async () => {
+        // A named consumer's reader needs ten seconds to notice that it was created again.
+        await sites.run(15_000);
+        if (restarts && ++settled % 3 === 0) {
+          await sites.restartHub();
+          client = sites.client(0, "a");
+          await sites.run(20);
+        }
+      },
+    },
+    plan,
+  ).play();
+}
+
+/** For each step, the messages that its sources must have copied by then. */
+function owed({ steps, retention }: EditPlan): readonly (readonly string[])[] {
+  let firsts = new Map<string, number>();
+  return steps.map(({ sources, isBlocked }, at) => {
+    const next = (at + 1) * writesPerStep + 1;
+    const before = firsts;
+    firsts = new Map();
+    return sources.flatMap((source) => {
+      // A running source ignores a later start. Only a limits origin is sure to have a history.
+      const identity = `${identityOf(source)} ${source.keys}`;
+      const hasHistory = retention === "limits" && source.consumer === "";
+      const first = before.get(identity) ?? Math.max(source.start?.at ?? 1, hasHistory ? 1 : next);
+      firsts.set(identity, first);
+      const sequences = isBlocked ? [] : range(first, next + writesPerStep - 1);
+      return sequences
+        .filter((sequence) => selects(source, keyOf(sequence)))
+        .map((sequence) => `${source.prefix || "s"}.${keyOf(sequence)} ${sequence}`);
+    });
+  });
+}
+
+test.each(seeds(60))("edits of sources skip and delete no message (seed %d)", async (seed) => {
+  const plan = editPlan(seed);
+  const outcomes = await play(plan, seed % 2 === 0);
+  const wanted = owed(plan);
+  // A start may go back, and a source learns a new filter of its consumer only when it reconnects.
+  const mayRepeat = plan.steps.some(({ sources }) =>
+    sources.some(({ start, consumer }) => start !== null || consumer !== ""),
+  );
+  for (const [at, { copied, left }] of outcomes.entries()) {
+    const missing = wanted[at]?.filter((text) => !copied.includes(text));
+    expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
+    if (plan.retention === "workqueue") {
+      const kept = new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
+      expect([...kept].toSorted((one, other) => one - other)).toEqual(
+        range(1, (at + 2) * writesPerStep),
+      );
+    }
+    if (!mayRepeat) {
+      expect(copied, JSON.stringify(plan)).toEqual([...new Set(copied)]);
+    }
+  }
+});
