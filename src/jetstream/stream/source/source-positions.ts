@@ -65,6 +65,9 @@ export class SourcePositions {
   #isDirty = false;
   /** The positions that have changed since the last proposal. Null before this leader's first. */
   #changed: Set<string> | null = null;
+  /** The positions whose only change is new samples, which are proposed about once a second. */
+  readonly #sampled: Set<string> = new Set();
+  readonly #samplesTimer = new Timer();
   /** `#positions` has changed since the last entry. */
   #isUnsaved = false;
   /** The last sequence of this stream that the journal accounts for. */
@@ -196,6 +199,7 @@ export class SourcePositions {
     const position = this.#touch(indexName);
     position.sequence = sequence;
     position.startMicros = 0;
+    (position.history.lastMicros === 0 ? this.#changed : this.#sampled)?.add(indexName);
     if (position.history.lastMicros === 0 && this.#positions.size < positionsPerMilli) {
       // The first sample is saved at once. Without any, a restart searches the whole origin.
       this.#proposedAt = Number.NEGATIVE_INFINITY;
@@ -204,6 +208,7 @@ export class SourcePositions {
     position.history.add(sequence, timeMicros);
     if (sequence >= (position.copied[0]?.upTo ?? Number.POSITIVE_INFINITY)) {
       position.copied = position.copied.slice(1);
+      this.#changed?.add(indexName);
     }
     this.#writeLater();
   }
@@ -212,6 +217,7 @@ export class SourcePositions {
     const former = new Map(Object.entries(this.of(indexName)));
     if (Object.entries(changes).some(([key, value]) => former.get(key) !== value)) {
       Object.assign(this.#touch(indexName), changes);
+      this.#changed?.add(indexName);
       this.#writeLater();
     }
   }
@@ -230,7 +236,6 @@ export class SourcePositions {
     const position = positions.get(indexName) ?? newPosition();
     positions.delete(indexName);
     positions.set(indexName, position);
-    this.#changed?.add(indexName);
     return position;
   }
 
@@ -260,16 +265,33 @@ export class SourcePositions {
   #propose(onCommitted: () => void = (): void => {}): void {
     this.#isDirty = false;
     this.#proposedAt = this.#core.clock.monotonicMillis();
-    const { committer, view } = this.#core;
+    const { committer, view, timers, config } = this.#core;
+    if (this.#sampled.size > 0 && !this.#samplesTimer.isRunning) {
+      for (const name of this.#sampled) {
+        this.#changed?.add(name);
+      }
+      this.#sampled.clear();
+      if (config.retention !== "limits") {
+        // Such a stream proposes its sequences for each message, which is too often for histories.
+        this.#samplesTimer.start(timers, writeAfterMillis, () => this.#proposeSamples());
+      }
+    }
     const changed = committer.takesChangedPositions ? this.#changed : null;
     const state = positionsState(this.#ahead ?? this.#positions, view.lastSequence, changed);
     this.#changed = new Set();
     this.#core.propose({ kind: "origins", state }, onCommitted);
   }
 
+  #proposeSamples(): void {
+    if (this.#sampled.size > 0) {
+      this.#propose();
+    }
+  }
+
   /** Proposes the positions now. Returns false if they have not been recovered yet. */
   checkpoint(): boolean {
     if (this.#ahead !== null) {
+      this.#samplesTimer.stop();
       this.#propose();
     }
     return this.#ahead !== null;
@@ -277,9 +299,13 @@ export class SourcePositions {
 
   stop(): void {
     this.#timer.stop();
-    if (this.#isDirty && (this.#core.committer.refusal ?? "full") === "full") {
+    this.#samplesTimer.stop();
+    const isUnproposed = this.#isDirty || this.#sampled.size > 0;
+    if (isUnproposed && (this.#core.committer.refusal ?? "full") === "full") {
       this.#propose();
     }
+    this.#samplesTimer.stop();
+    this.#sampled.clear();
     this.#ahead = null;
     this.#changed = null;
     this.#search = null;

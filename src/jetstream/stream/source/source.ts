@@ -97,7 +97,9 @@ export class Source implements OriginSink, WantedSource {
       this.#update({ isRemoved: true, isWithdrawn: own.isRemoved && own.isWithdrawn });
       return;
     }
-    this.#update({ isRemoved: false, starts: withStart(own.starts, this.start) });
+    // Another source may have taken the consumer's name while this one was removed.
+    const consumer = own.isRemoved ? "" : own.consumer;
+    this.#update({ isRemoved: false, consumer, starts: withStart(own.starts, this.start) });
     if (this.source.consumer === null) {
       this.#adoptSelection();
     }

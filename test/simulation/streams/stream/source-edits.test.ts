@@ -13,7 +13,7 @@ import {
   selects,
   writesPerStep,
 } from "../../../support/procedures/source-edits.ts";
-import { seeds } from "../../../support/seeds.ts";
+import { pickedSeeds, seeds } from "../../../support/seeds.ts";
 import { CopySites, range } from "../support/copy-sites.ts";
 
 setDefaultTimeout(120_000);
@@ -65,25 +65,28 @@ function owed({ steps, retention }: EditPlan): readonly (readonly string[])[] {
   });
 }
 
-test.each(seeds(60))("edits of sources skip and delete no message (seed %d)", async (seed) => {
-  const plan = editPlan(seed);
-  const outcomes = await play(plan, seed % 2 === 0);
-  const wanted = owed(plan);
-  // A start may go back, and a source learns a new filter of its consumer only when it reconnects.
-  const mayRepeat = plan.steps.some(({ sources }) =>
-    sources.some(({ start, consumer }) => start !== null || consumer !== ""),
-  );
-  for (const [at, { copied, left }] of outcomes.entries()) {
-    const missing = wanted[at]?.filter((text) => !copied.includes(text));
-    expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
-    if (plan.retention === "workqueue") {
-      const kept = new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
-      expect([...kept].toSorted((one, other) => one - other)).toEqual(
-        range(1, (at + 2) * writesPerStep),
-      );
+test.each([...seeds(60), ...pickedSeeds([87, 217])])(
+  "edits of sources skip and delete no message (seed %d)",
+  async (seed) => {
+    const plan = editPlan(seed);
+    const outcomes = await play(plan, seed % 2 === 0);
+    const wanted = owed(plan);
+    // A start may go back, and a source learns a new filter of its consumer only when it reconnects.
+    const mayRepeat = plan.steps.some(({ sources }) =>
+      sources.some(({ start, consumer }) => start !== null || consumer !== ""),
+    );
+    for (const [at, { copied, left }] of outcomes.entries()) {
+      const missing = wanted[at]?.filter((text) => !copied.includes(text));
+      expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
+      if (plan.retention === "workqueue") {
+        const kept = new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
+        expect([...kept].toSorted((one, other) => one - other)).toEqual(
+          range(1, (at + 2) * writesPerStep),
+        );
+      }
+      if (!mayRepeat) {
+        expect(copied, JSON.stringify(plan)).toEqual([...new Set(copied)]);
+      }
     }
-    if (!mayRepeat) {
-      expect(copied, JSON.stringify(plan)).toEqual([...new Set(copied)]);
-    }
-  }
-});
+  },
+);
