@@ -73,7 +73,7 @@ function prepare(): void {
   if (scale !== 1 && !isQuick) {
     exitWith("the documents describe runs of the usual length, so another length needs --quick");
   }
-  for (const name of ["go-client", "maintenance", "natsload"] as const) {
+  for (const name of ["go-client", "costs", "maintenance", "natsload", "durable-floor"] as const) {
     generator(name);
   }
   // The first run should not wait for the disk writes of a build.

@@ -62,6 +62,10 @@ var topologies = map[string]topology{
 		url := r.launch(3, func(_ int, s *launcher.Server) error { return s.Launch(r.servers.ClusterBlock(s)) })
 		return url, r.servers[1].Address, nil
 	},
+	"route-s2": linked(func(a, b string) []string {
+		block := `cluster { name: c, listen: %s, routes: ["nats://%s"], compression: s2_fast }`
+		return []string{fmt.Sprintf(block, a, b), fmt.Sprintf(block, b, a)}
+	}),
 	"leaf": linked(func(a, b string) []string {
 		return []string{fmt.Sprintf("leafnodes { listen: %s }", a), fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, a)}
 	}),
@@ -183,6 +187,7 @@ func coreRows() {
 	for _, topology := range strings.Fields("plain tls ws permissions mapping stream-import route leaf gateway") {
 		add("pubsub-"+topology, 200, 100, 1, pubsub(topology, 100, 256, 1, nil))
 	}
+	add("pubsub-route-s2-4k", 200, 32, 1, pubsub("route-s2", 32, 4096, 1, nil))
 	add("pubsub-ws-deflate", 100, 5, 1, pubsub("ws-deflate", 5, 1024, 1, nil))
 	add("pubsub-tls-64k", 50, 8, 1, pubsub("tls", 8, 65536, 1, nil))
 	add("pubsub-ws-64k", 50, 8, 1, pubsub("ws", 8, 65536, 1, nil))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,7 +19,10 @@ type consumer = jetstream.ConsumerConfig
 // addJetStream adds a row for one server and one for three replicas, with so many steps each; 0
 // leaves one out.
 func addJetStream(name string, r1, r3, size, concurrency int, prepare func(*rig) step) {
-	more := map[string]string{"encrypted-chacha": "key: secret, cipher: chacha", "encrypted-aes": "key: secret, cipher: aes"}[name]
+	more := ""
+	if words := strings.Split(name, "-"); words[0] == "encrypted" {
+		more = "key: secret, cipher: " + words[1]
+	}
 	for i, steps := range []int{r1, r3} {
 		if steps > 0 {
 			add(fmt.Sprintf("%s-r%d", name, 1+2*i), steps, size, concurrency, func(r *rig) step { r.startJetStream(1+2*i, more); return prepare(r) })
@@ -232,4 +236,5 @@ func streamRows() {
 	addJetStream("ordered-one-subject", 60, 30, 1, 1, replay(20, "s.7.7"))
 	addJetStream("multi-filter", 10, 0, 620, 1, replay(620, "s.1.*", "s.20.*", "s.30.>", "s.77.7"))
 	readRows()
+	payloadRows()
 }

@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SIZE = 1024, ROUNDS = 6000, FILE_BYTES = 8 << 20 };
+enum { SIZE = 1024, ROUNDS = 6000, FILE_BYTES = 8 << 20, MAX_MICROS = 1000000 };
 enum method { NO_SYNC, APPEND, OVERWRITE, DIRECT, METHODS };
 static const char *names[] = {"no sync", "append, fdatasync", "overwrite, fdatasync", "overwrite, O_DIRECT|O_DSYNC"};
 
@@ -40,20 +40,28 @@ static void serve(int listener, const char *path, enum method method) {
   exit(0);
 }
 
+static void round_trip(int server, char *message) {
+  check(send(server, message, SIZE, 0) == SIZE && recv(server, message, 1, 0) == 1, "round trip");
+}
+
 static void measure(struct sockaddr_in address, const char *name) {
   static double waits[ROUNDS];
   char message[SIZE] = {0};
   int server = socket(AF_INET, SOCK_STREAM, 0);
   check(connect(server, (struct sockaddr *)&address, sizeof address) == 0, "connect");
   no_delay(server);
-  for (int i = 0; i < ROUNDS; i++) {
+  // The first reply waits for the server to prepare its file.
+  round_trip(server, message);
+  int rounds = 0;
+  double total = 0;
+  while (rounds < ROUNDS && total < MAX_MICROS) {
     double began = micros();
-    check(send(server, message, SIZE, 0) == SIZE && recv(server, message, 1, 0) == 1, "round trip");
-    waits[i] = micros() - began;
+    round_trip(server, message);
+    total += waits[rounds++] = micros() - began;
   }
   close(server);
-  qsort(waits, ROUNDS, sizeof *waits, ascending);
-  printf("%s: p50 %.0f us, p99 %.0f us\n", name, waits[ROUNDS / 2], waits[ROUNDS * 99 / 100]);
+  qsort(waits, rounds, sizeof *waits, ascending);
+  printf("%s: rate %.0f /s, p50 %.0f us, p99 %.0f us\n", name, rounds * 1e6 / total, waits[rounds / 2], waits[rounds * 99 / 100]);
   fflush(stdout);
 }
 

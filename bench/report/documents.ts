@@ -18,13 +18,24 @@ import {
   connectionMemory,
   defaults,
   everyday,
+  floorServer,
+  floors,
   idleMemory,
+  kinds,
   type Line,
   restSeconds,
   runSeconds,
   warmUpSeconds,
 } from "./rows.ts";
-import { outcomeOf, type Pair, ratiosOf, ratioText, type Spread, spreadOf } from "./statistics.ts";
+import {
+  outcomeOf,
+  type Pair,
+  rangeText,
+  ratiosOf,
+  ratioText,
+  type Spread,
+  spreadOf,
+} from "./statistics.ts";
 
 interface MeasuredLine extends Line {
   readonly runs: readonly Run[];
@@ -137,13 +148,33 @@ function methodOf(results: Results, incomplete: readonly string[]): string {
   ].join("\n");
 }
 
-function tallyOf(results: Results, pair: Pair): string {
-  const outcomes = comparisons
-    .flatMap((one) => (one.pair === pair ? rateLines(results, one) : []))
-    .flatMap((line) => ratioOf(line, pair) ?? [])
-    .map(outcomeOf);
-  const count = (outcome: string): number => outcomes.filter((one) => one === outcome).length;
-  return `faster in ${count("faster")}, level in ${count("level")} and slower in ${count("slower")}`;
+/** A cell has the lowest and the highest of its rows' median ratios, unless a row is missing. */
+function kindsTable(results: Results): string {
+  const cell = (kind: string, pair: Pair): string => {
+    const medians = comparisons
+      .flatMap((one) => (one.pair === pair ? rateLines(results, one) : []))
+      .filter((line) => line.kind === kind)
+      .map((line) => ratioOf(line, pair)?.median ?? Number.NaN);
+    return medians.length === 0 || medians.some(Number.isNaN) ? "-" : rangeText(spreadOf(medians));
+  };
+  return table(
+    ["Midge's rate as a multiple of nats-server's", "Default settings", "Both synced"],
+    Object.entries(kinds).map(([kind, title]) => [
+      title,
+      cell(kind, defaults),
+      cell(kind, bothSynced),
+    ]),
+  );
+}
+
+/** Returns the rates of the floor, Midge, nats-server with syncs, and nats-server without. */
+function floorCells(results: Results, { floor, row }: (typeof floors)[number]): string[] {
+  const line = rateLine(results, lineOf(results, row, "publish-1 "), bothSynced);
+  const servers = [...bothSynced, defaults[1]];
+  return [
+    cellOf(lineOf(results, floor), floorServer, rate, middle),
+    ...servers.map((server) => cellOf(line, server, rate, middle)),
+  ];
 }
 
 function headlinesOf(results: Results): string {
@@ -158,8 +189,13 @@ function headlinesOf(results: Results): string {
   const pause = cells(lineOf(results, kill), "publish stayed pause, s", longest);
   const idle = cells(lineOf(results, "footprint"), idleMemory, middle);
   const connection = cells(lineOf(results, "footprint"), connectionMemory, middle);
+  const [floor, mine, synced, unsynced] = floors.flatMap((one) => floorCells(results, one));
   return [
-    `- **Rates:** of the rows with default settings, Midge is ${tallyOf(results, defaults)}. With both synced, it is ${tallyOf(results, bothSynced)}.`,
+    kindsTable(results),
+    "",
+    "Each cell spans the workloads of its kind. Only ordinary writes are also measured with both synced.",
+    "",
+    `- **One waiting publisher:** Midge stores ${mine} messages per second. The disk's [floor](docs/BENCHMARKS.md#the-floor) for a server that syncs is ${floor}. nats-server stores ${synced} with syncs, and ${unsynced} without.`,
     `- **Routing:** ${routed[0]} million messages of 16 bytes per second to one subscriber, against ${routed[1]} million for nats-server.`,
     `- **Isolation:** beside a [slow subscriber](docs/BENCHMARKS.md#a-slow-subscriber), the delay of a healthy one peaks at ${delay[0]} ms, against ${delay[1]} ms. In exchange, Midge can disconnect the slow subscriber where nats-server slows the publisher.`,
     `- **Failover:** after \`kill -9\` of a stream's leader, a Go publisher on another server pauses for ${pause[0]} s, against ${pause[1]} s. Other clients [can wait longer](docs/BENCHMARKS.md#failover).`,
@@ -206,6 +242,10 @@ function tablesOf(results: Results): Record<string, string> {
   ];
   return {
     ...Object.fromEntries(comparisons.map((one) => [one.region, rateTable(results, one)])),
+    floor: table(
+      ["Messages per second", "Floor", ...bothSynced, "nats-server unsynced"],
+      floors.map((one) => [one.title, ...floorCells(results, one)]),
+    ),
     latency: tableOf("Workload", rateLines(results, everyday), [
       ...both(" p50, ms", "p50, µs", millis),
       ...both(" p99, ms", "p99, µs", millis),

@@ -3,10 +3,11 @@
 import { freePorts } from "../../test/support/held-ports.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";
 import { besideSlowSubscriber } from "../features/slow-subscriber.ts";
-import { goClient, natsload } from "../support/generators.ts";
+import { costsRow, goClient, natsload } from "../support/generators.ts";
 import type { Contestant, Figures, Row } from "../support/harness.ts";
 import { measureBurst } from "../workloads/bursts.ts";
 import { deviceRows } from "../workloads/device.ts";
+import { measureFloor } from "../workloads/durable-floor.ts";
 import { withOtherDurability } from "../workloads/everyday.ts";
 import { failoverRow } from "../workloads/failover.ts";
 import { lightlyUsedCluster } from "../workloads/idle.ts";
@@ -15,11 +16,27 @@ import type { Pair } from "./statistics.ts";
 
 export type Titles = Readonly<Record<string, string>>;
 
+/** The kinds of work in the README's table, with their titles. */
+export const kinds = {
+  routing: "Routing core messages and requests",
+  reading: "Reading streams",
+  gets: "Key-value gets",
+  pipelined: "Pipelined or batched writes",
+  waiting: "Writes that wait for each acknowledgement",
+  "cloud pipelined": "Batched writes on a cloud volume",
+  "cloud waiting": "Waiting writes on a cloud volume",
+  payloads: "Compressed or encrypted JSON",
+} as const;
+
+export type Kind = keyof typeof kinds;
+
 /** One line of a table. Its figures are those of `row` whose names begin with `prefix`. */
 export interface Line {
   readonly title: string;
   readonly row: string;
   readonly prefix: string;
+  /** A line without a kind is not in the README's table. */
+  readonly kind?: Kind | undefined;
 }
 
 /** A table of rates, which is also a section of the chart. */
@@ -40,42 +57,89 @@ const neitherSynced: Pair = ["Midge unsynced", "nats-server"];
 
 /** The workloads run in this order. Those that leave much data to write back come last. */
 const workloads = {
-  "publish-16": "16 publishers of 1 KiB",
-  "publish-1": "One publisher of 1 KiB",
-  job: "Work queue jobs, 8 workers",
-  "kv-update": "Compare-and-set, 8 clients",
-  "batches-of-100": "Batches of 100 × 1 KiB, 4 publishers",
-  "batches-16KiB": "Batches of 32 × 16 KiB, 2 publishers",
-  "request-32": "Core request-reply, 32 clients",
-  "kv-watch": "Open a watch and read 100 keys, 4 clients",
-  "object-8MiB": "Put and get an object of 8 MiB",
-};
+  "publish-16": ["16 publishers of 1 KiB", "waiting"],
+  "publish-1": ["One publisher of 1 KiB", "waiting"],
+  job: ["Work queue jobs, 8 workers", "waiting"],
+  "kv-update": ["Compare-and-set, 8 clients", "waiting"],
+  "batches-of-100": ["Batches of 100 × 1 KiB, 4 publishers", "pipelined"],
+  "batches-16KiB": ["Batches of 32 × 16 KiB, 2 publishers", "pipelined"],
+  "request-32": ["Core request-reply, 32 clients", "routing"],
+  "kv-get": ["Key-value get, 1 client", "gets"],
+  "kv-watch": ["Open a watch and read 100 keys, 4 clients", "reading"],
+  "object-8MiB": ["Put and get an object of 8 MiB", undefined],
+} as const;
 
-/** The numbers of messages make a run last about `runSeconds` on each server. */
-const bursts: readonly (readonly [row: string, title: string, mine: number, theirs: number])[] = [
-  ["core 1x1, 16 B", "16 B to one subscriber", 24e6, 5e6],
-  ["core 1x1, 1 KiB", "1 KiB to one subscriber", 4e6, 3e6],
-  ["R1 publish 128 B", "R1: Pipelined publishes of 128 B", 35e4, 2e5],
-  ["R1 publish 16 KiB", "R1: Pipelined publishes of 16 KiB", 35e3, 5e4],
-  ["R3 publish 1 KiB", "R3: Pipelined publishes of 1 KiB", 6e4, 6e4],
+/**
+ * The numbers of messages are for Midge, for nats-server and, in a write, for nats-server with
+ * syncs. They make a run last about `runSeconds`.
+ */
+type Burst = readonly [row: string, title: string, kind: Kind, messages: readonly number[]];
+
+const bursts: readonly Burst[] = [
+  ["core 1x1, 16 B", "16 B to one subscriber", "routing", [24e6, 5e6]],
+  ["core 1x1, 1 KiB", "1 KiB to one subscriber", "routing", [4e6, 3e6]],
+  ["R1 pull, batch 100", "R1: Fetches of 100, with acknowledgements", "reading", [4e5, 2e5]],
+  ["R3 pull, batch 100", "R3: Fetches of 100, with acknowledgements", "reading", [1e5, 1e5]],
+  ["R1 push, no acks", "R1: Push consumer, without acknowledgements", "reading", [6e5, 3e5]],
+  ["R1 key-value get", "R1: Pipelined key-value gets", "gets", [6e5, 2e5]],
+  ["R1 publish 128 B", "R1: Pipelined publishes of 128 B", "pipelined", [35e4, 2e5, 5e3]],
+  ["R1 publish 16 KiB", "R1: Pipelined publishes of 16 KiB", "pipelined", [35e3, 5e4, 4e3]],
+  ["R3 publish 1 KiB", "R3: Pipelined publishes of 1 KiB", "pipelined", [6e4, 6e4, 3e4]],
 ];
-const burstLines = bursts.map(([row, title]): Line => ({ title, row, prefix: "" }));
+
+function burstLines(...wanted: Kind[]): Line[] {
+  return bursts.flatMap(([row, title, kind]) =>
+    wanted.includes(kind) ? [{ title, row, prefix: "", kind }] : [],
+  );
+}
+
+/** The rows of bench/costs, with the number of rounds that last about `runSeconds`. */
+const payloads: readonly (readonly [row: string, title: string, rounds: number])[] = [
+  ["compressed-publish-1k-r1", "S2: Publishes of 1 KiB", 4],
+  ["compressed-publish-16k-r1", "S2: Publishes of 16 KiB", 3],
+  ["compressed-replay-16k-r1", "S2: Replay of 16 KiB", 3],
+  ["encrypted-aes-publish-16k-r1", "AES: Publishes of 16 KiB", 3],
+  ["encrypted-aes-replay-16k-r1", "AES: Replay of 16 KiB", 3],
+  ["encrypted-chacha-publish-16k-r1", "ChaCha: Publishes of 16 KiB", 3],
+  ["encrypted-chacha-replay-16k-r1", "ChaCha: Replay of 16 KiB", 3],
+  ["pubsub-route-s2-4k", "Route with s2_fast: 4 KiB to one subscriber", 8],
+];
 
 function linesOf(row: string, ...names: (keyof typeof workloads)[]): Line[] {
-  const [size] = row.split(" ");
-  return names.map((name) => ({ title: `${size}: ${workloads[name]}`, row, prefix: `${name} ` }));
+  const [size, place] = row.split(" ");
+  return names.map((name) => {
+    const [title, work] = workloads[name];
+    const isOnVolume = place === "cloud" && (work === "waiting" || work === "pipelined");
+    const kind = isOnVolume ? (`cloud ${work}` as const) : work;
+    return { title: `${size}: ${title}`, row, prefix: `${name} `, kind };
+  });
 }
 
 const publishes = ["publish-16", "publish-1"] as const;
+/** The writes are measured with the default settings and with both synced. */
+const localWrites = [
+  ...linesOf("R1 writes", ...publishes, "job", "kv-update", "batches-16KiB"),
+  ...linesOf("R3 writes", ...publishes, "job", "kv-update", "batches-of-100", "batches-16KiB"),
+];
+const cloudWrites = [
+  ...linesOf("R1 cloud", ...publishes, "job", "batches-16KiB"),
+  ...linesOf("R3 cloud", ...publishes, "batches-16KiB"),
+];
+
+/** Each floor is shown beside the lone publisher of `row`, which uses the same kind of disk. */
+export const floors: readonly { title: string; floor: string; row: string; volume?: string }[] = [
+  { title: "Local disk", floor: "local floor", row: "R1 writes" },
+  { title: "Simulated cloud volume", floor: "cloud floor", row: "R1 cloud", volume: "cloud" },
+];
+export const floorServer = "C floor";
 
 export const everyday: Comparison = {
   region: "everyday",
   title: "Local disk, default settings: only Midge syncs",
   pair: defaults,
   lines: [
-    ...linesOf("R1 reads", "request-32", "kv-watch", "object-8MiB"),
-    ...linesOf("R1 writes", ...publishes, "job", "kv-update", "batches-16KiB"),
-    ...linesOf("R3 writes", ...publishes, "job", "kv-update", "batches-of-100", "batches-16KiB"),
+    ...linesOf("R1 reads", "request-32", "kv-get", "kv-watch", "object-8MiB"),
+    ...localWrites,
   ],
 };
 
@@ -85,35 +149,50 @@ export const comparisons: readonly Comparison[] = [
     region: "core",
     title: "Bursts of core NATS",
     pair: defaults,
-    lines: burstLines.filter(({ row }) => row.startsWith("core")),
+    lines: burstLines("routing"),
+  },
+  {
+    region: "reading",
+    title: "Bursts of reads from JetStream",
+    pair: defaults,
+    lines: burstLines("reading", "gets"),
   },
   {
     region: "pipelined",
     title: "Bursts of JetStream, default settings: only Midge syncs",
     pair: defaults,
-    lines: burstLines.filter(({ row }) => !row.startsWith("core")),
+    lines: burstLines("pipelined"),
+  },
+  {
+    region: "pipelined-synced",
+    title: "Bursts of JetStream, both synced",
+    pair: bothSynced,
+    lines: burstLines("pipelined"),
+  },
+  {
+    region: "payloads",
+    title: "Compressed or encrypted JSON, default settings: only Midge syncs",
+    pair: defaults,
+    lines: payloads.map(([row, title]) => ({ title, row, prefix: "", kind: "payloads" })),
   },
   everyday,
   {
     region: "synced",
     title: "Local disk, both synced",
     pair: bothSynced,
-    lines: [...linesOf("R1 writes", ...publishes), ...linesOf("R3 writes", ...publishes)],
+    lines: localWrites,
   },
   {
     region: "cloud-defaults",
     title: "Simulated cloud volume, default settings: only Midge syncs",
     pair: defaults,
-    lines: [
-      ...linesOf("R1 cloud", ...publishes, "job", "batches-16KiB"),
-      ...linesOf("R3 cloud", ...publishes, "batches-16KiB"),
-    ],
+    lines: cloudWrites,
   },
   {
     region: "cloud-synced",
     title: "Simulated cloud volume, both synced",
     pair: bothSynced,
-    lines: linesOf("R1 cloud", ...publishes),
+    lines: cloudWrites,
   },
   {
     region: "cloud-unsynced",
@@ -178,6 +257,21 @@ function everydayRow(name: string, servers: readonly Contestant[], scale: number
   };
 }
 
+function burstRow(
+  [name, , , messages]: Burst,
+  servers: readonly Contestant[],
+  scale: number,
+): PlannedRow {
+  const synced = messages.length > servers.length ? servers.slice(1).map(withOtherDurability) : [];
+  const names = [...defaults, bothSynced[1]];
+  return {
+    name,
+    contestants: [...synced, ...servers],
+    measure: (server) =>
+      measureBurst(name, server, scale * (messages[names.indexOf(server.name)] ?? 0)),
+  };
+}
+
 /** `contestants` are Midge and nats-server, with their default settings. */
 export function plannedRows(contestants: readonly Contestant[], scale: number): PlannedRow[] {
   const plan = (name: string, measure: Row["measure"]): PlannedRow => ({
@@ -190,10 +284,13 @@ export function plannedRows(contestants: readonly Contestant[], scale: number): 
     ...["R1 cloud", "R3 cloud", "R1 reads", "R1 writes", "R3 writes"].map((name) =>
       everydayRow(name, contestants, scale),
     ),
-    ...bursts.map(([name, , mine, theirs]) =>
-      plan(name, (server) =>
-        measureBurst(name, server, scale * (server.name === "Midge" ? mine : theirs)),
-      ),
+    ...floors.map(({ floor, volume }) => ({
+      ...plan(floor, () => measureFloor(volume)),
+      contestants: [{ name: floorServer, command: [] }],
+    })),
+    ...bursts.map((burst) => burstRow(burst, contestants, scale)),
+    ...payloads.map(([name, , rounds]) =>
+      plan(name, (server) => costsRow(server, name, Math.ceil(rounds * scale))),
     ),
     plan("slow subscriber", (server) => besideSlowSubscriber(server, 50, 50, scale)),
     { ...failoverRow("kill", Object.keys(applications)), contestants, maxRuns: 2 },

@@ -37,6 +37,10 @@ export function outcomeOf({ min, max }: Spread): Outcome {
   return Number(digits(max)) < 1 ? "slower" : "level";
 }
 
+export function rangeText({ min, max }: Spread): string {
+  return digits(min) === digits(max) ? `${digits(min)}x` : `${digits(min)}–${digits(max)}x`;
+}
+
 export function ratioText(ratio: Spread): string {
   return `${digits(ratio.median)}x (${digits(ratio.min)}–${digits(ratio.max)})`;
 }

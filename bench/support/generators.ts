@@ -82,6 +82,20 @@ export function natsload(line: string, server: readonly string[] = []): (name: s
   return (name) => figures[name] ?? Number.NaN;
 }
 
+/** Returns the words that run a command with simulated volumes, or none if `speed` is omitted. */
+export function onVolumes(speed: string | undefined, count: number): string[] {
+  return speed ? [join(root, "bench", "volumes", "with-volumes"), speed, `${count}`] : [];
+}
+
+/** Measures one row of bench/costs on fresh servers, in so many rounds after the cold one. */
+export function costsRow(server: Contestant, row: string, rounds: number): Figures {
+  const flags = ["-only", row, "-warm", "0", "-rounds", `${rounds}`];
+  const { text, isSuccess } = outputOf([generator("costs"), ...flags, executableOf(server)]);
+  // The columns are the name, two CPU times, three ratios and the elapsed time, in microseconds.
+  const [, cpu, , , , , elapsed] = text.split("\n")[1]?.split(/ +/) ?? [];
+  return isSuccess ? { "rate, /s": 1e6 / Number(elapsed), "cpu, µs": Number(cpu) } : failed(text);
+}
+
 export interface GoWorkload {
   readonly workload: "everyday" | "paced" | "disk" | "cold";
   readonly replicas: number;
@@ -103,7 +117,7 @@ export function goClient(server: Contestant, load: GoWorkload): Figures {
   const { workload, replicas, size, rows = [], volume, maxSeconds = 900 } = load;
   const { text, isSuccess } = outputOf(
     [
-      ...(volume ? [join(root, "bench", "volumes", "with-volumes"), volume, `${replicas}`] : []),
+      ...onVolumes(volume, replicas),
       ...["timeout", "--foreground", `${maxSeconds}`, generator("go-client")],
       ...[executableOf(server), workload, `${replicas}`, `${size}`],
     ],

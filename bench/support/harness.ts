@@ -6,7 +6,9 @@ import { amount, median, ratio, table } from "./table.ts";
 export interface Contestant {
   readonly name: string;
   readonly command: readonly string[];
-  /** Settings for the `jetstream` block. Only the Go client's workloads apply them. */
+  /**
+   * Settings for the `jetstream` block. Only the Go client's workloads and the bursts apply them.
+   */
   readonly jetstream?: string;
 }
 

@@ -94,11 +94,11 @@ async function untilRouted([first = "", ...others]: readonly string[]): Promise<
 /** Starts the servers of a row, and returns the arguments that point natsload at them. */
 async function start(
   kind: string,
-  command: readonly string[],
+  { command, jetstream = "" }: Contestant,
   stack: AsyncDisposableStack,
 ): Promise<string> {
   if (kind === "R3") {
-    const cluster = stack.use(new ServerCluster({ command }));
+    const cluster = stack.use(new ServerCluster({ command, jetstream }));
     await cluster.startAll();
     await cluster.untilHealthy();
     await untilRouted(cluster.urls);
@@ -106,8 +106,8 @@ async function start(
   }
   const link = links[kind];
   if (link === undefined) {
-    const flags = kind === "R1" ? ["-js", "-sd", "store"] : [];
-    const server = stack.use(await ServerProcess.start({ command, flags }));
+    const settings = kind === "R1" && { config: `jetstream { store_dir: store\n${jetstream} }` };
+    const server = stack.use(await ServerProcess.start({ command, ...settings }));
     return `--port ${server.port} --pid ${server.pid}`;
   }
   const [one = 0, other = 0] = freePorts(2);
@@ -121,7 +121,7 @@ async function start(
 /** Measures the row of this name with a given number of messages. */
 export async function measureBurst(
   row: string,
-  { command }: Contestant,
+  server: Contestant,
   messages: number,
 ): Promise<Figures> {
   const [kind, , , words] = required(
@@ -130,7 +130,7 @@ export async function measureBurst(
   );
   await using stack = new AsyncDisposableStack();
   const count = Math.ceil(messages);
-  const figure = natsload(`${words} --msgs ${count} ${await start(kind, command, stack)}`);
+  const figure = natsload(`${words} --msgs ${count} ${await start(kind, server, stack)}`);
   return {
     // The consumer workloads publish nothing while they are measured.
     "rate, /s": figure("pub_per_s") || figure("del_per_s"),

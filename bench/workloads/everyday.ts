@@ -2,11 +2,11 @@
 // batch, and wait. The official Go client generates the load (bench/go-client/everyday.go). The
 // workloads run one after another on the same fresh servers.
 
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readArguments } from "../support/arguments.ts";
-import { generator, goClient, outputOf } from "../support/generators.ts";
+import { goClient } from "../support/generators.ts";
 import { type Contestant, compare, type Figures, type Row } from "../support/harness.ts";
+import { measureFloor } from "./durable-floor.ts";
 
 const publishes = ["publish-1", "publish-16", "publish-256", "batches-of-100", "batches-16KiB"];
 const writes = [...publishes, "job", "kv-update"];
@@ -26,13 +26,6 @@ function workloadsOf({ name, jetstream }: Contestant, replicas: number): readonl
   // With three replicas, nats-server times out in the workload of objects.
   const skipped = name === "nats-server" && replicas > 1 ? "object-8MiB" : "";
   return jetstream === undefined ? all.filter((one) => one !== skipped) : writes;
-}
-
-function measureFloor({ command }: Contestant): Figures {
-  const volumes = process.env["VOLUMES"];
-  const { text } = outputOf([...command, volumes === undefined ? tmpdir() : join(volumes, "n0")]);
-  const [, p50, p99] = /overwrite, fdatasync: p50 (\d+) us, p99 (\d+)/.exec(text) ?? [];
-  return { "p50, µs": Number(p50), "p99, µs": Number(p99) };
 }
 
 if (import.meta.main) {
@@ -58,7 +51,7 @@ if (import.meta.main) {
     runs,
   );
   if (isSelected("R1 publish-1")) {
-    const nativeFloor = { name: "C floor", command: [generator("durable-floor")] };
-    await compare([{ name: "R1 publish-1", measure: measureFloor }], [nativeFloor], runs);
+    const nativeFloor = { name: "C floor", command: [] };
+    await compare([{ name: "R1 publish-1", measure: () => measureFloor() }], [nativeFloor], runs);
   }
 }

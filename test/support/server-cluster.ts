@@ -17,6 +17,8 @@ export interface ClusterOptions {
   readonly names?: readonly string[];
   /** Returns further lines for a server's configuration file. */
   readonly config?: (at: number) => string;
+  /** Further settings for each server's `jetstream` block. */
+  readonly jetstream?: string;
   /** The timeout for a server to start, to become healthy and to exit. */
   readonly limitMillis?: number;
 }
@@ -65,6 +67,7 @@ export class ServerCluster implements AsyncDisposable {
       names: serverNames,
       config: () => "",
       limitMillis: 60_000,
+      jetstream: "",
       ...options,
     };
     this.ports = freePorts(this.#options.names.length);
@@ -138,13 +141,13 @@ export class ServerCluster implements AsyncDisposable {
   }
 
   #configOf(at: number): string {
-    const { names, config } = this.#options;
+    const { names, config, jetstream } = this.#options;
     const proxies = this.#proxyPorts;
     const routes = proxies?.filter((_, other) => other !== at) ?? this.routePorts;
     const advertise = proxies === null ? "" : `advertise: "127.0.0.1:${proxies[at]}"`;
     return `
       server_name: ${names[at]}
-      jetstream { store_dir: ${JSON.stringify(`${this.directory}/${names[at]}`)} }
+      jetstream { store_dir: ${JSON.stringify(`${this.directory}/${names[at]}`)}${jetstream && `, ${jetstream}`} }
       ${names.length > 1 ? clusterBlock(this.routePorts[at], routes, advertise) : ""}
       ${config(at)}`;
   }

@@ -5,13 +5,18 @@ import { join } from "node:path";
 import { writeDocuments } from "../../../bench/report/documents.ts";
 import type { Results } from "../../../bench/report/results.ts";
 import {
+  bothSynced,
   comparisons,
   connectionMemory,
+  defaults,
+  floorServer,
   idleMemory,
+  kinds,
   plannedRows,
 } from "../../../bench/report/rows.ts";
+import type { Pair } from "../../../bench/report/statistics.ts";
 import { root } from "../../../bench/support/arguments.ts";
-import type { Run } from "../../../bench/support/harness.ts";
+import type { Figures, Run } from "../../../bench/support/harness.ts";
 
 const documents = ["README.md", "docs/BENCHMARKS.md", "docs/benchmarks.svg"];
 const builds = "Midge 9.8.7 and nats-server 6.5.4";
@@ -80,11 +85,45 @@ test("the table, the chart and the README agree on a row's range and outcome", (
   });
   expect(tables).toContain("| 200 | 100 | 2.00x (0.50–4.00) | level |");
   expect(tables).toContain("| 40.0 | 100 | 0.40x (0.25–0.50) | slower |");
-  expect(readme).toContain("Midge is faster in 0, level in 1 and slower in 1.");
+  expect(readme).toContain("| Routing core messages and requests | - | - |");
   expect(chart).toMatch(/>2\.00x \(0\.50–4\.00\)<.*\n.*>level</);
   const tick = (text: string): string => new RegExp(`x="(\\d+)".*>${text}<`).exec(chart)?.[1] ?? "";
   const whiskers = [...chart.matchAll(/d="M(\d+) .*H(\d+)/g)].map((match) => match.slice(1));
   expect(whiskers).toEqual([["1/2", "4"].map(tick), ["1/4", "1/2"].map(tick)]);
+});
+
+test("the README's table spans all rows of a kind, with the defaults and with both synced", () => {
+  const rows: Record<string, Run[]> = {};
+  const lines = comparisons.flatMap((one) => one.lines).filter(({ kind }) => kind === "waiting");
+  for (const { row, prefix } of lines) {
+    const ratesOf = (server: string, rate: number): Figures => ({
+      ...rows[row]?.[0]?.[server],
+      [`${prefix}rate, /s`]: rate,
+    });
+    rows[row] = new Array(5).fill({
+      Midge: ratesOf("Midge", prefix === "job " ? 100 : 600),
+      "nats-server": ratesOf("nats-server", 800),
+      "nats-server synced": ratesOf("nats-server synced", 200),
+    });
+  }
+  rows["local floor"] = [{ [floorServer]: { "rate, /s": 700 } }];
+  const [readme, tables] = written(rows);
+  expect(readme).toContain("each acknowledgement | 0.13–0.75x | 0.50–3.00x |");
+  expect(readme).toMatch(
+    /stores 600 messages .* is 700\. nats-server stores 200 with syncs, and 800 /,
+  );
+  expect(tables).toContain("| Local disk | 700 | 600 | 200 | 800 |");
+});
+
+test("a kind of work has the same rows in both columns of the README, or none with both synced", () => {
+  const rowsOf = (kind: string, pair: Pair): string[] =>
+    comparisons
+      .flatMap((one) => (one.pair === pair ? one.lines : []))
+      .flatMap((line) => (line.kind === kind ? [line.row + line.prefix] : []));
+  for (const kind of Object.keys(kinds)) {
+    expect(rowsOf(kind, defaults)).not.toBeEmpty();
+    expect([[], rowsOf(kind, defaults)]).toContainEqual(rowsOf(kind, bothSynced));
+  }
 });
 
 test("a rate with four pairs is published nowhere", () => {
