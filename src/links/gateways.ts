@@ -33,7 +33,10 @@ import { authenticateServer, type MeshLoginRules, reauthenticateServer } from ".
 import type { PeerIdentities } from "./peer-identities.ts";
 import { UndecidedInterest } from "./undecided-interest.ts";
 
-/** The parts of the server that gateways use. `options` and `cluster` are read on each use. */
+/**
+ * The parts of the server that gateways use. `options`, `cluster` and `system` are read on each
+ * use.
+ */
 export interface GatewaysDeps {
   readonly id: string;
   readonly name: string;
@@ -43,6 +46,7 @@ export interface GatewaysDeps {
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
   readonly cluster: Cluster;
+  readonly system: { syncJwts(): void } | null;
   jetStreamInfo(): JetStreamInfo;
 }
 
@@ -90,6 +94,7 @@ export class Gateways implements GatewayGossip, Disposable {
         accounts,
         permissions: () => null,
       }),
+      onConnected: () => server.system?.syncJwts(),
       onNearest: (clusters) => broker.applyAlternates(clusters),
       gossipToCluster: (info) => this.#gossipToCluster(info),
     });

@@ -167,6 +167,9 @@ function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
     onJoined: (record) => {
       jetStream.engine?.linked(record.account);
       deps.system?.events.onConnected(record);
+      if (record.account === accounts.system?.name) {
+        deps.system?.syncJwts();
+      }
       if (deps.options.gateway !== null) {
         deps.system?.counts.announceLeafnode(record.account);
       }

@@ -250,6 +250,11 @@ export class SystemService implements Service {
    */
   announce(): void {
     this.#statistics.start();
+    this.syncJwts();
+  }
+
+  /** Called for a new link, because the servers behind it may have newer account JWTs. */
+  syncJwts(): void {
     this.#claims?.catchUpSoon();
   }
 

@@ -59,6 +59,8 @@ export interface GatewayMeshDeps {
   readonly interest: UndecidedInterest;
   /** Receives the other clusters, ordered by round-trip time. */
   readonly onNearest: (clusters: readonly string[]) => void;
+  /** Called when an outbound gateway connection has been established. */
+  readonly onConnected: () => void;
   /** Sends an INFO to the other servers of this cluster. */
   readonly gossipToCluster: (info: LinkInfo) => void;
 }
@@ -203,6 +205,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     } else if (cluster?.session === gateway) {
       gateway.enter(info, this.#connectTo(dialTarget));
       cluster.connected(gateway);
+      this.#deps.onConnected();
       this.measured();
       this.#learnServers(cluster, info);
       this.#announce(cluster);
