@@ -347,7 +347,7 @@ function websocketError(options: Options): string | null {
     return null;
   }
   if (!websocket.noTls && websocket.tls === null) {
-    return "websocket requires TLS configuration";
+    return 'websocket requires TLS configuration: add a "tls" block to it, or "no_tls: true" for plaintext';
   }
   return (
     originsError(websocket.allowedOrigins) ??

@@ -188,7 +188,7 @@ describe.if(foundNode !== null)("midge/node", () => {
     const { code, out, err } = run([node, write("refused.mjs", program)]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
     expect(out.split("\n")).toEqual([
-      'true midge.conf:1:0: unknown field "porta"',
+      'true midge.conf:1:0: unknown field "porta" (did you mean "port"?)',
       expect.stringContaining("true my.conf:1:0: "),
       "true the server's process ended with exit code 0",
       "",

@@ -89,7 +89,7 @@ function readHere(): string {
     return warnings.length > 0 ? sorted(warnings.join("\n")) : `valid (${options.configDigest})`;
   } catch (error) {
     if (error instanceof ConfigError) {
-      return sorted(error.message);
+      return sorted(error.message.replaceAll(/ \(did you mean "[^"]*"\?\)$/gm, ""));
     }
     throw error;
   }

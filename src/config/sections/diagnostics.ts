@@ -169,7 +169,9 @@ export class Diagnostics {
   /** Throws if there are errors. The message lists the warnings first, as nats-server does. */
   throwIfErrors(): void {
     if (this.hasErrors) {
-      const errors = this.#errors.map(({ node, reason }) => `${locationOf(node)}: ${reason}`);
+      const errors = this.#errors.map(
+        (error) => `${locationOf(error.node)}: ${reasonWithHint(error)}`,
+      );
       throw new ConfigError([...this.#warnings, ...errors].join("\n"));
     }
   }

@@ -96,7 +96,7 @@ describe("the cluster block", () => {
 
   const faults: readonly (readonly [string, string])[] = [
     ["5", '1:0: "cluster" takes a block, got a number'],
-    ["{ lisen: 6222 }", '1:10: unknown field "lisen"'],
+    ["{ lisen: 6222 }", '1:10: unknown field "lisen" (did you mean "listen"?)'],
     ["{ name: 'a b' }", "1:10: cluster name cannot contain spaces"],
     ["{ routes: a }", '1:10: "routes" takes a list, got a string'],
     [

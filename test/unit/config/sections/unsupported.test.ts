@@ -30,7 +30,9 @@ describe("keys of unsupported features", () => {
   });
 
   test("misspelled keys are distinguished from known ones", () => {
-    expect(errorOf("mqtt { lisen: 1883 }")).toBe('t.conf:1:7: unknown field "lisen"');
+    expect(errorOf("mqtt { lisen: 1883 }")).toBe(
+      't.conf:1:7: unknown field "lisen" (did you mean "listen"?)',
+    );
   });
 });
 

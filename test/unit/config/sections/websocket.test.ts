@@ -69,7 +69,10 @@ describe("the websocket block", () => {
     ],
     ["websocket { headers: 5 }", 't.conf:1:12: "headers" takes a block of strings, got a number'],
     ["websocket { headers { a: [] } }", 't.conf:1:22: "a" takes a string, got a list'],
-    ["websocket { authorization { users: [] } }", 't.conf:1:28: unknown field "users"'],
+    [
+      "websocket { authorization { users: [] } }",
+      't.conf:1:28: unknown field "users" (did you mean "user"?)',
+    ],
     ["websocket { tls { cert_file: x } }", "t.conf:1:12: missing 'key_file' in TLS configuration"],
   ];
   test.each(faults)("%j is refused", (text, reason) => {
@@ -80,7 +83,11 @@ describe("the websocket block", () => {
 describe("the websocket block combined with other settings", () => {
   const users = "authorization { users: [{user: a, password: a}] }";
   const faults: readonly (readonly [string, string, string])[] = [
-    ["websocket { port: 80 }", "", "websocket requires TLS configuration"],
+    [
+      "websocket { port: 80 }",
+      "",
+      'websocket requires TLS configuration: add a "tls" block to it, or "no_tls: true" for plaintext',
+    ],
     [
       `websocket { ${enough}, origin: "/x" }`,
       "",
