@@ -28,6 +28,7 @@ const edge = await startServer({
   name: "edge",
   configFile,
   jetStream: { domain: "edge", storeDir },
+  definitions: { streams: [{ name: "READINGS", subjects: ["plant.>"] }] },
 });
 
 // Disabling the remote simulates a network outage.
@@ -40,11 +41,8 @@ async function setOnline(isOnline) {
 }
 await setOnline(true);
 
-const edgeClient = await connect({ servers: edge.url });
 const hubClient = await connect({ servers: hub.url });
-const atEdge = await jetstreamManager(edgeClient);
 const atHub = await jetstreamManager(hubClient);
-await atEdge.streams.add({ name: "READINGS", subjects: ["plant.>"] });
 await atHub.streams.add({
   name: "PLANT",
   mirror: { name: "READINGS", external: { api: "$JS.edge.API" } },
@@ -70,6 +68,6 @@ for await (const reading of await readings.consume()) {
   }
 }
 
-await Promise.all([sensor.endAsync(), edgeClient.close(), hubClient.close()]);
+await Promise.all([sensor.endAsync(), hubClient.close()]);
 await Promise.all([edge.stop(), hub.stop()]);
 rmSync(storeDir, { recursive: true });

@@ -6,9 +6,9 @@ import { Kvm } from "@nats-io/kv";
 import { connect } from "@nats-io/transport-node";
 import { startServer } from "midge/node";
 
-const server = await startServer({ jetStream: true });
+const server = await startServer({ definitions: { buckets: [{ name: "carts" }] } });
 const client = await connect({ servers: server.url });
-const carts = await new Kvm(client).create("carts");
+const carts = await new Kvm(client).open("carts");
 
 describe("carts", () => {
   after(async () => {

@@ -1,20 +1,22 @@
 // Stores GitHub webhooks in a stream through the HTTP gateway, and verifies them in a consumer.
 
 import { createHmac, randomUUID, timingSafeEqual } from "node:crypto";
-import { jetstreamManager } from "@nats-io/jetstream";
-import { connect, nanos } from "@nats-io/transport-node";
+import { jetstream } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
 import { startServer } from "midge/node";
 
 const secret = randomUUID();
 const sign = (key, body) => `sha256=${createHmac("sha256", key).update(body).digest("hex")}`;
 
-const server = await startServer({ jetStream: true, httpGatewayPort: 0 });
-const client = await connect({ servers: server.url });
-const manager = await jetstreamManager(client);
 // The duplicate window must cover the sender's retries.
-const day = nanos(24 * 60 * 60 * 1000);
-await manager.streams.add({ name: "HOOKS", subjects: ["hooks.*"], duplicate_window: day });
-await manager.consumers.add("HOOKS", { durable_name: "inbox", ack_policy: "explicit" });
+const hooks = {
+  name: "HOOKS",
+  subjects: ["hooks.*"],
+  duplicate_window: "1d",
+  consumers: [{ name: "inbox" }],
+};
+const server = await startServer({ httpGatewayPort: 0, definitions: { streams: [hooks] } });
+const client = await connect({ servers: server.url });
 
 // This function sends the request that GitHub would send.
 async function deliver(id, action, key) {
@@ -35,7 +37,7 @@ await deliver("2", "deleted", "wrong secret");
 await deliver("3", "closed", secret);
 
 // The gateway does not verify signatures, so the consumer must.
-const consumer = await manager.jetstream().consumers.get("HOOKS", "inbox");
+const consumer = await jetstream(client).consumers.get("HOOKS", "inbox");
 for await (const message of await consumer.consume()) {
   const actual = Buffer.from(message.headers?.get("X-Hub-Signature-256") ?? "");
   const expected = Buffer.from(sign(secret, message.data));

@@ -4,8 +4,9 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { jetstreamManager } from "@nats-io/jetstream";
-import { connect, nanos } from "@nats-io/transport-node";
+import { connect } from "@nats-io/transport-node";
 import { startServer } from "midge/node";
 
 const language = process.argv[2] ?? "node";
@@ -22,23 +23,11 @@ if (language === "go") {
   execFileSync("go", ["build", "-o", "build/", "."], { cwd, stdio: "inherit" });
 }
 
-const server = await startServer({ jetStream: true });
+const definitions = fileURLToPath(new URL("definitions.conf", import.meta.url));
+const server = await startServer({ definitions });
 const client = await connect({ servers: server.url });
 const manager = await jetstreamManager(client);
-await manager.streams.add({ name: "JOBS", subjects: ["jobs.*"], retention: "workqueue" });
-await manager.streams.add({ name: "DEAD", subjects: ["dead.*"] });
-const { config } = await manager.consumers.add("JOBS", {
-  durable_name: "workers",
-  ack_policy: "explicit",
-  ack_wait: nanos(30_000),
-  max_deliver: 3,
-  metadata: {
-    // Jobs with the same subject run one at a time and in order, even with many workers.
-    "midge.order.key": "subject",
-    // A job is stored on this subject after its last attempt fails.
-    "midge.dead_letter.subject": "dead.jobs",
-  },
-});
+const { config } = await manager.consumers.info("JOBS", "workers");
 if (config.metadata["midge.order.status"] !== "active") {
   throw new Error("This server does not keep order per key.");
 }

@@ -22,7 +22,9 @@ test("the cluster's configuration is valid, and names all its servers", () => {
   for (const name of names) {
     expect(read("deploy", "cluster.conf")).toContain(`nats://${name}:6222`);
   }
-  const done = Bun.spawnSync([...serverCommand(), "-t", "-c", join(root, "deploy/cluster.conf")], {
+  const flags = ["-t", "-c", "cluster.conf", "--definitions", "definitions.json"];
+  const done = Bun.spawnSync([...serverCommand(), ...flags], {
+    cwd: join(root, "deploy"),
     env: { ...process.env, SERVER_NAME: names[0] },
   });
   expect(`${done.stdout}${done.stderr}`).toContain("is valid");
