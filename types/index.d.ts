@@ -86,6 +86,10 @@ export interface InProcessConnection extends AsyncDisposable {
  * }
  */
 export declare class ServerError extends Error {
+  /**
+   * The kind of failure, such as "CONFIG" for an invalid configuration, "listen" for a port that
+   * cannot be opened, or "definitions". docs/embedding.md lists the codes.
+   */
   readonly code: string;
   constructor(code: string, message: string, cause?: unknown);
 }

@@ -66,6 +66,10 @@ export interface ServerProcess extends ServerFacts, AsyncDisposable {
  */
 export declare class ServerError extends Error {
   private constructor();
+  /**
+   * The kind of failure, such as "CONFIG" for an invalid configuration, "listen" for a port that
+   * cannot be opened, or "definitions". docs/embedding.md lists the codes.
+   */
   readonly code: string;
 }
 

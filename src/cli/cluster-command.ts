@@ -2,7 +2,7 @@
 
 import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
-import { createCluster, maxClusterSize } from "../embedded/local-cluster.ts";
+import { createCluster, defaultClusterSize, maxClusterSize } from "../embedded/local-cluster.ts";
 import {
   type Command,
   type CommandDeps,
@@ -10,10 +10,16 @@ import {
   integerFlag,
   operands,
 } from "./command.ts";
+import {
+  clientPortFlag,
+  gatewayPortFlag,
+  httpPortFlag,
+  localFlags,
+  localOptions,
+  requireFreePorts,
+} from "./local-servers.ts";
 
-const defaultPort = 4222;
-const defaultHttpPort = 8222;
-const maxPort = 65_535;
+const portFlags = [clientPortFlag, httpPortFlag, gatewayPortFlag];
 const controlHint = 'Type "stop NAME", "start NAME" or "restart NAME".\n';
 
 export const clusterCommand: Command = {
@@ -23,42 +29,11 @@ export const clusterCommand: Command = {
   description: "The servers share one process and listen on consecutive ports. Ctrl-C stops them.",
   flags: [
     { names: ["size"], value: "N", help: "number of servers (default: 3)" },
-    { names: ["a", "addr"], value: "HOST", help: "address to listen on (default: 127.0.0.1)" },
-    {
-      names: ["p", "port"],
-      value: "PORT",
-      help: "first client port (default: 4222; -1 picks free ports)",
-    },
-    {
-      names: ["m", "http_port"],
-      value: "PORT",
-      help: "first monitoring port (default: 8222; -1 picks free ports)",
-    },
-    {
-      names: ["http_gateway"],
-      value: "PORT",
-      help: "first port of the HTTP gateway (default: off; -1 picks free ports)",
-    },
-    {
-      names: ["sd", "store_dir"],
-      value: "DIR",
-      help: "keep the streams here (default: delete them at the end)",
-    },
-    {
-      names: ["c", "config"],
-      value: "FILE",
-      help: "configuration for every server, such as accounts",
-    },
-    {
-      names: ["definitions"],
-      value: "FILE",
-      help: "create the missing streams, consumers and buckets of this file",
-    },
+    ...localFlags(portFlags, "first "),
     {
       names: ["i", "interactive"],
       help: "stop and start single servers by commands on standard input",
     },
-    { names: ["verbose"], help: "print the servers' logs" },
   ],
   run,
 };
@@ -66,28 +41,10 @@ export const clusterCommand: Command = {
 async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   operands(line);
   const { flags } = line;
-  const portOf = (name: string, otherwise: number): number =>
-    Math.max(0, integerFlag(flags, name, -1, maxPort) || otherwise);
-  const size = integerFlag(flags, "size", 2, maxClusterSize);
-  const gatewayPort = integerFlag(flags, "http_gateway", -1, maxPort);
-  const [host, storeDir, configFile, definitions] = [
-    "addr",
-    "store_dir",
-    "config",
-    "definitions",
-  ].map((name) => flags.get(name));
+  const size = integerFlag(flags, "size", 2, maxClusterSize) ?? defaultClusterSize;
+  requireFreePorts(deps.host.network, flags, portFlags, size);
   const interrupted = deps.interrupted();
-  await using cluster = await createCluster({
-    port: portOf("port", defaultPort),
-    httpPort: portOf("http_port", defaultHttpPort),
-    ...(gatewayPort ? { httpGatewayPort: Math.max(0, gatewayPort) } : {}),
-    ...(size !== null && { size }),
-    ...(host && { host }),
-    ...(storeDir && { jetStream: { storeDir } }),
-    ...(configFile && { configFile }),
-    ...(definitions && { definitions }),
-    ...(flags.has("verbose") && { log: "stderr" }),
-  });
+  await using cluster = await createCluster({ ...localOptions(flags, gatewayPortFlag), size });
   const { servers, urls, dashboardUrl, systemUser } = cluster;
   const rows = servers.map(({ name, url, monitorUrl, websocketUrl, mqttUrl, httpGatewayUrl }) =>
     [name, url, monitorUrl, websocketUrl, mqttUrl, httpGatewayUrl]

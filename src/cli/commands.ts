@@ -13,6 +13,7 @@ import {
 import { completionCommand } from "./completion-command.ts";
 import { configCommand } from "./config-command.ts";
 import { deadLettersCommand } from "./dead-letters-command.ts";
+import { devCommand } from "./dev-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { scanFlags, UsageError } from "./flag-scanner.ts";
 import { importCommand } from "./import-command.ts";
@@ -24,6 +25,7 @@ import { commandHelp, synopsis } from "./usage.ts";
 import { verifyCommand } from "./verify-command.ts";
 
 export const commands: readonly Command[] = [
+  devCommand,
   clusterCommand,
   applyCommand,
   configCommand,

@@ -14,6 +14,7 @@ import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
 import { accountCountBody } from "../system/account-counts.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
+import { withAutomaticLogin } from "./automatic-login.ts";
 import { ClusterPages } from "./cluster/cluster-pages.ts";
 import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { connzOptionsOf } from "./cluster/connection-reports.ts";
@@ -31,6 +32,8 @@ export interface DashboardDeps {
   readonly accept: SessionsDeps["accept"];
   /** Whether http_auth is enabled, in which case every request has already been authenticated. */
   readonly isGuarded: () => boolean;
+  /** Whether the page logs in without credentials by itself. */
+  readonly logsInAutomatically: boolean;
   /** The prefix of every path: "" or "/some/where". */
   readonly basePath: string;
 }
@@ -59,11 +62,20 @@ export class Dashboard implements Disposable {
   readonly #sessions: SessionPages;
   readonly #answers: ReadonlyMap<string, Answer>;
 
-  constructor({ view, host, queries, accept, isGuarded, basePath }: DashboardDeps) {
+  constructor({
+    view,
+    host,
+    queries,
+    accept,
+    isGuarded,
+    basePath,
+    logsInAutomatically,
+  }: DashboardDeps) {
     this.#view = view;
     this.#root = basePath === "" ? "/" : basePath;
     const rootPath = `${relativeRootPath(basePath)}/`;
-    this.#page = new DashboardPage(builtPage, rootPath, host.crypto, host.compression);
+    const page = logsInAutomatically ? withAutomaticLogin(builtPage) : builtPage;
+    this.#page = new DashboardPage(page, rootPath, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     this.#cluster = new ClusterPages(view, queries, host.timers);
     const loginPolicy = (): LoginPolicy => loginPolicyOf(view, isGuarded());

@@ -90,6 +90,9 @@ function* parseWhole(file: SourceFile, sources: ConfigSources): Gradual<ConfigEn
   if (file.text.trimStart().startsWith("[")) {
     throw new ConfigError('the file must be an object, as in {"streams": [...]}');
   }
+  if (file.text.trimStart().startsWith("```")) {
+    throw new ConfigError("remove the Markdown fence (```) around the definitions");
+  }
   const entries = yield* parseText(file, sources);
   if (entries.length === 0) {
     throw new ConfigError("the file defines nothing");

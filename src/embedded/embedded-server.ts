@@ -10,6 +10,7 @@ import type {
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { nearestWord } from "../base/nearest-word.ts";
 import { ServerError } from "../base/server-error.ts";
+import { ConfigError } from "../config/config-error.ts";
 import { applyFlags, type Flags } from "../config/flags.ts";
 import {
   type ConfigPorts,
@@ -25,6 +26,7 @@ import { validateOptions } from "../config/validate.ts";
 import type { AccountDefinitions } from "../definitions/definition.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
 import { BunHost } from "../host/bun-host.ts";
+import { replacingEarlier } from "../host/hot-reload.ts";
 import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { SilentLog } from "../host/logging/silent-log.ts";
 import { connectInProcess } from "../host/network/in-process-connection.ts";
@@ -43,15 +45,23 @@ export interface StartedServer {
  * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or
  * the configuration is invalid.
  */
-export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
-  const { embedded, server } = await startEmbedded(wanted, (options) => options);
+export function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
+  return replacingEarlier(async () => (await startDefined(wanted, (options) => options)).embedded);
+}
+
+/** Like `startEmbedded`, but also waits for the definitions. */
+export async function startDefined(
+  wanted: CreateServerOptions,
+  adjust: (options: Options) => Options,
+): Promise<StartedServer> {
+  const { embedded, server } = await startEmbedded(wanted, adjust);
   try {
     await whenDefined(server);
   } catch (failure) {
     await embedded.stop();
     throw failure;
   }
-  return embedded;
+  return { embedded, server };
 }
 
 /** A member of a cluster keeps trying to create its definitions for this long. */
@@ -287,7 +297,7 @@ function syncMillis(text: string): number {
   }
   const parsed = parseDuration(text);
   if (!parsed.ok) {
-    throw new ServerError("config", `error parsing sync_interval: ${parsed.refusal}`);
+    throw new ConfigError(`error parsing sync_interval: ${parsed.refusal}`);
   }
   return parsed.value;
 }

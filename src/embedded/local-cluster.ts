@@ -11,16 +11,18 @@ import type {
 import { required } from "../base/assert.ts";
 import { atOnce } from "../base/gradual.ts";
 import { ServerError } from "../base/server-error.ts";
+import { ConfigError } from "../config/config-error.ts";
 import { applyFlags } from "../config/flags.ts";
 import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
+import { replacingEarlier } from "../host/hot-reload.ts";
 import type { Host } from "../ports/host.ts";
 import { type StartedServer, startEmbedded, whenDefined } from "./embedded-server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
 export const maxClusterSize = 9;
-const defaultSize = 3;
+export const defaultClusterSize = 3;
 const loopback = "127.0.0.1";
 const maxPort = 65_535;
 const maxSettleMillis = 30_000;
@@ -41,10 +43,14 @@ interface MemberPorts {
  * Resolves when the cluster accepts replicated streams. Rejects with ServerError, leaving nothing
  * running.
  */
-export async function createCluster(wanted: CreateClusterOptions = {}): Promise<LocalCluster> {
-  const { size = defaultSize, definitions, ...shared } = wanted;
+export function createCluster(wanted: CreateClusterOptions = {}): Promise<LocalCluster> {
+  return replacingEarlier(() => startCluster(wanted));
+}
+
+async function startCluster(wanted: CreateClusterOptions): Promise<LocalCluster> {
+  const { size = defaultClusterSize, definitions, ...shared } = wanted;
   if (!Number.isInteger(size) || size < 2 || size > maxClusterSize) {
-    throw new ServerError("config", `the size of a cluster must be from 2 to ${maxClusterSize}`);
+    throw new ConfigError(`the size of a cluster must be from 2 to ${maxClusterSize}`);
   }
   const members = new Members(size, shared);
   const stop = (): Promise<void> => members.stop();
@@ -203,8 +209,7 @@ class Members {
       stored++;
     }
     if (size <= stored / 2) {
-      throw new ServerError(
-        "config",
+      throw new ConfigError(
         `${directory} holds the stores of ${stored} servers, of which ${size} are no quorum: use the size ${stored}, or another directory`,
       );
     }
@@ -267,7 +272,7 @@ function ownListener<Listener extends ListenOptions>(
 /** 0 means any free port. */
 function consecutivePort(first: number, at: number): number {
   if (!Number.isInteger(first) || first + at > maxPort) {
-    throw new ServerError("config", `invalid port ${first + at}`);
+    throw new ConfigError(`invalid port ${first + at}`);
   }
   return first > 0 ? first + at : 0;
 }

@@ -109,7 +109,7 @@ export function parseJsonText(text: string): JsonTexts {
   });
 }
 
-/** The message for a syntax error in a text that must be true exactly one value. */
+/** The message for a syntax error in a text that must be exactly one value. */
 export function syntaxErrorText(error: JsonProblem): string {
   return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }

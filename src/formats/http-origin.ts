@@ -15,6 +15,7 @@ export interface HttpOrigin {
 
 const originForm = /^([a-z][a-z0-9+.-]*):\/\/(?:[^@/?#]*@)?([^/?#]*)(?:[/?][^#]*)?$/i;
 const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
+const thisMachine = /^(?:127\.\d{1,3}\.\d{1,3}\.\d{1,3}|::1|localhost)$/;
 const address = /^[\d.]+$|:/;
 const proxyHeaders = [
   "forwarded",
@@ -81,6 +82,30 @@ export function splitHostPort(
   return { host, port: parts[3] ?? (isSecure ? "443" : "80") };
 }
 
+function isThisMachine(host: string): boolean {
+  return thisMachine.test(host) || host.endsWith(".localhost");
+}
+
+/** Whether no public DNS server can have resolved the host. */
+function isPlainHost(host: string): boolean {
+  return address.test(host) || !host.includes(".") || host.endsWith(".localhost");
+}
+
+/** Whether a page was loaded from this machine, on any port. */
+export function isLocalOrigin(text: string): boolean {
+  const origin = parseOrigin(text);
+  return origin.ok && /^https?$/.test(origin.value.scheme) && isThisMachine(origin.value.host);
+}
+
+/**
+ * Whether a Host header names another machine, as it does in DNS rebinding. A listener that is not
+ * on loopback can be reached by any address, or by a container's name.
+ */
+export function isForeignHost(header: string, listenHost: string): boolean {
+  const host = splitHostPort(header, false)?.host ?? "";
+  return host === "" || !(isThisMachine(listenHost) ? isThisMachine(host) : isPlainHost(host));
+}
+
 /**
  * Whether a request may log in without credentials. On a server without authentication, access
  * depends on reaching the client port, and HTTP must not widen that: not for remote users of a
@@ -91,9 +116,8 @@ export function isDirectRequest(
   clientHost: string,
 ): boolean {
   const host = splitHostPort(request.header("host"), false)?.host ?? "";
-  const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
   // By default, nginx adds no header, but uses HTTP/1.0.
   const isProxied = request.mayBeHttp10 || proxyHeaders.some((name) => request.header(name) !== "");
   const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
-  return isPlainHost && !isProxied && isNear;
+  return isPlainHost(host) && !isProxied && isNear;
 }

@@ -55,7 +55,7 @@ function isNestedTooDeeply(text: string): boolean {
   return depth > maxJsonDepth;
 }
 
-/** A JSON text that must be true an object. */
+/** Parses a JSON text that must be an object. */
 export function parseJsonObject(text: string): Result<JsonObject, string> {
   const parsed = parseJson(text);
   if (!parsed.ok) {

@@ -2,7 +2,12 @@
 // handler and the response.
 
 import { apiErrorCode } from "../client/api-request.ts";
-import { isDirectRequest, parseOrigin } from "../formats/http-origin.ts";
+import {
+  isDirectRequest,
+  isForeignHost,
+  isLocalOrigin,
+  parseOrigin,
+} from "../formats/http-origin.ts";
 import type { WebRequest, WebResponse } from "../ports/http.ts";
 import { violation } from "../protocol/violation.ts";
 import { Call } from "./call.ts";
@@ -11,6 +16,7 @@ import {
   failureStatuses,
   HttpFailure,
   hasStatus,
+  noResponders,
   reasonHeader,
   shuttingDown,
 } from "./http-failure.ts";
@@ -23,12 +29,15 @@ import { isListedSender, type WebhookSettings } from "./webhooks.ts";
 
 interface HttpGatewaySettings extends ProxySettings, WebhookSettings {
   readonly allowedOrigins: readonly string[];
+  /** Also allows the origins of this machine, and rejects foreign hosts. */
+  readonly isForLocalPages?: boolean;
 }
 
 export interface HttpGatewayDeps extends SessionsDeps {
   /** The address of the client listener. */
   readonly clientHost: string;
   settings(): HttpGatewaySettings;
+  hasJetStream(): boolean;
 }
 
 /** A body is private, and a browser must treat it as data. */
@@ -56,6 +65,11 @@ const indirectCaller = new HttpFailure(
     "HTTP/1.0, has a proxy's headers, names the server by a domain or comes from another machine",
 );
 const foreignOrigin = new HttpFailure(403, "the page's origin is not in allowed_origins");
+const foreignHost = new HttpFailure(403, "the Host header does not name this machine");
+const noJetStream = new HttpFailure(
+  503,
+  `${noResponders.message}: JetStream is not enabled, start the server with -js`,
+);
 const unlistedSender = new HttpFailure(
   403,
   "the sender is not in webhook_origins, or this path takes no webhooks",
@@ -83,6 +97,12 @@ export class HttpGateway {
     if (!this.#allows(origin, request)) {
       return this.#response(failureReply(foreignOrigin, request, null), null);
     }
+    if (
+      this.#deps.settings().isForLocalPages &&
+      isForeignHost(request.headers.get("host") ?? "", this.#deps.clientHost)
+    ) {
+      return this.#response(failureReply(foreignHost, request, null), null);
+    }
     if (request.method === "OPTIONS") {
       return this.#response(this.#optionsReply(request), origin);
     }
@@ -99,7 +119,12 @@ export class HttpGateway {
       return this.#response(await this.#run(request, match), origin, match.route.status);
     } catch (error) {
       const failure = containedFailure(this.#deps.host, error);
-      return this.#response(failureReply(failure, request, match), origin);
+      const lacksJetStream =
+        failure === noResponders && !path.startsWith("/v1/nats/") && !this.#deps.hasJetStream();
+      return this.#response(
+        failureReply(lacksJetStream ? noJetStream : failure, request, match),
+        origin,
+      );
     }
   }
 
@@ -147,6 +172,9 @@ export class HttpGateway {
   }
 
   #isListed(origin: string): boolean {
+    if (this.#deps.settings().isForLocalPages && isLocalOrigin(origin)) {
+      return true;
+    }
     const wanted = normalOrigin(origin);
     return (
       wanted !== null &&

@@ -113,6 +113,7 @@ export class HttpGatewayService implements Service {
         clientHost: options.client.host,
         clients: clientFactsOf(this.#deps),
         settings: () => this.#options,
+        hasJetStream: () => this.#deps.options.jetStream.isEnabled,
         maxSessions: () => this.#options.maxSessions,
         isUserJwt: (token) =>
           options.operatorMode !== null && previewJwt("user", token, host.crypto).ok,

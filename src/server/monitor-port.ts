@@ -9,6 +9,7 @@ import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import type { ClusterQueries } from "../dashboard/cluster/cluster-queries.ts";
 import type { Dashboard } from "../dashboard/dashboard.ts";
 import { addressOf } from "../formats/address.ts";
+import { isForeignHost, isLocalOrigin } from "../formats/http-origin.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import type { MonitorServer } from "../monitor/monitor-server.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
@@ -27,6 +28,12 @@ import type { ServerParts, Service } from "./service.ts";
  * Stops other sites from using a logged-in browser to load these endpoints, for example as scripts.
  */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
+
+function isForeign(request: HttpRequest, listenHost: string): boolean {
+  const [host, origin] = [request.header("host"), request.header("origin")];
+  const isAllowed = origin === "" || origin === `http://${host}` || isLocalOrigin(origin);
+  return !isAllowed || isForeignHost(host, listenHost);
+}
 
 export class MonitorPort implements Service {
   readonly #deps: ServerParts;
@@ -96,6 +103,9 @@ export class MonitorPort implements Service {
       queries,
       accept: (socket, requiresSecret) =>
         this.#deps.broker.accept(socket, dashboardOrigin(requiresSecret)),
+      logsInAutomatically:
+        options.isDevelopment === true &&
+        !broker.authenticator.requirementsFor("STANDARD").isRequired,
       isGuarded: () => this.#login.isOn,
     });
     tls.pagesListener = https === null ? null : this.#listener;
@@ -118,6 +128,11 @@ export class MonitorPort implements Service {
   }
 
   #authenticated(request: HttpRequest): HttpReply {
+    const { isDevelopment, client } = this.#deps.options;
+    if (isDevelopment && isForeign(request, client.host)) {
+      const body = "this server accepts only pages and host names of its own machine\n";
+      return { status: 403, contentType: "text/plain", headers: {}, body };
+    }
     if (!this.#login.isOn) {
       return this.#page(request);
     }

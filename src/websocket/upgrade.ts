@@ -3,13 +3,20 @@
 
 import type { OfferedCredentials } from "../broker/connection/connection-origin.ts";
 import type { WebsocketOptions } from "../config/options/websocket-options.ts";
-import { type HttpOrigin, parseOrigin, splitHostPort } from "../formats/http-origin.ts";
+import {
+  type HttpOrigin,
+  isForeignHost,
+  isLocalOrigin,
+  parseOrigin,
+  splitHostPort,
+} from "../formats/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
 export type UpgradeRules = Pick<
   WebsocketOptions,
   "sameOrigin" | "allowedOrigins" | "jwtCookie" | "userCookie" | "passwordCookie" | "tokenCookie"
->;
+> &
+  Partial<Pick<WebsocketOptions, "host" | "isForLocalPages">>;
 
 export type UpgradeResult =
   | { readonly kind: "refused"; readonly status: number; readonly reason: string }
@@ -114,11 +121,16 @@ function hasToken(request: UpgradeRequest, name: string, token: string): boolean
  * claim any origin.
  */
 function originError(request: UpgradeRequest, rules: UpgradeRules): string | null {
-  if (!rules.sameOrigin && rules.allowedOrigins.length === 0) {
+  const { isForLocalPages = false, host = "" } = rules;
+  if (isForLocalPages && isForeignHost(request.header("host") ?? "", host)) {
+    return "the Host header does not name this machine";
+  }
+  const hasList = isForLocalPages || rules.allowedOrigins.length > 0;
+  if (!rules.sameOrigin && !hasList) {
     return null;
   }
   const text = request.header("origin") || request.header("sec-websocket-origin") || "";
-  if (text === "") {
+  if (text === "" || (isForLocalPages && isLocalOrigin(text))) {
     return null;
   }
   const origin = parseOrigin(text);
@@ -128,7 +140,7 @@ function originError(request: UpgradeRequest, rules: UpgradeRules): string | nul
   if (rules.sameOrigin && !isOwn(origin.value, request)) {
     return "not same origin";
   }
-  return rules.allowedOrigins.length === 0 || isListed(origin.value, rules.allowedOrigins)
+  return !hasList || isListed(origin.value, rules.allowedOrigins)
     ? null
     : "not in the allowed list";
 }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { launchBrowser } from "../browser/launch-browser.ts";
 import { node } from "../support/find-node.ts";
+import { testDevelopmentPage } from "./development-page.ts";
 import { assertWorkerOutput, runExample, withChatPage } from "./run-example.ts";
 
 async function check(tool: string, isInstalled: boolean, run: () => Promise<void>): Promise<void> {
@@ -38,3 +39,4 @@ await check("nats-py", hasClient, () => testWorker("python"));
 await check("Go", has("go"), () => testWorker("go"));
 // launchBrowser reports a missing Chromium itself.
 await withChatPage(testChat);
+await testDevelopmentPage();

@@ -46,12 +46,19 @@ describe("an embedded server", () => {
         { user: "a", password: "b", jetStream: true },
         { password: "b", jetstream: true },
         { jetStream: { storedir: "x" } },
+        { config: "jetstream: enabled" },
       ]) await (await createServer(options)).stop();`;
-    const { stderr } = Bun.spawnSync([process.execPath, "-e", program], { cwd: import.meta.dir });
+    using directory = temporaryDirectory();
+    const env = { ...process.env, TMPDIR: directory.path };
+    const { stderr } = Bun.spawnSync([process.execPath, "-e", program], {
+      cwd: import.meta.dir,
+      env,
+    });
     expect(stderr.toString().match(/(?<=\[WRN\] ).*/g)).toEqual([
       'The unknown option "jetstream" is ignored (did you mean "jetStream"?)',
       expect.stringContaining('"password" is ignored without "user"'),
       'The unknown option "jetStream.storedir" is ignored (did you mean "jetStream.storeDir"?)',
+      expect.stringContaining(`${directory.path}/nats/jetstream: pass "jetStream: true"`),
     ]);
   });
 

@@ -9,6 +9,8 @@ export interface HttpGatewayOptions extends ListenOptions {
   readonly tls: TlsOptions | null;
   /** The origins whose pages may call the gateway. Empty allows none. */
   readonly allowedOrigins: readonly string[];
+  /** Only `midge dev` sets it. It allows the origins of this machine, and rejects foreign hosts. */
+  readonly isForLocalPages?: boolean;
   /** The user for callers without credentials, wherever they come from. */
   readonly noAuthUser: string | null;
   /** Every caller needs a verified secret, even a direct one. */

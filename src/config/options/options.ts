@@ -361,6 +361,11 @@ export interface Options {
    * cluster has one.
    */
   readonly systemLogin?: { readonly user: string; readonly password: string };
+  /**
+   * Only `midge dev` sets it. The dashboard then logs in by itself, and the monitoring port rejects
+   * the pages and host names of other machines.
+   */
+  readonly isDevelopment?: boolean;
   readonly systemAccount: string | null;
   readonly noSystemAccount: boolean;
   /**

@@ -11,6 +11,8 @@ export interface WebsocketOptions extends ClientListenerOptions {
   readonly sameOrigin: boolean;
   /** The origins whose pages may connect. Empty allows all. */
   readonly allowedOrigins: readonly string[];
+  /** Only `midge dev` sets it. It allows the origins of this machine, and rejects foreign hosts. */
+  readonly isForLocalPages?: boolean;
   /** 0 selects the listener's default. */
   readonly handshakeTimeoutMillis: number;
   readonly compression: boolean;

@@ -122,6 +122,8 @@ function serveOn(
     port,
     ...(tls === null ? {} : { tls: httpsOptions(tls) }),
     development: false,
+    // Under `bun --hot`, listeners on the same address, even on port 0, would otherwise become one.
+    id: null,
     // Outside development mode Bun enables port reuse by default, and a second server would take
     // half of the requests.
     reusePort: false,

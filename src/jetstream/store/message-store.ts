@@ -21,7 +21,6 @@ import type { SubjectFilter } from "./subject-filter.ts";
 import type { TimeSpans } from "./time-spans.ts";
 
 export interface NewMessage extends MessageContent {
-  /** A byte string, with one byte per character. */
   subject: string;
 }
 

@@ -55,7 +55,7 @@ export class MessageView {
     return this.headerStart > 0;
   }
 
-  /** The subject as a byte string, the form that the fabric takes. */
+  /** Decodes the subject. */
   get subject(): string {
     return textAt(this.bytes, this.subjectStart, this.subjectLength);
   }

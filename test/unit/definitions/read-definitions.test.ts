@@ -48,6 +48,7 @@ test.each([
   ["buckets: [{ name: b, history: 65 }]", "the history must be from 1 to 64"],
   ["buckets: [{ name: b, ttl: 1h, max_age: 1h }]", "are the same setting"],
   ["streams: [", "d.conf: Parse error on line 1"],
+  ["```json\n{}\n```", "remove the Markdown fence"],
   ["", "d.conf: the file defines nothing"],
   ['[{ "name": "S" }]', 'd.conf: the file must be an object, as in {"streams": [...]}'],
 ])("%j is rejected", (text, message) => {
