@@ -10,7 +10,7 @@ import { authoritiesOf } from "./trusted-authorities.ts";
 
 type Chain = readonly X509Certificate[];
 
-/** Limits both the certificates read from a peer and the length of a chain. */
+/** The certificates that are read from a peer. */
 const maxChainLength = 16;
 /** The signatures that are verified in search of one peer's certificate chains. */
 const maxSignatureChecks = 32;

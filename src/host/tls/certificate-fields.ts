@@ -5,7 +5,6 @@ import type { GeneralName } from "@peculiar/asn1-x509";
 
 export interface CertificateFields {
   readonly isVersion3: boolean;
-  readonly hasNegativeSerial: boolean;
   readonly signatureAlgorithm: string;
   /** The two names with the types of their strings, which the printed forms omit. */
   readonly encodedSubject: string;
@@ -71,11 +70,20 @@ function readFields({ raw }: X509Certificate): CertificateFields {
   const basic = read(extensionId.basicConstraints, x509.BasicConstraints);
   const usageBits = read(extensionId.keyUsage, x509.KeyUsage)?.toNumber() ?? null;
   const names = read(extensionId.nameConstraints, x509.NameConstraints);
+  const subtrees = [...(names?.permittedSubtrees ?? []), ...(names?.excludedSubtrees ?? [])];
+  // The parser turns any address mask into a prefix length, even one with gaps.
+  if (subtrees.some(({ base }) => base.iPAddress !== undefined)) {
+    const original = Buffer.from(
+      values.get(extensionId.nameConstraints)?.buffer ?? new ArrayBuffer(0),
+    );
+    if (!original.equals(Buffer.from(AsnConvert.serialize(names)))) {
+      throw new RangeError("invalid IP address constraint");
+    }
+  }
   const policies = read(extensionId.policyConstraints, x509.PolicyConstraints);
   const mappings = read(extensionId.policyMappings, x509.PolicyMappings) ?? [];
   return {
     isVersion3: signed.version === x509.Version.v3,
-    hasNegativeSerial: (new Int8Array(signed.serialNumber)[0] ?? 0) < 0,
     signatureAlgorithm: signed.signature.algorithm,
     encodedSubject: JSON.stringify(signed.subject),
     encodedIssuer: JSON.stringify(signed.issuer),

@@ -87,7 +87,6 @@ function hasUsableKey({ publicKey }: X509Certificate): boolean {
 function isUsableFor(link: CertificateFields, usage: ChainRules["usage"]): boolean {
   const { critical, alternativeNames, extendedKeyUsages } = link;
   return (
-    !link.hasNegativeSerial &&
     critical.isSubsetOf(understoodWhenCritical) &&
     (!critical.has(extensionId.subjectAltName) || alternativeNames.some(isKnownKind)) &&
     (extendedKeyUsages?.some((id) => id === usageId.any || id === usageId[usage]) ?? true)

@@ -9,7 +9,8 @@ const kinds = ["dNSName", "rfc822Name", "uniformResourceIdentifier", "iPAddress"
 type Kind = (typeof kinds)[number];
 
 const domainLabel = /^[!-~]+$/;
-const plainMailbox = /^[\w!#$%&'*+/=?^`{|}~.-]+@([^@]+)$/;
+const plainMailbox = /^[\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*@([^@]+)$/;
+const invalidInUri = /[^ -~]|%(?![0-9a-f]{2})/i;
 /** Captures the host of a URI that has neither a user nor an IPv6 address. */
 const plainUri = /^[a-z][a-z0-9+.-]*:\/\/([\w.-]+)(?::\d*)?(?:[/?#]|$)/i;
 
@@ -72,7 +73,7 @@ function isAllowed(
 function domainOf(kind: Kind, name: string): string | undefined {
   if (kind === "uniformResourceIdentifier") {
     const host = plainUri.exec(name)?.[1] ?? "";
-    return loadNodeNet().isIP(host) === 0 ? host : undefined;
+    return loadNodeNet().isIP(host) === 0 && !invalidInUri.test(name) ? host : undefined;
   }
   return kind === "rfc822Name" ? plainMailbox.exec(name)?.[1] : name;
 }

@@ -254,6 +254,10 @@ const invalidDuringRotation: Readonly<Record<string, Issued>> = {
   }),
   "a name that only ends like a permitted one": withName(onlyLocalhost, "DNS:notlocalhost"),
   "an address outside the constraints": withName(onlyLoopback, "IP:10.0.0.1"),
+  "an address mask with a gap": peer({
+    issuer: constrained(0xa0, 0x87, Uint8Array.of(127, 0, 0, 0, 255, 0, 255, 0)),
+  }),
+  "a malformed email address": withName(constrained(0xa0, 0x81, "b.test"), "email:a..b@b.test"),
   "a wildcard for an excluded host": withName(constrained(0xa1, 0x82, "a.b.test"), "DNS:*.b.test"),
   "an excluded email address": withName(constrained(0xa1, 0x81, "b.test"), "email:ann@B.test"),
   "a URI outside the constraints": withName(constrained(0xa0, 0x86, "b.test"), "URI:x://c.test/"),
