@@ -30,7 +30,6 @@ export function presentedCertificates(
   return found;
 }
 
-/** Throws if a certificate that a trusted CA has signed is malformed. */
 export function hasValidChain(presented: Chain, settings: TlsSettings, rules: ChainRules): boolean {
   return signedChains(presented, settings).some((chain) => isValidChain(chain, rules));
 }

@@ -47,9 +47,13 @@ const anyPolicy = "2.5.29.32.0";
 /** Parsing costs more than a handshake, so the fields of trusted CAs are read only once. */
 const known: WeakMap<X509Certificate, CertificateFields> = new WeakMap();
 
-/** Throws if an extension is malformed or repeated. */
-export function fieldsOf(certificate: X509Certificate): CertificateFields {
-  return known.getOrInsertComputed(certificate, readFields);
+/** Returns null if an extension is malformed or repeated. */
+export function fieldsOf(certificate: X509Certificate): CertificateFields | null {
+  try {
+    return known.getOrInsertComputed(certificate, readFields);
+  } catch {
+    return null;
+  }
 }
 
 function readFields({ raw }: X509Certificate): CertificateFields {

@@ -44,15 +44,15 @@ const sha1Signatures: ReadonlySet<string> = new Set([
 /** The largest RSA key in a certificate chain, as in nats-server. */
 const maxRsaBits = 8192;
 
-/**
- * `chain` leads from the peer's certificate to a trusted one, each signed by the next. Throws if an
- * extension is malformed.
- */
+/** `chain` leads from the peer's certificate to a trusted one, each signed by the next. */
 export function isValidChain(chain: readonly X509Certificate[], rules: ChainRules): boolean {
   if (!chain.every((certificate) => isCurrent(certificate) && hasUsableKey(certificate))) {
     return false;
   }
   const links = chain.map(fieldsOf);
+  if (!links.every((link) => link !== null)) {
+    return false;
+  }
   const allowsSha1 =
     rules.hasOnlyUsageError === true &&
     links.some((link) => link.extendedKeyUsages?.includes(usageId.any)) &&
