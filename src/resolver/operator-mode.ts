@@ -11,6 +11,7 @@ import { definitionAt } from "../auth/jwt/account-definition.ts";
 import {
   type AccountJwtStatus,
   type AccountResolver,
+  MemoryResolver,
   ResolverUnavailable,
 } from "../auth/jwt/account-resolver.ts";
 import { decodeJwtOf, isMlDsa, issueTimeOf, previewJwt, timeError } from "../auth/jwt/jwt.ts";
@@ -344,33 +345,41 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
    * accounts.
    */
   applyOptions(options: OperatorModeOptions): Promise<void> {
+    const former = this.#jwts;
     this.#options = options;
     this.#jwts = this.#sources.jwtsWith(options);
     this.failures.clear();
-    return this.#refreshAll();
+    return this.#refreshAll(former);
   }
 
-  async #refreshAll(): Promise<void> {
+  async #refreshAll(former: AccountResolver): Promise<void> {
     try {
       this.directory?.recount();
     } catch (failure) {
       this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
     }
     for (const [name, known] of [...this.#known]) {
-      const error = await this.#refresh(name, known).catch(messageOf);
+      const error = await this.#refresh(name, known, former).catch(messageOf);
       if (error !== null) {
         this.#host.log.error(`Account [${name}] was not updated: ${error}`);
       }
     }
   }
 
-  async #refresh(name: string, known: KnownAccount): Promise<string | null> {
+  async #refresh(
+    name: string,
+    known: KnownAccount,
+    former: AccountResolver,
+  ): Promise<string | null> {
     const text = await this.#jwts.fetch(name);
     if (text === null) {
       await this.#remove(known);
       return null;
     }
-    const taken = text === known.text ? null : await this.#take(name, text);
+    // A preloaded JWT that the operator has replaced applies even if it is older, as it would after
+    // a restart. An unchanged one does not undo a push.
+    const isEdited = former instanceof MemoryResolver && former.fetch(name) !== text;
+    const taken = text === known.text ? null : await this.#take(name, text, isEdited);
     return taken?.ok === false ? taken.refusal : null;
   }
 
@@ -490,7 +499,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return taken;
   }
 
-  async #take(publicKey: string, text: string): Promise<Lookup> {
+  async #take(publicKey: string, text: string, mayBeOlder = false): Promise<Lookup> {
     const claims = this.#read(publicKey, text);
     if (!claims.ok) {
       return claims;
@@ -498,7 +507,9 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const { crypto } = this.#host;
     const former = this.#known.get(publicKey)?.text ?? "";
     const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
-    return isOlder ? refused(olderJwtError) : await this.#install(claims.value, text);
+    return isOlder && !mayBeOlder
+      ? refused(olderJwtError)
+      : await this.#install(claims.value, text);
   }
 
   #read(publicKey: string, text: string): Result<AccountClaims, string> {
