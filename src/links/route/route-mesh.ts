@@ -527,12 +527,14 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     if (!isGossiped(added, info)) {
       return;
     }
-    if (!added.isProven && added.dialTarget?.target.isRefusing === true) {
+    const account = added.poolSlot?.account?.name ?? "";
+    // A routed server still refuses a dedicated route for an account that it does not list.
+    const mayBeRefused = added.isDialled && (account !== "" || added.dialTarget?.target.isRefusing);
+    if (!added.isProven && mayBeRefused) {
       // Two servers that it refuses would make each other dial it again without any delay.
       this.#ungossiped.add(added);
       return;
     }
-    const account = added.poolSlot?.account?.name ?? "";
     for (const server of this.#servers.values()) {
       const advertised = server.ofAccount(account) ?? server.shared[0];
       if (server.id !== info.serverId && advertised && (account === "" || server.hasPool)) {
