@@ -3,6 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
+import { allowsAnonymousGlobal } from "../auth/realm.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
@@ -98,7 +99,7 @@ function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Pr
   const kinds = kindsOf(changes);
   const accounts = kinds.has("accounts") ? yield* prepareAccounts(server, next) : null;
   const changesUsers = kinds.has("authorization") || kinds.has("no-auth-user");
-  const changesLogins = accounts !== null || changesUsers || changesMapping(old, next);
+  const changesLogins = accounts !== null || changesUsers || changesRealms(old, next);
   if (changesLogins) {
     yield* server.accountSource.prepareUsers(next);
   }
@@ -202,10 +203,16 @@ function kindsOf(changes: readonly ConfigChange[]): ReadonlySet<Kind> {
   return new Set(changes.map(({ kind }) => kind));
 }
 
-/** Whether verify_and_map was turned on or off for any listener. */
-function changesMapping(old: Options, next: Options): boolean {
+/**
+ * Whether verify_and_map was turned on or off for any listener, or anonymous access beside the
+ * system account, which even an `authorization` block without users ends.
+ */
+function changesRealms(old: Options, next: Options): boolean {
   const types = ["STANDARD", "WEBSOCKET", "LEAFNODE", "MQTT"] as const;
-  return types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type));
+  return (
+    allowsAnonymousGlobal(old) !== allowsAnonymousGlobal(next) ||
+    types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type))
+  );
 }
 
 /** Most changes need no action, because modules read the current options. */
