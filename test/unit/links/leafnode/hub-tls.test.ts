@@ -77,7 +77,13 @@ describe("a reload that turns handshake_first on", () => {
     const hub = new PlayedPeer("hub", { clientId: 5, infoOnConnect: true, cluster: "" });
     const { network } = servers.simulation.machine(ip(0)).begin();
     servers.start(1, config(false), (host) => {
-      Object.assign(host, { tls: { ...host.tls, secure, examine: () => accepted(null) } });
+      Object.assign(host, {
+        tls: {
+          ...host.tls,
+          secure,
+          examine: () => accepted({ certificate: null, damagedAuthorityLines: [] }),
+        },
+      });
     });
     await servers.run(10);
     servers.reload(1, config(true));
