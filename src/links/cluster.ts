@@ -64,6 +64,8 @@ export interface ClusterDeps {
   readonly onServersChanged: () => void;
   /** Called when the last route to a server has closed. */
   readonly onServerLost: (serverId: string) => void;
+  /** Whether this server runs JetStream with other servers. */
+  readonly isJetStreamMember: () => boolean;
   readonly onImportGroupRenamed: (isNew: boolean) => void;
   readonly identities: PeerIdentities;
   readonly gateways: GatewayGossip;
@@ -127,7 +129,13 @@ export class Cluster {
       onProgress: () => this.#missingLog.update(),
       open: (socket, dialTarget) => this.#open(socket, dialTarget, null),
     });
-    this.importGroup = openImportGroup(deps);
+    this.importGroup = new ImportGroup({
+      ...host,
+      serverId: deps.id,
+      clusterName: () => name.text,
+      isJetStreamMember: deps.isJetStreamMember,
+      onRenamed: deps.onImportGroupRenamed,
+    });
     this.mesh = new RouteMesh({
       importGroup: this.importGroup,
       onServerLost: deps.onServerLost,
@@ -399,23 +407,6 @@ export class Cluster {
       websockets: [...new Set([...(own?.websockets ?? []), ...websockets])],
     };
   }
-}
-
-function openImportGroup({
-  host,
-  id,
-  name,
-  options,
-  onImportGroupRenamed,
-}: ClusterDeps): ImportGroup {
-  return new ImportGroup({
-    ...host,
-    serverId: id,
-    clusterName: () => name.text,
-    isJetStreamMember: () =>
-      options().jetStream.isEnabled && (options().cluster?.routes.length ?? 0) > 0,
-    onRenamed: onImportGroupRenamed,
-  });
 }
 
 /**

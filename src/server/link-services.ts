@@ -130,12 +130,20 @@ function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentit
       deps.leafnodes.advertiseUrls();
     },
     onServerLost: (serverId) => deps.system?.onServerLost(serverId),
+    isJetStreamMember: () => isJetStreamMember(deps),
     onImportGroupRenamed: (isNew) => deps.leafnodes.onImportGroupRenamed(isNew),
     onChanged: () => clientInfo.broadcast(),
     gateways,
     identities,
     stores: () => deps.jetStreamInfo(),
   });
+}
+
+/** A seed server has no configured routes, and knows the others only from its meta group. */
+function isJetStreamMember({ options, jetStream }: LinkDeps): boolean {
+  const hasRoutes = (options.cluster?.routes.length ?? 0) > 0;
+  const voters = jetStream.engine?.cluster?.metaVoterCount ?? 0;
+  return jetStream.hasReplicas && (hasRoutes || voters > 1);
 }
 
 function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {

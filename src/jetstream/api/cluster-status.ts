@@ -93,6 +93,8 @@ export interface ClusterStatus {
   divergedData(): readonly AsideData[];
   /** All data that this server has set aside, also before its last start. */
   asideSize(): AsideSize;
+  /** The number of the meta group's voters, which is known before a leader is. */
+  readonly metaVoterCount: number;
   /** The number of Raft groups on this server. */
   readonly groupCount: number;
   /**

@@ -76,6 +76,10 @@ export class ClusterView implements ClusterStatus {
     return this.#deps.meta.isLeading;
   }
 
+  get metaVoterCount(): number {
+    return this.#deps.meta.group?.members.voters.length ?? 0;
+  }
+
   get isJoined(): boolean {
     const { isCurrent, group } = this.#deps.meta;
     return isCurrent && group !== null && group.leader !== "";

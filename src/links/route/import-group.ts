@@ -20,7 +20,7 @@ export interface ImportGroupDeps extends Pick<Host, "clock" | "timers"> {
   readonly serverId: string;
   readonly clusterName: () => string;
   /**
-   * Whether this server is configured as a member of a JetStream cluster. In a group of its own, it
+   * Whether this server runs JetStream with other servers. In a group of its own, it
    * would get a second copy of each request to its domain, and execute that once it has routes.
    */
   readonly isJetStreamMember: () => boolean;
@@ -42,12 +42,12 @@ export class ImportGroup implements Disposable {
 
   /** Sent to the other servers of the cluster. */
   get token(): string {
-    return this.#token;
+    return this.#deps.isJetStreamMember() ? clusterToken : this.#token;
   }
 
   get name(): string {
-    const own = this.#token === clusterToken ? this.#deps.clusterName() : this.#token;
-    return `${importGroupPrefix}${own}`;
+    const { token } = this;
+    return `${importGroupPrefix}${token === clusterToken ? this.#deps.clusterName() : token}`;
   }
 
   /** Call this after every change of the mesh, with the tokens of all routed Midge servers. */
@@ -73,9 +73,9 @@ export class ImportGroup implements Disposable {
   }
 
   #newToken(): string {
-    const { clock, serverId, isJetStreamMember } = this.#deps;
+    const { clock, serverId } = this.#deps;
     const time = Math.floor(clock.wallMillis()).toString(36).padStart(timeDigits, "0");
-    return isJetStreamMember() ? clusterToken : `${time}${serverId.slice(-idCharacters)}`;
+    return `${time}${serverId.slice(-idCharacters)}`;
   }
 
   [Symbol.dispose](): void {

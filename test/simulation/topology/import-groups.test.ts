@@ -122,3 +122,20 @@ test("servers that reject each other's routes share no group", async () => {
   await fleet.servers.run(5000);
   await fleet.expectAll([1, 2], 2500);
 });
+
+test.each([0, 1])(
+  "server %d of a JetStream cluster rejoins its group before it has routes",
+  async (index) => {
+    const servers = new ConfiguredServers();
+    const jetStream = "jetstream { store_dir: /data }\n";
+    servers.start(0, `${jetStream}cluster { name: c, port: 6222 }`);
+    servers.start(1, `${jetStream}cluster { name: c, port: 6222, routes: [nats://${ip(0)}:6222] }`);
+    await servers.run(8000);
+    servers.kill(index);
+    servers.simulation.network.cut(ip(0), ip(1));
+    servers.start(index);
+    await servers.run(20);
+    const names = [0, 1].map((one) => servers.at(one).cluster.importGroup.name);
+    expect(names).toEqual(["$IMPORT.c", "$IMPORT.c"]);
+  },
+);
