@@ -20,7 +20,6 @@ import {
   FLAG_AWAITS_PONG,
   FLAG_OPEN,
   FLAG_STOPS,
-  FLAG_STUCK,
   OPTION_FLAGS,
   releaseSlot,
   Slot,
@@ -511,9 +510,8 @@ export function pendingBytes(index: u32): u32 {
   return slotAt(index).pending;
 }
 
-export function setStuck(index: u32, isStuck: u32): void {
-  const slot = slotAt(index);
-  slot.flags = isStuck ? slot.flags | FLAG_STUCK : slot.flags & ~FLAG_STUCK;
+export function setCeiling(index: u32, bytes: u32): void {
+  slotAt(index).ceiling = bytes;
 }
 
 export function setAvoided(index: u32, isAvoided: u32): void {

@@ -23,7 +23,6 @@ export const FLAG_SYSTEM: u32 = 512;
 export const OPTION_FLAGS: u32 = 1022;
 export const FLAG_TOUCHED: u32 = 1024;
 export const FLAG_OVERFLOWED: u32 = 2048;
-export const FLAG_STUCK: u32 = 4096;
 export const FLAG_AWAITS_PONG: u32 = 8192;
 /** The kept bytes are unparsed input saved by `saveInput`, not a single incomplete op. */
 export const FLAG_INPUT_SAVED: u32 = 16384;
@@ -167,6 +166,8 @@ export class Slot {
    */
   consumerDeliveries: u32;
   nextRecorded: u32;
+  /** The slot is reported as full only above this many pending bytes. */
+  ceiling: u32;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

@@ -6,7 +6,6 @@ import { isOverMaxPending } from "../connection/outbox";
 import {
   carrierOf,
   FLAG_OPEN,
-  FLAG_STUCK,
   LINK_IS_ISOLATED,
   LINK_IS_NATS_SERVER,
   Slot,
@@ -665,7 +664,7 @@ function countSent(subscription: Subscription, slot: Slot, account: Account): vo
   account.outMessages++;
   account.outBytes += payload;
   countOnLink(account, slot.kind, true, payload);
-  if (slot.pending > stallLimit() && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
+  if (slot.pending > stallLimit() && slot.pending > slot.ceiling && message.stalledBy == 0) {
     message.stalledBy = slot.index;
   }
   if (isOverMaxPending(slot)) {

@@ -2,14 +2,7 @@
 // each, and writes the frame to the connection's outbox.
 
 import { append, appendBorrowed, hasRoom, noteAppended } from "../connection/outbox";
-import {
-  FLAG_AVOIDED,
-  FLAG_ECHO,
-  FLAG_HEADERS,
-  FLAG_OPEN,
-  FLAG_STUCK,
-  Slot,
-} from "../connection/slot";
+import { FLAG_AVOIDED, FLAG_ECHO, FLAG_HEADERS, FLAG_OPEN, Slot } from "../connection/slot";
 import { copyBytes } from "../memory/copy";
 import { COMPOSE_BYTES } from "../memory/layout";
 import { isDuplicate, takesPacket, writePacket } from "../mqtt/write-publish";
@@ -103,7 +96,7 @@ function countDelivery(subscription: Subscription, slot: Slot, payload: u32): vo
       rememberReply(slot, permissions, message.reply, message.replyLength, message.nowMillis);
     }
   }
-  if (slot.pending > stallBytes && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
+  if (slot.pending > stallBytes && slot.pending > slot.ceiling && message.stalledBy == 0) {
     message.stalledBy = slot.index;
   }
 }
@@ -372,7 +365,7 @@ export function deliverTo(subscription: Subscription): bool {
   const account = slot.account;
   account.outMessages++;
   account.outBytes += payload;
-  if (slot.pending > stallBytes && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
+  if (slot.pending > stallBytes && slot.pending > slot.ceiling && message.stalledBy == 0) {
     message.stalledBy = slot.index;
   }
   return true;

@@ -35,11 +35,8 @@ import { type LinkShare, LinkShares } from "./connection/link-share.ts";
 import type { PacingReceiver } from "./connection/pacing-report.ts";
 import { SilentPeers } from "./connection/silent-peers.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
-import {
-  type SlowConsumerLimits,
-  SlowConsumers,
-  slowConsumerError,
-} from "./connection/slow-consumer.ts";
+import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
+import type { StallLimits } from "./connection/stall-rule.ts";
 import { AccountImports } from "./imports/account-imports.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import { type InternalClient, InternalClients, type InternalDelivery } from "./internal-client.ts";
@@ -511,7 +508,7 @@ export class Broker {
     });
   }
 
-  #openSlowConsumers(limits: SlowConsumerLimits): SlowConsumers {
+  #openSlowConsumers(limits: StallLimits): SlowConsumers {
     const { fabric, clock, timers, log } = this.#deps;
     return new SlowConsumers(
       {

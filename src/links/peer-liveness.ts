@@ -114,7 +114,7 @@ export class PeerLiveness {
     for (const { isSuspended, lastInMillis, blockedState } of this.#links) {
       // The PONG may be waiting in a link that this server does not read at present.
       heardMillis = Math.max(heardMillis, isSuspended ? nowMillis : lastInMillis);
-      if (blockedState?.hasAccepted === true) {
+      if (blockedState && blockedState.readBytes > 0) {
         sentMillis = Math.max(sentMillis, blockedState.progressAt);
       }
     }

@@ -580,9 +580,9 @@ export interface Fabric {
   took(slot: SlotIndex, count: number): void;
   /** The total number of bytes in the slot's outbox. */
   pendingBytes(slot: SlotIndex): number;
-  /** A stuck slot is not reported as full, so it stalls no publisher. */
-  setStuck(slot: SlotIndex, isStuck: boolean): void;
-  /** Above this many pending bytes, a slot that is not stuck stalls its publishers. */
+  /** The slot is not reported as full at or below this many pending bytes. It begins at 0. */
+  setCeiling(slot: SlotIndex, bytes: number): void;
+  /** Above this many pending bytes, a slot that is also above its ceiling is reported as full. */
   setStallBytes(bytes: number): void;
   /**
    * Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is

@@ -619,8 +619,8 @@ export class WasmFabric implements Fabric {
     this.#exports.setAvoided(slot, isAvoided ? 1 : 0);
   }
 
-  setStuck(slot: SlotIndex, isStuck: boolean): void {
-    this.#exports.setStuck(slot, isStuck ? 1 : 0);
+  setCeiling(slot: SlotIndex, bytes: number): void {
+    this.#exports.setCeiling(slot, Math.min(bytes, 0x7fffffff));
   }
 
   setStallBytes(bytes: number): void {

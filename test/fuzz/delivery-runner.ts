@@ -215,8 +215,8 @@ export class DeliveryRunner {
       case "release":
         this.#release(step.client, player);
         break;
-      case "stuck":
-        this.#fabric.setStuck(slot, step.isStuck);
+      case "ceiling":
+        this.#fabric.setCeiling(slot, step.bytes);
         break;
       case "avoided":
         this.#fabric.setAvoided(slot, step.isAvoided);

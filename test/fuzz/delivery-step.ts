@@ -87,7 +87,7 @@ export type Step =
   | { readonly kind: "write"; readonly client: number; readonly bytes: string }
   | { readonly kind: "drain"; readonly client: number; readonly limit: number }
   | { readonly kind: "release"; readonly client: number }
-  | { readonly kind: "stuck"; readonly client: number; readonly isStuck: boolean }
+  | { readonly kind: "ceiling"; readonly client: number; readonly bytes: number }
   | { readonly kind: "avoided"; readonly client: number; readonly isAvoided: boolean }
   | { readonly kind: "limits"; readonly stallBytes: number; readonly maxPending: number }
   | { readonly kind: "permissions"; readonly client: number; readonly spec: PermissionsSpec | null }
@@ -220,7 +220,14 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
   ],
   [3, (dice) => ({ kind: "release", client: dice.below(clientCount) })],
   [1, (dice) => ({ kind: "avoided", client: dice.below(clientCount), isAvoided: dice.onceIn(2) })],
-  [1, (dice) => ({ kind: "stuck", client: dice.below(clientCount), isStuck: dice.onceIn(2) })],
+  [
+    1,
+    (dice) => ({
+      kind: "ceiling",
+      client: dice.below(clientCount),
+      bytes: dice.pick([0, 500, 1e9]),
+    }),
+  ],
   [
     2,
     (dice) => ({

@@ -139,7 +139,7 @@ function offer(
     );
   }
   rememberReply(state, slot, message.reply);
-  if (slot.outbox.pending > state.stallBytes && !slot.isStuck) {
+  if (slot.outbox.pending > Math.max(state.stallBytes, slot.ceilingBytes)) {
     full.push(slot.index);
   }
   countDelivered(state, primaryOf(subscription));

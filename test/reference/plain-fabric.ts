@@ -667,8 +667,8 @@ export class PlainFabric implements Fabric {
     this.#state.slot(slot).isAvoided = isAvoided;
   }
 
-  setStuck(slot: SlotIndex, isStuck: boolean): void {
-    this.#state.slot(slot).isStuck = isStuck;
+  setCeiling(slot: SlotIndex, bytes: number): void {
+    this.#state.slot(slot).ceilingBytes = bytes;
   }
 
   setStallBytes(bytes: number): void {

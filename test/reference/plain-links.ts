@@ -433,7 +433,7 @@ export class LinkDelivery {
         this.#state.write(slot, this.#frame(slot, this.#messageFor(first), names, headers));
         this.#count(slot, first);
         sent += 1;
-        if (slot.outbox.pending > this.#state.stallBytes && !slot.isStuck) {
+        if (slot.outbox.pending > Math.max(this.#state.stallBytes, slot.ceilingBytes)) {
           full.push(slot.index);
         }
         this.#noteFullLink(slot);

@@ -112,7 +112,7 @@ export class PlainSlot {
   isMetered = false;
   stopsBeforePublish = false;
   consumerDeliveries = 0;
-  isStuck = false;
+  ceilingBytes = 0;
   isAvoided = false;
   isSilenced = false;
   mqttVersion: 0 | 4 | 5 = 0;

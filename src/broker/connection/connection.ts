@@ -39,13 +39,14 @@ import type { InputPauses } from "./input-pauses.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
-  Congestion,
   LinkKind,
   Publisher,
   PublisherKind,
   RecentReceivers,
+  Speed,
   WriteLimits,
 } from "./receiver.ts";
+import { hasPaused } from "./stall-rule.ts";
 
 const letterO = 0x4f;
 
@@ -94,8 +95,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   dueTick = 0;
   /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
-  busyUntil = 0;
-  congestion: Congestion | null = null;
+  speed: Speed | null = null;
   recentReceivers: RecentReceivers | null = null;
   /** Set for a link, which has its own write limits. */
   writeLimits: WriteLimits | null = null;
@@ -429,9 +429,6 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     router.highBacklog = null;
     while (shouldContinue) {
       const rows = fabric.rows.count;
-      if (next !== outcome.stalled) {
-        slowConsumers.endOvertaking();
-      }
       // A decoder other than the fabric returns `outcome.rows` even if its publishes have already
       // been routed.
       let mayStall = rows > 0 || next === outcome.rows;
@@ -459,7 +456,6 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
         next = this.#decodeMore();
       }
     }
-    slowConsumers.endOvertaking();
     slowConsumers.recorder.stop();
     if (this.#limited?.isFull) {
       this.#reviewPause();
@@ -576,7 +572,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (receiver === undefined) {
       return false;
     }
-    receiver.flush();
+    receiver.flushTouched();
     if (this.#isClosed) {
       return true;
     }
@@ -621,10 +617,9 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   flushTouched(): void {
-    if (
-      this.blockedState === null ||
-      !this.#deps.slowConsumers.isSkipped(this, this.blockedState)
-    ) {
+    // Only the periodic probe writes to a socket that has paused.
+    const { blockedState } = this;
+    if (blockedState === null || !hasPaused(blockedState, this.#deps.clock.monotonicMillis())) {
       this.#output.flush();
     }
   }

@@ -27,7 +27,7 @@ const fabricReserveBytes: number = 512 * 1024 * 1024;
 export interface BlockedReceiver {
   readonly slot: SlotIndex;
   readonly linkKind: string | null;
-  readonly blockedState: { readonly isStuck: boolean; readonly isOvertaken: boolean } | null;
+  readonly blockedState: { readonly isStuck: boolean; readonly isOutpaced: boolean } | null;
 }
 
 export class OutboxBudget {
@@ -63,8 +63,8 @@ export class OutboxBudget {
     return this.maxLinkBytes / 2;
   }
 
-  /** The backlog of all paused receivers at which they suspend their publishers. */
-  get maxPauseBytes(): number {
+  /** The backlog from which a receiver is near its limit, however high max_pending is. */
+  get nearLimitBytes(): number {
     return this.#memory.share("outboxes") / 4;
   }
 
@@ -73,12 +73,12 @@ export class OutboxBudget {
    * it rarely changes.
    */
   stallBytes(blockedCount: number): number {
-    const even = this.maxPauseBytes / Math.max(1, blockedCount);
+    const even = this.nearLimitBytes / Math.max(1, blockedCount);
     return Math.max(minStallBytes, 2 ** Math.floor(Math.log2(even)));
   }
 
   /**
-   * Disconnects clients and overtaken leaf nodes until the outboxes fit their share: stuck ones
+   * Disconnects clients and outpaced leaf nodes until the outboxes fit their share: stuck ones
    * first, and the largest backlog first. Other links may displace only half of the share.
    */
   enforce<Receiver extends BlockedReceiver>(
@@ -96,10 +96,10 @@ export class OutboxBudget {
     for (const receiver of blocked) {
       const bytes = this.#fabric.pendingBytes(receiver.slot);
       const isStuck = receiver.blockedState?.isStuck === true;
-      const isOvertaken = receiver.blockedState?.isOvertaken === true;
-      if (receiver.linkKind !== null && !isOvertaken) {
+      const isOutpaced = receiver.blockedState?.isOutpaced === true;
+      if (receiver.linkKind !== null && !isOutpaced) {
         linkBytes += bytes;
-      } else if (isStuck || isOvertaken || bytes > maxSparedBytes) {
+      } else if (isStuck || isOutpaced || bytes > maxSparedBytes) {
         clients.push({ receiver, isStuck, bytes });
       }
     }

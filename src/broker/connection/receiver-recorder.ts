@@ -1,22 +1,58 @@
-// Records which connections and streams receive the messages of a publisher that has met a full
-// receiver. Other publishers are not recorded.
+// Records the fastest receiver of each publisher that has met a full receiver. Other publishers are
+// not recorded.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Router } from "../router.ts";
-import type { Publisher, Receiver, RecentReceivers } from "./receiver.ts";
+import type { Publisher, Receiver } from "./receiver.ts";
 
 /** A connection or stream counts as a receiver of a publisher for this long after a message. */
 export const recentMillis = 10_000;
-/** The receivers that are remembered for each publisher. One that keeps up is enough. */
-const maxRecentReceivers = 16;
+/** A receiver is faster than another if it reads more than this many times as much. */
+const fasterFactor = 1.5;
+/**
+ * An older speed is ignored. A receiver that is being paced has no backlog, so it cannot show a
+ * higher speed.
+ */
+const maxSpeedAgeMillis = 60_000;
 
 export interface RecorderDeps {
   readonly fabric: Fabric;
   readonly clock: Clock;
   readonly router: Router;
   receiverAt(slot: SlotIndex): Receiver | undefined;
+}
+
+/** A receiver that has had no backlog lately may have any speed. */
+function speedOf({ speed, blockedState: state }: Receiver, now: number): number {
+  if (speed !== null && now - speed.measuredAt < maxSpeedAgeMillis) {
+    return speed.bytesPerMilli;
+  }
+  return state?.isFull
+    ? state.sampleBytes / Math.max(1, state.sampleMillis + now - state.progressAt)
+    : Number.POSITIVE_INFINITY;
+}
+
+/** Returns the speed of the publisher's fastest connection, or -1 if it has none. */
+function fastestSpeed({ recentReceivers: recent }: Publisher, now: number): number {
+  return recent?.fastest && !recent.fastest.isClosed && now - recent.fastestAt < recentMillis
+    ? speedOf(recent.fastest, now)
+    : -1;
+}
+
+/**
+ * Whether waiting for this receiver would delay a stream or a faster connection. That is assumed
+ * until the publisher's receivers are known, and always for a route or gateway.
+ */
+export function hasFasterReceiver(publisher: Publisher, receiver: Receiver, now: number): boolean {
+  const recent = publisher.recentReceivers;
+  return (
+    !recent?.isKnown ||
+    publisher.linkKind === "mesh" ||
+    now - recent.storedAt < recentMillis ||
+    fastestSpeed(publisher, now) > fasterFactor * speedOf(receiver, now)
+  );
 }
 
 export class ReceiverRecorder {
@@ -61,8 +97,16 @@ export class ReceiverRecorder {
     const stalledAt = this.#deps.clock.monotonicMillis();
     const recent = publisher.recentReceivers;
     if (recent === null) {
-      const storedAt = Number.NEGATIVE_INFINITY;
-      publisher.recentReceivers = { connections: new Map(), storedAt, stalledAt, isKnown: false };
+      const never = Number.NEGATIVE_INFINITY;
+      publisher.recentReceivers = {
+        fastest: null,
+        fastestAt: never,
+        storedAt: never,
+        stalledAt,
+        isKnown: false,
+        slowedAt: never,
+        steps: new WeakMap(),
+      };
       this.start(publisher);
       return [];
     }
@@ -82,37 +126,20 @@ export class ReceiverRecorder {
       recent.storedAt = now;
     }
     const blocked: Receiver[] = [];
-    let idleCount = 0;
     for (let slot = fabric.takeReceiver(); slot !== noSlot; slot = fabric.takeReceiver()) {
       const receiver = this.#deps.receiverAt(slot);
       if (receiver?.blockedState) {
         blocked.push(receiver);
       }
-      if (receiver !== undefined && receiver !== publisher && idleCount < maxRecentReceivers) {
-        remember(recent, receiver, now);
-        idleCount += receiver.busyUntil <= now ? 1 : 0;
+      if (
+        receiver !== undefined &&
+        receiver !== publisher &&
+        speedOf(receiver, now) >= fastestSpeed(publisher, now)
+      ) {
+        recent.fastest = receiver;
+        recent.fastestAt = now;
       }
     }
     return blocked;
   }
-}
-
-/** If the list is full, the receiver replaces one that is less likely to keep up. */
-function remember({ connections }: RecentReceivers, receiver: Receiver, now: number): void {
-  connections.delete(receiver);
-  connections.set(receiver, now);
-  if (connections.size <= maxRecentReceivers) {
-    return;
-  }
-  let worst = receiver;
-  let worstMillis = -1;
-  for (const [other, at] of connections) {
-    const isGone = other.isClosed || now - at >= recentMillis;
-    const busyMillis = isGone ? Number.POSITIVE_INFINITY : Math.max(0, other.busyUntil - now);
-    if (busyMillis > worstMillis) {
-      worst = other;
-      worstMillis = busyMillis;
-    }
-  }
-  connections.delete(worst);
 }

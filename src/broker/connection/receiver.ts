@@ -8,27 +8,28 @@ export interface BlockedState {
   progressAt: number;
   /** When the server at the other end of a link last showed that it is reading. */
   peerReadAt: number;
-  /** When a route or gateway was first stalled by this leaf node link. */
+  /** When a route or gateway first had to wait for this receiver. */
   meshStalledAt: number | null;
-  /** Whether the socket has accepted any bytes since it blocked. */
-  hasAccepted: boolean;
-  /** How much longer the socket has needed for those bytes than a fast receiver would have. */
-  lagMillis: number;
+  /** The bytes that the socket has accepted since it blocked. */
+  readBytes: number;
+  /** What it has accepted lately, and the time that this took without its pauses. */
+  sampleBytes: number;
+  sampleMillis: number;
+  /** When `readBytes` last passed one of the marks by which a fast receiver is recognized. */
+  fastAt: number;
+  /** The value of `readBytes` at which the last source that it paces may continue. */
+  promisedBytes: number;
+  /** The fabric reports the receiver only above this backlog. */
+  ceilingBytes: number;
   /**
    * The socket did not accept all of the last write. If it did, the server is the one that is late,
    * and the receiver is not penalized.
    */
   isFull: boolean;
+  /** The socket has accepted nothing for `stuckMillis`. */
   isStuck: boolean;
-  /** A publisher has continued without waiting for this receiver, for the sake of its others. */
-  isOvertaken: boolean;
-  /** Until this time, receivers of similar speed wait for this one to reduce its backlog. */
-  catchUpUntil: number;
-  /**
-   * The receiver is stuck or paused. The fabric does not report it as full, and only the periodic
-   * probe writes to it.
-   */
-  isSkipped: boolean;
+  /** Near the limit, a publisher has gone faster than this receiver reads. */
+  isOutpaced: boolean;
   /**
    * For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be
    * written by `deadlineAt`.
@@ -37,34 +38,16 @@ export interface BlockedState {
   owedBytes: number;
   /** Whether its missed deadline was reported (write_timeout retry). */
   isReported: boolean;
-  /** The publishers that are stalled until there is space. */
   waits: Wait[];
-  /** The backlog when the last of them was stalled. */
-  stalledAtBytes: number;
-}
-
-/** A period in which a receiver's socket is full again and again. It spans many blocked states. */
-export interface Congestion {
-  readonly startedAt: number;
-  /** When the socket was last full. */
-  fullAt: number;
-  /** Since when it has been full without a break in which its publishers had caught up. */
-  fullSince: number;
-  /** The bytes that the socket has accepted since then. */
-  acceptedBytes: number;
-  /** How many probes have found it full. */
-  fullProbes: number;
-  /** Whether a burst caused it under a small limit. Null until `detectBurst` decides. */
-  isBurst: boolean | null;
-  /** The bytes that the blocked socket has lately accepted, and the time that they took. */
-  sampleBytes: number;
-  sampleMillis: number;
 }
 
 export interface Wait {
   readonly kind: PublisherKind;
   readonly waiter: Waiter;
-  readonly startedAt: number;
+  /** When a slowed publisher continues, or infinity if the receiver paces the waiter. */
+  readonly dueAt: number;
+  /** The waiter also continues when the receiver's `readBytes` reaches this. */
+  readonly readBytes: number;
 }
 
 /**
@@ -78,12 +61,14 @@ export type PublisherKind = "direct" | "indirect" | "forwarded";
 
 /** A source of messages that a full receiver can stall: a connection, or a part of the server. */
 export interface Waiter {
+  /** Set for a link. */
+  readonly linkKind?: LinkKind | null;
   /** Called when the receiver has space again or is no longer waited for. */
   resumeInput(): void;
 }
 
 /** A connection as a source of messages. */
-export interface Publisher extends Waiter, Receiver {
+export interface Publisher extends Pick<Waiter, "resumeInput">, Receiver {
   /** Set for a while after one of its messages has met a full receiver. */
   recentReceivers: RecentReceivers | null;
 }
@@ -94,14 +79,36 @@ export function isPublisher(waiter: Waiter): waiter is Publisher {
 
 /** Where the messages of one publisher have gone. */
 export interface RecentReceivers {
-  /** Some of the receiving connections, each with the time of its last message. */
-  readonly connections: Map<Receiver, number>;
+  /** The fastest of the receiving connections, and when it last received a message. */
+  fastest: Receiver | null;
+  fastestAt: number;
   /** When a stream last received a message. */
   storedAt: number;
   /** When the publisher last met a full receiver. */
   stalledAt: number;
   /** False until the publisher has met a full receiver a second time. */
   isKnown: boolean;
+  /** When a receiver began to slow the publisher down. */
+  slowedAt: number;
+  /** The publisher's last step for each receiver that slows it down. */
+  readonly steps: WeakMap<Receiver, Step>;
+}
+
+/** The bytes by which a slowed publisher has raised a receiver's ceiling cost it a wait. */
+export interface Step {
+  /** When the publisher may continue. */
+  dueAt: number;
+  /** What such a step lasts in the long run. */
+  readonly millis: number;
+  /** All payload that the publisher had sent, and that the receiver had received, at that step. */
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+}
+
+/** How fast a receiver read while it had a backlog. */
+export interface Speed {
+  readonly bytesPerMilli: number;
+  readonly measuredAt: number;
 }
 
 /** Routes and gateways form the mesh, and carry many accounts. */
@@ -116,10 +123,7 @@ export interface Receiver {
   blockedState: BlockedState | null;
   /** Null for a client. */
   readonly linkKind: LinkKind | null;
-  /** Until this time, the receiver's socket has lately been full for longer than it has not. */
-  busyUntil: number;
-  /** The current or last congestion. */
-  congestion: Congestion | null;
+  speed: Speed | null;
   /** How often publishers had to wait for this receiver. */
   stalls: number;
   /** If null, the server's limits apply. */

@@ -1,7 +1,5 @@
-// Handles receivers whose socket is full. Such a receiver stalls its publishers, unless they
-// overtake it for the sake of their other receivers, or it is a client that has stopped reading.
-// Its backlog then grows until it catches up or is disconnected. Routes and gateways always stall
-// their publishers, because closing one loses the messages of all its clients.
+// Tracks the receivers whose socket is full, suspends and resumes the sources of their messages,
+// and enforces the write deadline. stall-rule.ts decides how long a source waits.
 
 import type { MemoryBudget } from "../../base/memory-budget.ts";
 import { Timer } from "../../base/timer.ts";
@@ -15,16 +13,6 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Backlog } from "../subscriber.ts";
 import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "./backlog-waits.ts";
 import { OutboxBudget } from "./outbox-budget.ts";
-import {
-  detectBurst,
-  hasSimilarSpeed,
-  isCatchingUp,
-  isLagging,
-  noteAccepted,
-  noteFull,
-  othersBusyUntil,
-  socketBufferBytes,
-} from "./overtaking.ts";
 import { PacingReport } from "./pacing-report.ts";
 import {
   type BlockedState,
@@ -32,60 +20,26 @@ import {
   type Publisher,
   type PublisherKind,
   type Receiver,
-  type Wait,
   type Waiter,
   type WriteLimits,
 } from "./receiver.ts";
 import { ReceiverRecorder, type RecorderDeps } from "./receiver-recorder.ts";
+import { noWait, probeMillis, type StallLimits, StallRule, untilRead } from "./stall-rule.ts";
 
-/** A client that accepts nothing for this long is stuck, and stalls no publisher until it reads. */
+/** A receiver that accepts nothing for this long is stuck, and paces no publisher until it reads. */
 export const stuckMillis = 1000;
-/**
- * While other publishers enlarge a backlog, those that wait for it may each send a message at this
- * interval. Their wait could otherwise last until the receiver is disconnected.
- */
-const futileWaitMillis = 100;
 /** A longer gap between two probes is the server's own pause, and no receiver's fault. */
 const maxProbeGapMillis = 50;
-/**
- * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait
- * later than clients do, because two servers that both stop reading a link until they can write to
- * it would never continue.
- */
-export const maxIndirectBytes: number = 64 * 1024 * 1024;
 /**
  * What a link may buffer beyond max_pending before it is closed. Raft frames and replies are
  * written without waiting.
  */
 export const maxLinkExcessBytes: number = 192 * 1024 * 1024;
 /**
- * The interval at which blocked sockets are retried. The kernel accepts bytes long before it
- * reports a socket as writable (which needs a third of its buffer free), so retrying is what
- * distinguishes slow from stuck.
- */
-const probeMillis = 2;
-/**
  * A probe closes receivers for this long, and leaves the others to the next one. Freeing a full
  * outbox takes time.
  */
 const closingMillis = 10;
-/**
- * A receiver that accepts nothing for this long has paused or stopped reading. Its publishers
- * continue for a while instead of stalling.
- */
-export const pauseMillis = 2;
-/**
- * The total that may be pending at paused receivers before their publishers stall after all. At
- * most three quarters of max_pending.
- */
-export const maxPauseBytes: number = 48 * 1024 * 1024;
-/**
- * A receiver stalls its publishers above this many pending bytes, or above three quarters of
- * max_pending if that is lower.
- */
-export const maxStallBytes: number = 1024 * 1024;
-/** Publishers resume when the pending bytes have fallen to this fraction of the stall threshold. */
-const resumeShare = 0.5;
 
 interface SlowConsumerDeps extends RecorderDeps {
   readonly timers: Timers;
@@ -93,11 +47,6 @@ interface SlowConsumerDeps extends RecorderDeps {
   readonly memory: MemoryBudget;
   readonly fabricBytes: number;
   readonly isSystemRoute: (slot: SlotIndex) => boolean;
-}
-
-export interface SlowConsumerLimits extends WriteLimits {
-  readonly maxPending: number;
-  readonly noFastProducerStall: boolean;
 }
 
 export class SlowConsumers {
@@ -109,27 +58,21 @@ export class SlowConsumers {
   readonly #blocked: Set<Receiver> = new Set();
   readonly #backlogs: BacklogWaits;
   readonly #budget: OutboxBudget;
-  readonly #isSystemRoute: (slot: SlotIndex) => boolean;
-  #limits: SlowConsumerLimits;
-  #stallBytes = 0;
-  #resumeBytes = 0;
-  #indirectBytes = 0;
+  readonly #rule: StallRule;
+  #limits: StallLimits;
   #isShedding = false;
-  #pauseBytes = 0;
-  /** The receivers that the fabric does not report while one publisher overtakes them. */
-  readonly #overtaken: Receiver[] = [];
   #probedAt = 0;
   readonly #probe = new Timer();
   #ready: Waiter[] = [];
   #isReleasing = false;
 
-  constructor(deps: SlowConsumerDeps, limits: SlowConsumerLimits) {
+  constructor(deps: SlowConsumerDeps, limits: StallLimits) {
     const { fabric, clock, timers, memory, isSystemRoute } = deps;
     this.recorder = new ReceiverRecorder(deps);
     this.pacing = new PacingReport(clock, deps.log);
     this.#fabric = fabric;
-    this.#isSystemRoute = isSystemRoute;
     this.#budget = new OutboxBudget(fabric, memory, deps.fabricBytes);
+    this.#rule = new StallRule(fabric, this.#budget, isSystemRoute, limits);
     memory.report("outboxes", () => this.#budget.usedBytes);
     this.#clock = clock;
     this.#timers = timers;
@@ -138,11 +81,10 @@ export class SlowConsumers {
     this.applyLimits(limits);
   }
 
-  applyLimits(limits: SlowConsumerLimits): void {
+  applyLimits(limits: StallLimits): void {
     this.#limits = limits;
     const { maxPending } = limits;
-    const { maxLinkBytes, linkThresholdBytes } = this.#budget;
-    this.#indirectBytes = Math.min(maxPending + maxIndirectBytes, linkThresholdBytes);
+    const { maxLinkBytes } = this.#budget;
     this.#fabric.setMaxPending(
       maxPending,
       Math.min(maxPending + maxLinkExcessBytes, Math.max(maxPending, maxLinkBytes)),
@@ -150,17 +92,8 @@ export class SlowConsumers {
     this.#setThresholds();
   }
 
-  /** The thresholds depend on the memory budget and on the number of blocked receivers. */
   #setThresholds(): void {
-    const budget = this.#budget;
-    const maxBytes = Math.floor((this.#limits.maxPending / 4) * 3);
-    const stallBytes = Math.min(maxStallBytes, maxBytes, budget.stallBytes(this.#blocked.size));
-    this.#pauseBytes = Math.min(maxPauseBytes, maxBytes, budget.maxPauseBytes);
-    if (stallBytes !== this.#stallBytes) {
-      this.#stallBytes = stallBytes;
-      this.#resumeBytes = Math.floor(stallBytes * resumeShare);
-      this.#fabric.setStallBytes(stallBytes);
-    }
+    this.#rule.setThresholds(this.#limits, this.#blocked.size);
   }
 
   /**
@@ -224,18 +157,19 @@ export class SlowConsumers {
       progressAt: now,
       peerReadAt: now,
       meshStalledAt: null,
-      hasAccepted: false,
-      lagMillis: 0,
+      readBytes: 0,
+      sampleBytes: 0,
+      sampleMillis: 0,
+      fastAt: now,
+      promisedBytes: 0,
+      ceilingBytes: 0,
       isFull: false,
       isStuck: false,
-      isOvertaken: false,
-      catchUpUntil: 0,
-      isSkipped: false,
+      isOutpaced: false,
       deadlineAt: now + this.#writeLimits(receiver).writeDeadlineMillis,
       owedBytes: this.#fabric.pendingBytes(receiver.slot),
       isReported: false,
       waits: [],
-      stalledAtBytes: 0,
     };
     if (this.#blocked.size === 0) {
       this.#probedAt = now;
@@ -247,19 +181,15 @@ export class SlowConsumers {
 
   /** Called when the socket of any receiver accepted some bytes. */
   onProgress(receiver: Receiver, bytes: number): void {
-    const { blockedState, congestion } = receiver;
-    if (congestion !== null) {
-      congestion.acceptedBytes += bytes;
-    }
+    const { blockedState } = receiver;
     if (blockedState === null) {
       return;
     }
     const now = this.#clock.monotonicMillis();
-    noteAccepted(receiver, blockedState, bytes, now);
+    this.#rule.onRead(receiver, blockedState, bytes, now);
     blockedState.progressAt = now;
     blockedState.isFull = false;
-    blockedState.isStuck &&= this.#limits.noFastProducerStall;
-    this.#setSkipped(receiver, blockedState, blockedState.isStuck);
+    blockedState.isStuck = false;
     blockedState.owedBytes -= bytes;
     if (blockedState.owedBytes <= 0) {
       blockedState.owedBytes = this.#fabric.pendingBytes(receiver.slot);
@@ -289,7 +219,7 @@ export class SlowConsumers {
     }
     receiver.blockedState = null;
     this.#blocked.delete(receiver);
-    this.#setSkipped(receiver, blockedState, false);
+    this.#rule.setCeiling(receiver, blockedState, 0);
     this.#release(blockedState);
     if (this.#blocked.size === 0) {
       this.#setThresholds();
@@ -305,32 +235,14 @@ export class SlowConsumers {
     if (receiver.blockedState === null) {
       return false;
     }
-    const blocked = this.recorder.onFullReceiver(publisher);
-    for (const one of [receiver, ...blocked]) {
-      if (this.#hasSmallLimit(one) && this.#isFull(one)) {
-        const pendingBytes = this.#fabric.pendingBytes(one.slot);
-        detectBurst(publisher, one, pendingBytes, this.#clock.monotonicMillis());
-      }
-    }
-    // The receiver that is being overtaken must not hide another one, such as a route.
-    const mayHide = receiver.blockedState.isOvertaken && publisher.linkKind === null;
-    const isFull = (other: Receiver): boolean => other !== receiver && this.#isFull(other);
-    const cause = [receiver, ...(mayHide ? blocked.filter(isFull) : [])].find((one) =>
-      this.mustWait(one, kind, publisher),
-    );
-    if (cause !== undefined) {
+    const others = this.recorder.onFullReceiver(publisher);
+    // The fabric reports only the first receiver of a message, which must not hide a slower one.
+    const receivers = kind === "direct" ? [receiver, ...others] : [receiver];
+    const cause = this.#waitForSlowest(receivers, kind, publisher);
+    if (cause !== null) {
       cause.stalls += 1;
     }
-    return cause !== undefined;
-  }
-
-  /** Called before anything other than the overtaking publisher can send a message. */
-  endOvertaking(): void {
-    for (let one = this.#overtaken.pop(); one !== undefined; one = this.#overtaken.pop()) {
-      if (!one.isClosed) {
-        this.#fabric.setStuck(one.slot, one.blockedState?.isSkipped === true);
-      }
-    }
+    return cause !== null;
   }
 
   /**
@@ -338,129 +250,36 @@ export class SlowConsumers {
    * resumeInput() is called later.
    */
   mustWait(receiver: Receiver, kind: PublisherKind, waiter: Waiter): boolean {
-    const blockedState = receiver.blockedState;
-    if (blockedState === null || this.#hasSpace(receiver.slot)) {
-      return false;
-    }
-    if (this.#limits.noFastProducerStall) {
-      this.#declareStuck(receiver, blockedState);
-    }
-    if (blockedState.isStuck) {
-      return false;
-    }
-    const isPausing = this.#isPausing(receiver, blockedState);
-    // A receiver that is left alone is checked once per turn, not per message. With a low
-    // max_pending, one turn could overflow it.
-    this.#setSkipped(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
-    if (this.#mayContinue(receiver, blockedState, kind)) {
-      return false;
-    }
+    return this.#waitForSlowest([receiver], kind, waiter) !== null;
+  }
+
+  /** Returns the receiver that the waiter has to wait for, if there is one. */
+  #waitForSlowest(
+    receivers: readonly Receiver[],
+    kind: PublisherKind,
+    waiter: Waiter,
+  ): Receiver | null {
     const now = this.#clock.monotonicMillis();
-    if (isPublisher(waiter)) {
-      if (waiter.linkKind === "mesh" && receiver.linkKind === "leafnode") {
-        blockedState.meshStalledAt ??= now;
-      }
-      if (this.#overtakes(waiter, receiver, blockedState, now)) {
-        if (
-          kind === "direct" &&
-          waiter.recentReceivers?.isKnown &&
-          this.#pauseBytes >= maxStallBytes
-        ) {
-          this.#overtaken.push(receiver);
-          this.#fabric.setStuck(receiver.slot, true);
+    let slowest: Receiver | null = null;
+    let [latestAt, mostBytes] = [noWait, 0];
+    for (const receiver of receivers) {
+      const state = receiver.blockedState;
+      if (state !== null && this.#rule.excessBytes(receiver, state) > 0) {
+        const dueAt = this.#rule.decide(receiver, state, kind, waiter, now);
+        const unreadBytes = state.promisedBytes - state.readBytes;
+        if (dueAt > latestAt || (dueAt === untilRead && unreadBytes > mostBytes)) {
+          [slowest, latestAt, mostBytes] = [receiver, dueAt, unreadBytes];
         }
-        return false;
       }
     }
-    blockedState.waits.push({ kind, waiter, startedAt: now });
-    blockedState.stalledAtBytes = this.#fabric.pendingBytes(receiver.slot);
-    return true;
-  }
-
-  #isFull({ slot }: Receiver): boolean {
-    return this.#fabric.pendingBytes(slot) > this.#stallBytes;
-  }
-
-  #hasSmallLimit({ linkKind }: Receiver): boolean {
-    return (
-      this.#budget.maxLinkBytes <= socketBufferBytes ||
-      (linkKind === null && this.#limits.maxPending <= socketBufferBytes)
-    );
-  }
-
-  #isNearLimit({ slot }: Receiver): boolean {
-    return this.#budget.isHalfUsed || this.#fabric.pendingBytes(slot) >= this.#pauseBytes;
-  }
-
-  #mayBeOvertaken(receiver: Receiver, blockedState: BlockedState): boolean {
-    return (
-      receiver.linkKind !== "mesh" &&
-      this.#writeLimits(receiver).writeTimeout !== "retry" &&
-      isLagging(
-        receiver,
-        blockedState,
-        this.#fabric.pendingBytes(receiver.slot),
-        this.#isNearLimit(receiver),
-      )
-    );
-  }
-
-  /**
-   * Decides whether the publisher continues although the receiver is full, and records it if so.
-   */
-  #overtakes(
-    publisher: Publisher,
-    receiver: Receiver,
-    blockedState: BlockedState,
-    now: number,
-  ): boolean {
-    if (publisher.linkKind === "mesh" && this.#hasStalledMeshTooLong(receiver, blockedState)) {
-      return true;
-    }
-    if (!this.#mayBeOvertaken(receiver, blockedState)) {
-      return false;
-    }
-    const pendingBytes = this.#fabric.pendingBytes(receiver.slot);
-    const freeBytes =
-      receiver.linkKind === null
-        ? this.#limits.maxPending - pendingBytes
-        : Number.POSITIVE_INFINITY;
-    const hasSmallLimit = this.#hasSmallLimit(receiver);
-    // A client is not disconnected for the sake of a receiver whose socket is full too.
-    const keepsUp = (other: Receiver): boolean =>
-      this.#hasSpace(other.slot) &&
-      !(other.blockedState?.isFull && this.#fabric.pendingBytes(other.slot) > freeBytes) &&
-      !(hasSmallLimit && this.#isNearLimit(receiver) && hasSimilarSpeed(receiver, other));
-    const busyUntil = othersBusyUntil(publisher, now, keepsUp);
-    if (!Number.isFinite(busyUntil)) {
-      return false;
-    }
-    // A busy receiver is hardly faster, so it waits for one that would otherwise be disconnected.
-    if (busyUntil > now && (blockedState.catchUpUntil > now || this.#isNearLimit(receiver))) {
-      blockedState.catchUpUntil = Math.max(blockedState.catchUpUntil, busyUntil);
-    }
-    if (isCatchingUp(blockedState, busyUntil, now)) {
-      return false;
-    }
-    if (publisher.recentReceivers?.isKnown) {
-      blockedState.isOvertaken = true;
-      blockedState.catchUpUntil = 0;
-    }
-    return true;
-  }
-
-  /**
-   * Called when the receiver has new messages. Returns whether writing them now would be pointless.
-   */
-  isSkipped(receiver: Receiver, blockedState: BlockedState): boolean {
-    if (
-      blockedState.isSkipped &&
-      !blockedState.isStuck &&
-      !this.#isPausing(receiver, blockedState)
-    ) {
-      this.#setSkipped(receiver, blockedState, false);
-    }
-    return blockedState.isSkipped;
+    const state = slowest?.blockedState;
+    state?.waits.push({
+      kind,
+      waiter,
+      dueAt: latestAt,
+      readBytes: latestAt === untilRead ? state.promisedBytes : Number.POSITIVE_INFINITY,
+    });
+    return slowest;
   }
 
   /**
@@ -497,82 +316,36 @@ export class SlowConsumers {
     this.#ready = [];
   }
 
-  #setSkipped(receiver: Receiver, blockedState: BlockedState, isSkipped: boolean): void {
-    if (blockedState.isSkipped !== isSkipped) {
-      blockedState.isSkipped = isSkipped;
-      this.#fabric.setStuck(receiver.slot, isSkipped);
-    }
-  }
-
-  #isPausing(receiver: Receiver, blockedState: BlockedState): boolean {
-    return this.#mayContinue(receiver, blockedState, "direct");
-  }
-
-  /** Whether the receiver buffers the messages of this kind of publisher instead of stalling it. */
-  #mayContinue(receiver: Receiver, blockedState: BlockedState, kind: PublisherKind): boolean {
-    const { isFull, progressAt, catchUpUntil } = blockedState;
-    const now = this.#clock.monotonicMillis();
-    const hasPaused = isFull && now - progressAt >= pauseMillis && now >= catchUpUntil;
-    if (!hasPaused && kind !== "forwarded") {
-      return false;
-    }
-    const pending = this.#fabric.pendingBytes(receiver.slot);
-    if (receiver.linkKind === null) {
-      return pending * this.#blocked.size < this.#pauseBytes;
-    }
-    if (kind === "direct") {
-      return pending < this.#pauseBytes;
-    }
-    // Raft frames fill the system route to a frozen peer. Suspending other connections for it would
-    // stop the remaining replicas too.
-    return pending < this.#indirectBytes || (hasPaused && this.#isSystemRoute(receiver.slot));
-  }
-
-  /**
-   * A leaf node must not slow other accounts for long, nor make the server behind a route miss its
-   * own write deadline.
-   */
-  #hasStalledMeshTooLong(receiver: Receiver, { meshStalledAt }: BlockedState): boolean {
-    const maxMillis =
-      Math.min(this.#writeLimits(receiver).writeDeadlineMillis, this.#limits.writeDeadlineMillis) /
-      2;
-    return meshStalledAt !== null && this.#clock.monotonicMillis() - meshStalledAt >= maxMillis;
-  }
-
-  /** Resumes the publishers that need not wait for the backlog to be written. */
-  #releaseEarly(receiver: Receiver, blockedState: BlockedState, now: number): void {
-    const isFutile =
-      this.#fabric.pendingBytes(receiver.slot) > blockedState.stalledAtBytes &&
-      this.#mayBeOvertaken(receiver, blockedState);
-    const isOver = ({ kind, waiter, startedAt }: Wait): boolean =>
-      this.#mayContinue(receiver, blockedState, kind) ||
-      (isPublisher(waiter) &&
-        ((isFutile && now - startedAt >= futileWaitMillis) ||
-          this.#overtakes(waiter, receiver, blockedState, now)));
-    for (const wait of blockedState.waits.splice(0)) {
-      if (isOver(wait)) {
-        this.#ready.push(wait.waiter);
+  /** Resumes the sources whose wait is over, although the receiver still has a backlog. */
+  #releaseEarly(receiver: Receiver, state: BlockedState, now: number): void {
+    for (const wait of state.waits.splice(0)) {
+      const { kind, waiter, dueAt, readBytes } = wait;
+      const isOver =
+        dueAt === untilRead
+          ? state.readBytes >= readBytes ||
+            !this.#rule.isPacedBy(receiver, state, kind, waiter, now)
+          : now >= dueAt;
+      if (isOver) {
+        this.#ready.push(waiter);
       } else {
-        blockedState.waits.push(wait);
+        state.waits.push(wait);
       }
+    }
+    if (state.waits.length === 0) {
+      state.promisedBytes = 0;
     }
   }
 
   #hasSpace(slot: SlotIndex): boolean {
-    return this.#fabric.pendingBytes(slot) <= this.#resumeBytes;
+    return this.#fabric.pendingBytes(slot) <= this.#rule.stallBytes / 2;
   }
 
-  #release({ waits }: BlockedState): void {
-    for (const { waiter } of waits) {
+  #release(state: BlockedState): void {
+    for (const { waiter } of state.waits) {
       this.#ready.push(waiter);
     }
-    waits.length = 0;
-  }
-
-  #declareStuck(receiver: Receiver, blockedState: BlockedState): void {
-    blockedState.isStuck = true;
-    this.#setSkipped(receiver, blockedState, true);
-    this.#release(blockedState);
+    state.waits.length = 0;
+    state.promisedBytes = 0;
   }
 
   #probeAll(): void {
@@ -602,7 +375,6 @@ export class SlowConsumers {
     if (!blockedState?.isFull) {
       return;
     }
-    noteFull(receiver, blockedState, millis, now);
     for (const { waiter } of blockedState.waits) {
       if (isPublisher(waiter) && !waiter.isClosed) {
         this.pacing.noteWait(waiter, receiver, millis, now);
@@ -622,10 +394,10 @@ export class SlowConsumers {
       receiver.missedDeadline();
       return;
     }
-    const mayGetStuck = receiver.linkKind === null && blockedState.isFull && !blockedState.isStuck;
-    if (mayGetStuck && idle >= stuckMillis) {
-      this.#declareStuck(receiver, blockedState);
-    } else if (blockedState.waits.length > 0) {
+    blockedState.isStuck ||= blockedState.isFull && idle >= stuckMillis;
+    // Messages from links enlarge a backlog without a report.
+    this.#rule.forgive(receiver, blockedState);
+    if (blockedState.waits.length > 0) {
       this.#releaseEarly(receiver, blockedState, now);
     }
     if (now >= blockedState.deadlineAt && writeTimeout !== "default") {

@@ -218,13 +218,14 @@ describeFabrics("stalls", (implementation) => {
     expect(slow.received()).toBe("MSG a 1 1\r\ny\r\n");
   });
 
-  test("a receiver marked as stuck stalls no publisher until the mark is cleared", () => {
+  test("a receiver stalls no publisher until its backlog exceeds its ceiling", () => {
     const here = stage(50);
     const [slow, publisher] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
-    here.fabric.setStuck(slow.slot, true);
+    here.fabric.setCeiling(slow.slot, 1e9);
     expect(publisher.send(message)).toEqual([]);
-    here.fabric.setStuck(slow.slot, false);
+    here.fabric.setCeiling(slow.slot, 2 * here.fabric.pendingBytes(slow.slot));
+    expect(publisher.send(message)).toEqual([]);
     expect(publisher.send(message)).toEqual([`stalled by ${slow.slot}`]);
   });
 
@@ -276,7 +277,7 @@ describeFabrics("stalls", (implementation) => {
     here.publish("a", "x".repeat(100));
     expect(here.fabric.takeStall()).toBe(slow.slot);
     expect(here.fabric.takeStall()).toBe(noSlot);
-    here.fabric.setStuck(slow.slot, true);
+    here.fabric.setCeiling(slow.slot, 1e9);
     here.publish("a", "");
     expect(here.fabric.takeStall()).toBe(slower.slot);
     here.publish("a", "");

@@ -43,8 +43,8 @@ export interface Feed {
   /** Megabytes per second. Infinity is a burst. */
   readonly rate: number;
   readonly megabytes: number;
-  /** How many of the megabytes are due at once. */
-  readonly snapshot?: number;
+  /** The payload of each message in bytes. */
+  readonly size?: number;
   /** Protocol lines that follow each message. */
   readonly extra?: string;
   readonly server?: number;
@@ -150,8 +150,8 @@ export class FeedScene {
    * its longest delay behind the schedule in milliseconds, and gives up after two minutes.
    */
   async publish(feed: Feed, progress: () => number): Promise<number> {
-    const { rate, megabytes, snapshot = 0, extra = "", server = 0 } = feed;
-    const frame = bytesOf(`PUB feed ${payloadBytes}\r\n${"x".repeat(payloadBytes)}\r\n${extra}`);
+    const { rate, megabytes, size = payloadBytes, extra = "", server = 0 } = feed;
+    const frame = bytesOf(`PUB feed ${size}\r\n${"x".repeat(size)}\r\n${extra}`);
     const publisher = await this.connect(1000, subscription("own"), server);
     let [dueBytes, sentBytes, worstMillis] = [0, 0, 0];
     publisher.onDrain = (): void => {
@@ -165,14 +165,11 @@ export class FeedScene {
       millis < 120_000 && progress() < megabytes;
       millis += stepMillis
     ) {
-      const due = Math.min(megabytes, snapshot + (rate * millis) / 1000);
-      dueBytes = Math.floor((due * megabyte) / payloadBytes) * frame.length;
+      const due = Math.min(megabytes, (rate * millis) / 1000);
+      dueBytes = Math.floor((due * megabyte) / size) * frame.length;
       publisher.onDrain();
       await this.servers.run(stepMillis);
-      worstMillis = Math.max(
-        worstMillis,
-        millis - (Math.max(0, progress() - snapshot) / rate) * 1000,
-      );
+      worstMillis = Math.max(worstMillis, millis - (progress() / rate) * 1000);
     }
     return worstMillis;
   }

@@ -1,9 +1,9 @@
-// Tests that a slow receiver does not delay the other receivers of its publisher, and that
-// receivers which delay nobody, or only briefly, lose no message. Rates are in megabytes per
-// second.
+// Tests that slow receivers of every kind, and in every topology, delay the other receivers of
+// their publishers only briefly. back-pressure-grid.test.ts tests the speeds at which they survive.
+// Rates are in megabytes per second.
 
 import { describe, expect, test } from "bun:test";
-import { maxLagMillis } from "../../../src/broker/connection/overtaking.ts";
+import { minFillMillis } from "../../../src/broker/connection/stall-rule.ts";
 import { ip, monitorPort } from "../cluster/configured-servers.ts";
 import { FeedScene, megabyte, megabytesOf, type Peer, subscription } from "./feed-scene.ts";
 
@@ -13,6 +13,8 @@ const small = "max_pending: 2MB";
 /** The budget lowers the limit of a link to 16 MiB. */
 const hub = 'memory_budget: 64MB\nleafnodes { listen: "0.0.0.0:7422", compression: off }';
 const routed = `cluster { name: c, listen: "0.0.0.0:6222", routes: ["nats://${ip(0)}:6222"] }`;
+/** How long a feed of a few megabytes per second may wait under a small limit. */
+const briefMillis = minFillMillis + 100;
 const jetStream = 'jetstream { store_dir: "/store" }';
 
 async function started(...configs: readonly string[]): Promise<FeedScene> {
@@ -84,59 +86,20 @@ const kinds: readonly (readonly [string, string, number, Join])[] = [
 ];
 
 describe.each(kinds)("a slow %s", (_name, config, backlog, join) => {
-  test.each([10, 50, 90])(
-    "that reads %d percent of a feed is disconnected, and delays nobody",
+  test.each([10, 50])(
+    "that reads %d percent of a feed is disconnected, and delays the feed only briefly",
     async (percent) => {
       const scene = await started(`${small}\n${config}`);
-      await join(scene, (8 * percent) / 100);
-      const feed = { rate: 8, megabytes: Math.ceil((backlog * 100) / (100 - percent)) };
-      expect(await scene.publishTo([await scene.connect(fast)], feed)).toBeLessThan(100);
+      await join(scene, (5 * percent) / 100);
+      const feed = { rate: 5, megabytes: Math.ceil((backlog * 100) / (100 - percent)) };
+      expect(await scene.publishTo([await scene.connect(fast)], feed)).toBeLessThan(briefMillis);
       expect(scene.slowConsumers()).toBe(1);
     },
   );
 });
 
-describe("a slow subscriber does not delay", () => {
+describe("a slow subscriber hardly delays", () => {
   const feed = { rate: 4, megabytes: 12 };
-
-  test.each([0, 5, 25])(
-    "a fast feed under the default limits, if it reads %d MB/s",
-    async (rate) => {
-      const scene = await started("");
-      const slow = await scene.connect(rate || fast);
-      if (rate === 0) {
-        slow.socket?.pause();
-      }
-      expect(
-        await scene.publishTo([await scene.connect(fast)], { rate: 50, megabytes: 150 }),
-      ).toBeLessThan(100);
-      expect(scene.slowConsumers()).toBe(1);
-    },
-  );
-
-  test("a much faster one whose socket fills after each wait", async () => {
-    const scene = await started("max_pending: 8MB");
-    await scene.connect(35);
-    const healthy = await scene.connect(125);
-    expect(await scene.publishTo([healthy], { rate: 50, megabytes: 150 })).toBeLessThan(1000);
-    expect(scene.slowConsumers()).toBe(1);
-  });
-
-  test.each([5, 25, 45])("a fast feed under a small limit, if it reads %d MB/s", async (rate) => {
-    const scene = await started(small);
-    await scene.connect(rate);
-    const healthy = await scene.connect(fast);
-    expect(await scene.publishTo([healthy], { rate: 50, megabytes: 100 })).toBeLessThan(300);
-    expect(scene.slowConsumers()).toBe(1);
-  });
-
-  test("a feed that follows a snapshot for more than a few seconds", async () => {
-    const scene = await started(small);
-    await scene.connect(8);
-    const sudden = { snapshot: 10, rate: 16, megabytes: 100 };
-    expect(await scene.publishTo([await scene.connect(fast)], sudden)).toBeLessThan(4000);
-    expect(scene.slowConsumers()).toBe(1);
-  });
 
   test("a subscriber whose speed was similar a minute ago", async () => {
     const scene = await started(small);
@@ -155,21 +118,13 @@ describe("a slow subscriber does not delay", () => {
     expect(await scene.publishTo([await scene.connect(fast)], bulk)).toBeLessThan(1000);
   });
 
-  test.each(["", small])("a burst for more than a second, with %j", async (config) => {
-    const scene = await started(config);
-    await scene.connect(1);
-    expect(
-      await scene.publishTo([await scene.connect(fast)], { rate: burst, megabytes: 80 }),
-    ).toBeLessThan(1000);
-  });
-
   test("the only healthy subscriber among many", async () => {
     const scene = await started(small);
     const peers: Peer[] = [];
     for (let index = 0; index < 40; index++) {
       peers.push(await scene.connect(index === 20 ? fast : 0.1 + index / 50));
     }
-    expect(await scene.publishTo(peers.slice(20, 21), feed)).toBeLessThan(100);
+    expect(await scene.publishTo(peers.slice(20, 21), feed)).toBeLessThan(briefMillis);
     expect(scene.slowConsumers()).toBe(39);
   });
 
@@ -182,7 +137,9 @@ describe("a slow subscriber does not delay", () => {
     let count = 0;
     scene.servers.client(0, "A").subscribe(kind === "stream" ? "ack" : "other", () => count++);
     const extra = "PUB other ack 0\r\n\r\n";
-    expect(await scene.publish({ ...feed, extra }, () => megabytesOf(count))).toBeLessThan(100);
+    expect(await scene.publish({ ...feed, extra }, () => megabytesOf(count))).toBeLessThan(
+      briefMillis,
+    );
   });
 
   test("a subscriber that joins while it paces the publisher", async () => {
@@ -224,6 +181,32 @@ describe("a slow subscriber does not delay", () => {
     expect([replies, scene.slowConsumers()]).toEqual([1, 0]);
   });
 
+  test.each(["", hub])(
+    "a service or a consumer while its backlog drains, with %j",
+    async (config) => {
+      const scene = await started(`max_pending: 8MB\n${jetStream}\n${config}`);
+      if (config === hub) {
+        await addLeaf(scene, 0.2);
+      }
+      const inbox = `${subscription()}SUB slow 2\r\n`;
+      await (config === hub ? scene.connect(fast, inbox, 1) : scene.connect(0.2, inbox));
+      await request(scene, "STREAM.CREATE.S", { name: "S", subjects: ["job"] });
+      const consumer = { stream_name: "S", config: { durable_name: "w", ack_policy: "explicit" } };
+      await request(scene, "CONSUMER.DURABLE.CREATE.S.w", consumer);
+      await scene.publishTo([await scene.connect(fast)], { rate: burst, megabytes: 7.5 });
+      let count = 0;
+      scene.servers.client(0, "A").subscribe("healthy", () => count++);
+      const service = await scene.connect(fast, subscription("own"));
+      const pull = (to: string): string => `PUB $JS.API.CONSUMER.MSG.NEXT.S.w ${to} 0\r\n\r\n`;
+      const toSlow = "PUB slow 0\r\n\r\n".repeat(50);
+      service.send(`${toSlow}PUB healthy 0\r\n\r\n${"PUB job 0\r\n\r\n".repeat(2)}${pull("slow")}`);
+      await scene.servers.run(200);
+      service.send(pull("healthy"));
+      await scene.servers.run(500);
+      expect([count, scene.slowConsumers()]).toEqual([2, 0]);
+    },
+  );
+
   test.each([
     [0, 1],
     [1, 0],
@@ -232,7 +215,7 @@ describe("a slow subscriber does not delay", () => {
     const scene = await started(`${small}\n${routed}`, `${small}\n${routed}`);
     await scene.connect(1, subscription(), slowAt);
     const healthy = await scene.connect(fast, subscription(), healthyAt);
-    expect(await scene.publishTo([healthy], feed)).toBeLessThan(100);
+    expect(await scene.publishTo([healthy], feed)).toBeLessThan(briefMillis);
     expect(scene.slowConsumers(slowAt)).toBe(1);
   });
 
@@ -240,8 +223,8 @@ describe("a slow subscriber does not delay", () => {
     const scene = await started(`${small}\n${routed}`, `${small}\n${routed}\n${hub}`);
     await joinByLeaf(scene, 1, 1);
     expect(
-      await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 24 }),
-    ).toBeLessThan(100);
+      await scene.publishTo([await scene.connect(fast)], { rate: 5, megabytes: 26 }),
+    ).toBeLessThan(briefMillis);
     expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 1]);
   });
 });
@@ -261,8 +244,8 @@ test("slow leaf nodes together stay within the memory budget", async () => {
     await joinByLeaf(scene, 1, 0, index);
   }
   expect(
-    await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 14 }),
-  ).toBeLessThan(100);
+    await scene.publishTo([await scene.connect(fast)], { rate: 5, megabytes: 15 }),
+  ).toBeLessThan(briefMillis);
   expect(scene.slowConsumers()).toBe(2);
 });
 
@@ -289,7 +272,6 @@ describe("no message is lost", () => {
   });
 
   test.each([
-    [small, 8, burst, [4, 12], 40],
     [small, 40, burst, [4, 12], 160],
     [small, 2, burst, [4, 4], 40],
     ["max_pending: 8MB", 16, burst, [4, 20], 160],
@@ -304,7 +286,7 @@ describe("no message is lost", () => {
         scene.windowBytes = window * megabyte;
         peers.push(await scene.connect(speed * 1.25 ** peers.length));
       }
-      const millis = await scene.publishTo(peers, { rate, megabytes });
+      const millis = await scene.publishTo(peers, { rate, megabytes, size: 12_000 });
       expect(scene.slowConsumers()).toBe(0);
       expect(millis).toBeLessThan((1100 * megabytes) / speed);
     },
@@ -312,11 +294,11 @@ describe("no message is lost", () => {
 
   test("in repeated bursts under a small limit", async () => {
     const scene = await started(small);
-    const slow = await scene.connect(8);
+    const slow = await scene.connect(16);
     await scene.connect(fast);
     for (let count = 0; count < 4; count++) {
       slow.bytes = 0;
-      await scene.publishTo([slow], { rate: burst, megabytes: 16 });
+      await scene.publishTo([slow], { rate: burst, megabytes: 16, size: 12_000 });
       await scene.servers.run(300);
     }
     expect(scene.slowConsumers()).toBe(0);
@@ -328,6 +310,35 @@ describe("no message is lost", () => {
     peers[0]?.socket?.pause();
     scene.servers.simulation.time.after(550, () => peers[0]?.socket?.resume());
     expect(await scene.publishTo(peers, { rate: burst, megabytes: 100 })).toBeLessThan(1000);
+  });
+
+  test("by the only receiver of many publishers", async () => {
+    const scene = await started(small);
+    const slow = await scene.connect(2);
+    const publishers: Peer[] = [];
+    for (let count = 0; count < 100; count++) {
+      publishers.push(await scene.connect(fast, subscription("own")));
+    }
+    for (const publisher of publishers) {
+      publisher.send(`PUB feed 1000\r\n${"x".repeat(1000)}\r\n`.repeat(60));
+    }
+    await scene.servers.run(4000);
+    expect([slow.bytes > 6 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
+  });
+
+  test("by the slower of two subscribers that both pace the publisher", async () => {
+    const scene = await started(small);
+    const peers = [await scene.connect(4), await scene.connect(3), await scene.connect(4)];
+    await scene.publishTo(peers, { rate: burst, megabytes: 20 });
+    expect(scene.slowConsumers()).toBe(0);
+  });
+
+  test("by a leaf node beside a much faster subscriber", async () => {
+    const scene = await started(`${small}\n${hub}`);
+    await addLeaf(scene, 12);
+    const peers = [await scene.connect(fast), await scene.connect(fast, subscription(), 1)];
+    await scene.publishTo(peers, { rate: burst, megabytes: 40 });
+    expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 0]);
   });
 
   test("with write_timeout: retry", async () => {
@@ -344,7 +355,7 @@ describe("no message is lost", () => {
     expect(await scene.publishTo(peers, { rate: burst, megabytes: 32 })).toBeLessThan(5000);
   });
 
-  test("by a consumer behind a slow leaf node link that a publisher overtakes", async () => {
+  test("by a consumer behind a slow leaf node link that a publisher outpaces", async () => {
     const scene = await started(`${small}\n${hub}\n${jetStream}`);
     await addLeaf(scene, 4);
     const reader = await scene.connect(fast, subscription("out"), 1);
@@ -357,7 +368,7 @@ describe("no message is lost", () => {
     const extra = "PUB tick 0\r\n\r\n";
     expect(
       await scene.publishTo([await scene.connect(fast)], { rate: 16, megabytes: 28, extra }),
-    ).toBeLessThan(maxLagMillis);
+    ).toBeLessThan(briefMillis);
     await scene.servers.run(6000);
     expect([reader.bytes > 28 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
   });

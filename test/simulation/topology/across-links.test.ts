@@ -3,7 +3,8 @@
 
 import { describe, expect, test } from "bun:test";
 import { maxBacklogWaitMillis } from "../../../src/broker/connection/backlog-waits.ts";
-import { maxIndirectBytes } from "../../../src/broker/connection/slow-consumer.ts";
+import { stuckMillis } from "../../../src/broker/connection/slow-consumer.ts";
+import { maxIndirectBytes } from "../../../src/broker/connection/stall-rule.ts";
 import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 
 const settleMillis = 2000;
@@ -89,14 +90,17 @@ describe("back-pressure", () => {
 
   test.each(links)(
     "suspends the publisher while the server behind %s is starved",
-    async (_name, configs) => {
+    async (name, configs) => {
       const servers = await started(configs, limit);
       const one = upload(servers, 0, 1, 24);
       await servers.run(100);
       servers.simulation.machine(ip(1)).freeze();
       one.start();
-      await servers.run(3000);
+      // A leaf node link that is stuck only slows its publishers down.
+      const suspendedMillis = name.startsWith("a link") ? stuckMillis : 3000;
+      await servers.run(suspendedMillis);
       expect(one.sent).toBeLessThan(12);
+      await servers.run(3000 - suspendedMillis);
       servers.simulation.machine(ip(1)).thaw();
       await servers.millisUntil(() => one.received === 24);
       expect([one.received, slowConsumers(servers, 0)]).toEqual([24, 0]);

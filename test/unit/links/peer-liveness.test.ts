@@ -5,7 +5,7 @@ import { PeerLiveness } from "../../../src/links/peer-liveness.ts";
 
 test("a PING is due later if the full socket before it still accepts bytes", () => {
   const dueMillis = (hasAccepted: boolean): number => {
-    const blockedState = { hasAccepted, progressAt: 900 };
+    const blockedState = { readBytes: hasAccepted ? 1 : 0, progressAt: 900 };
     const link = { lastInMillis: 0, roundTripMillis: 0, blockedState } as Connection;
     const liveness = new PeerLiveness({} as SilentPeers);
     liveness.add(link, "peer");

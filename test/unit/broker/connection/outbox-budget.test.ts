@@ -29,7 +29,7 @@ describe.each(fabrics)("the memory budget over %s", (_name, makeFabric) => {
     for (let count = 0; count < 600; count++) {
       publisher.say(`PUB ${count < 4 ? "rare" : "busy"} ${body.length}\r\n${body}\r\n`);
       while (publisher.socket.isPaused) {
-        rig.time.advance(100);
+        rig.time.advance(2);
       }
       received += healthy.socket.take().length;
       peak = Math.max(peak, outboxBytes(rig));

@@ -1,17 +1,16 @@
 import { describe, expect, test } from "bun:test";
-import { maxLagMillis } from "../../../../src/broker/connection/overtaking.ts";
 import type { Receiver } from "../../../../src/broker/connection/receiver.ts";
-import {
-  maxPauseBytes,
-  pauseMillis,
-  stuckMillis,
-} from "../../../../src/broker/connection/slow-consumer.ts";
+import { stuckMillis } from "../../../../src/broker/connection/slow-consumer.ts";
+import { minFillMillis, probeMillis } from "../../../../src/broker/connection/stall-rule.ts";
 import type { Options } from "../../../../src/config/options/options.ts";
 import type { SlotIndex } from "../../../../src/wasm/fabric-handles.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
 /** Long enough for a receiver to count as stuck, regardless of when the probe runs. */
 const untilStuck = stuckMillis + 20;
+
+/** Three quarters of the default max_pending. */
+const nearLimitBytes = 48 * 1024 * 1024;
 
 const body = "x".repeat(64 * 1024);
 const publish = `PUB a ${body.length}\r\n${body}\r\n`;
@@ -52,6 +51,17 @@ function publishUntilSuspended({ publisher }: Scene, max: number): number {
   return max;
 }
 
+/** Publishes as fast as the server allows. Returns how long the slow receiver stays connected. */
+function publishUntilDisconnected(scene: Scene): number {
+  let millis = 0;
+  for (; millis < 5000 && !scene.slow.socket.isEnded; millis += probeMillis) {
+    scene.rig.time.advance(probeMillis);
+    publishUntilSuspended(scene, 10);
+    scene.healthy.socket.take();
+  }
+  return millis;
+}
+
 describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   test("stalls its publisher until it has read", () => {
     const scene = openScene(makeFabric);
@@ -68,23 +78,22 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.broker.connections.open.size).toBe(3);
   });
 
-  test("that reads nothing stalls publishers only briefly", () => {
+  test("that reads nothing slows publishers down only near its limit", () => {
     const scene = openScene(makeFabric);
     publishUntilSuspended(scene, 100);
     expect(scene.publisher.socket.isPaused).toBeTrue();
-    scene.rig.time.advance(pauseMillis - 1);
+    scene.rig.time.advance(probeMillis - 1);
     expect(scene.publisher.socket.isPaused).toBeTrue();
-    scene.rig.time.advance(pauseMillis);
+    scene.rig.time.advance(probeMillis);
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // At first the receiver counts as merely pausing, and a limited amount is buffered for it.
     const kept = publishUntilSuspended(scene, 1000) * body.length;
-    expect(kept).toBeGreaterThan(maxPauseBytes / 2);
-    expect(kept).toBeLessThan(maxPauseBytes);
-    scene.rig.time.advance(maxLagMillis);
-    expect(scene.publisher.socket.isPaused).toBeFalse();
-    // The publisher now overtakes the receiver.
+    expect(kept).toBeGreaterThan(nearLimitBytes / 2);
+    expect(kept).toBeLessThan(nearLimitBytes);
+    const millis = publishUntilDisconnected(scene);
+    expect(millis).toBeGreaterThan(minFillMillis * 0.9);
+    expect(millis).toBeLessThan(minFillMillis * 1.2);
     expect(publishUntilSuspended(scene, 50)).toBe(50);
-    expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
   });
 
   test("is not marked as stuck while its writes are only deferred in favour of others", () => {
@@ -97,8 +106,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       cid: 1,
       label: "",
       isClosed: false,
-      busyUntil: 0,
-      congestion: null,
+      speed: null,
       stalls: 0,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
@@ -126,8 +134,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         cid: 1,
         label: "",
         isClosed: false,
-        busyUntil: 0,
-        congestion: null,
+        speed: null,
         stalls: 0,
         writeLimits: null,
         flush: () => {
@@ -151,7 +158,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   test("that reads nothing is retried periodically, not for every message", () => {
     const scene = openScene(makeFabric);
     publishUntilSuspended(scene, 100);
-    scene.rig.time.advance(2 * pauseMillis);
+    scene.rig.time.advance(2 * probeMillis);
     const writes = (count: number): number => {
       const before = scene.slow.socket.writes;
       expect(publishUntilSuspended(scene, count)).toBe(count);
@@ -166,21 +173,26 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   });
 
   test("that is the only receiver stalls its publisher again when it resumes reading", () => {
-    const scene = openScene(makeFabric);
+    const scene = openScene(makeFabric, { maxPending: 8 * 1024 * 1024 });
     scene.healthy.socket.hangUp();
     publishUntilSuspended(scene, 100);
     scene.rig.time.advance(untilStuck);
-    expect(publishUntilSuspended(scene, 50)).toBe(50);
+    expect(publishUntilSuspended(scene, 100)).toBeGreaterThan(50);
     // Only the probe sees this progress.
     for (let millis = 0; millis < 4; millis++) {
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(1);
     }
-    expect(publishUntilSuspended(scene, 50)).toBeLessThan(5);
+    for (let round = 0; round < 20; round++) {
+      publishUntilSuspended(scene, 50);
+      scene.rig.time.advance(45);
+    }
+    expect([scene.publisher.socket.isPaused, scene.slow.socket.isEnded]).toEqual([true, false]);
   });
 
   test("with slow but steady progress is never marked as stuck", () => {
     const scene = openScene(makeFabric);
+    scene.healthy.socket.hangUp();
     let sent = 0;
     for (let round = 0; round < 20; round++) {
       sent += publishUntilSuspended(scene, 1000);
@@ -188,14 +200,14 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(10);
     }
-    expect(sent * body.length).toBeLessThan(maxPauseBytes + 2 * body.length);
-    expect(scene.rig.broker.connections.open.size).toBe(3);
+    expect(sent * body.length).toBeLessThan(nearLimitBytes + 2 * body.length);
+    expect(scene.rig.broker.connections.open.size).toBe(2);
   });
 
   test("is not disconnected for a short pause, however small max_pending is", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
     publishUntilSuspended(scene, 100);
-    scene.rig.time.advance(2 * pauseMillis);
+    scene.rig.time.advance(2 * probeMillis);
     publishUntilSuspended(scene, 100);
     expect(scene.publisher.socket.isPaused).toBeTrue();
     expect(scene.slow.socket.isEnded).toBeFalse();
@@ -227,9 +239,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     }
     expect(scene.publisher.socket.isPaused).toBeTrue();
     expect(scene.slow.socket.isEnded).toBeFalse();
-    scene.rig.time.advance(200);
-    expect(publishUntilSuspended(scene, 100)).toBe(100);
-    expect(scene.slow.socket.isEnded).toBeTrue();
+    expect(publishUntilDisconnected(scene)).toBeLessThan(200 + minFillMillis);
   });
 
   test("survives repeated short pauses under any load", () => {
@@ -244,7 +254,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
         publishUntilSuspended(scene, 100);
         scene.rig.time.advance(10);
       }
-      expect(scene.publisher.socket.isPaused).toBeTrue();
+      expect(publishUntilSuspended(scene, 100)).toBeLessThan(5);
     }
     expect(scene.slow.socket.isEnded).toBeFalse();
   });
@@ -252,8 +262,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
   test("is disconnected when more than max_pending is buffered", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
     publishUntilSuspended(scene, 100);
-    scene.rig.time.advance(untilStuck);
-    publishUntilSuspended(scene, 40);
+    publishUntilDisconnected(scene);
     expect(scene.slow.socket.isEnded).toBeTrue();
     expect(scene.rig.broker.connections.closed().map((record) => record.reason)).toEqual([
       "Slow Consumer (Pending Bytes)",

@@ -1,0 +1,315 @@
+// Decides how long a source of messages waits for a receiver whose backlog has passed its ceiling:
+// not at all, until the receiver has read what was added, or for a short time. Decision 0009
+// explains the rule and its values.
+
+import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
+import type { OutboxBudget } from "./outbox-budget.ts";
+import {
+  type BlockedState,
+  isPublisher,
+  type Publisher,
+  type PublisherKind,
+  type Receiver,
+  type RecentReceivers,
+  type Step,
+  type Waiter,
+  type WriteLimits,
+} from "./receiver.ts";
+import { hasFasterReceiver, recentMillis } from "./receiver-recorder.ts";
+
+/**
+ * The interval at which blocked sockets are retried. The kernel accepts bytes long before it
+ * reports a socket as writable, which needs a third of its buffer free. A socket that accepts
+ * nothing for a whole interval has paused.
+ */
+export const probeMillis = 2;
+/**
+ * A receiver is reported to this rule above this many pending bytes, or above three quarters of
+ * max_pending if that is lower.
+ */
+export const maxStallBytes: number = 1024 * 1024;
+/** A receiver is fast while it needs at most this long for each half of `maxStallBytes`. */
+const fastMillis = 10;
+/**
+ * A slowed publisher may add this much, or one larger message, in each `stepMillis`. That is 5.5
+ * MB/s, which is about what nats-server lets pass.
+ */
+const stepBytes: number = 16 * 1024;
+const stepMillis = 3;
+/** A step takes up to this many times longer if the receiver gets only a part of the messages. */
+const maxStepFactor = 5;
+/** A receiver's speed is known after it has read for this long. */
+const minSampleMillis = 2000;
+/** A longer gap between two reads is a pause, which says nothing about the receiver's speed. */
+const maxGapMillis = 250;
+/**
+ * However small the limit or large the messages, a slowed publisher first needs this long to fill
+ * the last quarter of the limit. This applies once in `recentMillis`.
+ */
+export const minFillMillis = 750;
+/**
+ * What a link may buffer beyond max_pending before it stalls all kinds of publisher. Links wait
+ * later than clients do, because two servers that both stop reading a link until they can write to
+ * it would never continue.
+ */
+export const maxIndirectBytes: number = 64 * 1024 * 1024;
+
+export interface StallLimits extends WriteLimits {
+  readonly maxPending: number;
+  readonly noFastProducerStall: boolean;
+}
+
+/** The result of `decide` for a source that continues. */
+export const noWait: number = Number.NEGATIVE_INFINITY;
+/** The result of `decide` for a source that waits until the receiver has read what it added. */
+export const untilRead: number = Number.POSITIVE_INFINITY;
+
+export function hasPaused({ isFull, progressAt }: BlockedState, now: number): boolean {
+  return isFull && now - progressAt >= probeMillis;
+}
+
+/** A receiver whose writes the server has only deferred counts as fast too. */
+function isFast(state: BlockedState, now: number): boolean {
+  return !state.isFull || (!hasPaused(state, now) && now - state.fastAt < fastMillis);
+}
+
+export class StallRule {
+  /** The backlog above which the fabric reports a receiver that has no higher ceiling. */
+  stallBytes = 0;
+  readonly #fabric: Fabric;
+  readonly #budget: OutboxBudget;
+  readonly #isSystemRoute: (slot: SlotIndex) => boolean;
+  #limits: StallLimits;
+  #blockedCount = 0;
+  /** Three quarters of max_pending, or less for the memory budget. */
+  #nearLimitBytes = 0;
+  #indirectBytes = 0;
+
+  constructor(
+    fabric: Fabric,
+    budget: OutboxBudget,
+    isSystemRoute: (slot: SlotIndex) => boolean,
+    limits: StallLimits,
+  ) {
+    this.#fabric = fabric;
+    this.#budget = budget;
+    this.#isSystemRoute = isSystemRoute;
+    this.#limits = limits;
+  }
+
+  /** The thresholds depend on the memory budget and on the number of blocked receivers. */
+  setThresholds(limits: StallLimits, blockedCount: number): void {
+    const budget = this.#budget;
+    const maxBytes = Math.floor((limits.maxPending / 4) * 3);
+    const stallBytes = Math.min(maxStallBytes, maxBytes, budget.stallBytes(blockedCount));
+    this.#limits = limits;
+    this.#blockedCount = blockedCount;
+    this.#nearLimitBytes = Math.min(maxBytes, budget.nearLimitBytes);
+    this.#indirectBytes = Math.min(limits.maxPending + maxIndirectBytes, budget.linkThresholdBytes);
+    if (stallBytes !== this.stallBytes) {
+      this.stallBytes = stallBytes;
+      this.#fabric.setStallBytes(stallBytes);
+    }
+  }
+
+  /** By how many bytes the receiver's backlog exceeds its ceiling. */
+  excessBytes({ slot }: Receiver, { ceilingBytes }: BlockedState): number {
+    return this.#fabric.pendingBytes(slot) - Math.max(this.stallBytes, ceilingBytes);
+  }
+
+  setCeiling({ slot }: Receiver, state: BlockedState, bytes: number): void {
+    const ceilingBytes = Math.max(0, Math.floor(bytes));
+    if (ceilingBytes !== state.ceilingBytes) {
+      state.ceilingBytes = ceilingBytes;
+      this.#fabric.setCeiling(slot, ceilingBytes);
+    }
+  }
+
+  /** Raises the ceiling to the backlog, so that no later source waits for these bytes. */
+  forgive(receiver: Receiver, state: BlockedState): void {
+    if (this.excessBytes(receiver, state) > 0) {
+      this.setCeiling(receiver, state, this.#fabric.pendingBytes(receiver.slot));
+    }
+  }
+
+  /**
+   * Half of what the receiver reads lowers its ceiling, and the other half makes space for new
+   * messages. So it keeps up with a slowed publisher if it reads twice that publisher's rate.
+   * Call this before updating `progressAt`.
+   */
+  onRead(receiver: Receiver, state: BlockedState, bytes: number, now: number): void {
+    const mark = maxStallBytes / 2;
+    if ((state.readBytes % mark) + bytes >= mark) {
+      state.fastAt = now;
+    }
+    state.readBytes += bytes;
+    const kept = state.sampleMillis > 2 * minSampleMillis ? 0.5 : 1;
+    state.sampleBytes = state.sampleBytes * kept + bytes;
+    state.sampleMillis = state.sampleMillis * kept + Math.min(now - state.progressAt, maxGapMillis);
+    // A shorter sample may consist of one pause.
+    if (state.sampleMillis >= 2 * maxGapMillis) {
+      receiver.speed = { bytesPerMilli: state.sampleBytes / state.sampleMillis, measuredAt: now };
+    }
+    this.setCeiling(receiver, state, state.ceilingBytes - bytes / 2);
+  }
+
+  /**
+   * Raises the ceiling of a receiver that the waiter has taken above it. Returns `noWait`,
+   * `untilRead`, or the time at which the waiter may continue.
+   */
+  decide(
+    receiver: Receiver,
+    state: BlockedState,
+    kind: PublisherKind,
+    waiter: Waiter,
+    now: number,
+  ): number {
+    const pending = this.#fabric.pendingBytes(receiver.slot);
+    const excessBytes = this.excessBytes(receiver, state);
+    this.forgive(receiver, state);
+    if (this.#limits.noFastProducerStall) {
+      state.isStuck = true;
+      this.setCeiling(receiver, state, pending + this.stallBytes);
+      return noWait;
+    }
+    if (waiter.linkKind === "mesh" && !this.#mayBuffer(receiver, state, kind, now)) {
+      state.meshStalledAt ??= now;
+    }
+    if (this.isPacedBy(receiver, state, kind, waiter, now)) {
+      // Forgiving the excess is undone by reading twice as much, and the rest lowers the ceiling.
+      state.promisedBytes = Math.max(state.promisedBytes, state.readBytes) + 3 * excessBytes;
+      return untilRead;
+    }
+    const spaceBytes = this.#budget.isHalfUsed ? 0 : this.#nearLimitBytes - pending;
+    if (spaceBytes > 0) {
+      this.setCeiling(receiver, state, pending + Math.min(spaceBytes, this.stallBytes));
+      return noWait;
+    }
+    if (
+      !isPublisher(waiter) ||
+      receiver.linkKind === "mesh" ||
+      waiter.recentReceivers?.isKnown !== true ||
+      this.#mayBuffer(receiver, state, kind, now)
+    ) {
+      return noWait;
+    }
+    state.isOutpaced = true;
+    // Slowing a link down would delay all its clients for the sake of one.
+    if (
+      (waiter.linkKind !== null && receiver.linkKind === null) ||
+      this.#isMeshFree(receiver, state, waiter, now)
+    ) {
+      return noWait;
+    }
+    const bytes = Math.max(stepBytes, excessBytes);
+    this.setCeiling(receiver, state, pending - excessBytes + bytes);
+    // nats-server disconnects no leaf node for its backlog, however large the messages are.
+    const steps = kind === "direct" && receiver.linkKind === null ? 1 : bytes / stepBytes;
+    const step = this.#nextStep(waiter, waiter.recentReceivers, receiver, bytes, steps, now);
+    const isHopeless =
+      (receiver.linkKind === null || waiter.linkKind === "mesh") &&
+      state.sampleMillis >= minSampleMillis &&
+      state.sampleBytes / state.sampleMillis < (2 * bytes) / step.millis;
+    if (isHopeless) {
+      step.dueAt = now;
+    }
+    return step.dueAt > now ? step.dueAt : noWait;
+  }
+
+  /** Whether the waiter has to go at the speed of this receiver. */
+  isPacedBy(
+    receiver: Receiver,
+    state: BlockedState,
+    kind: PublisherKind,
+    waiter: Waiter,
+    now: number,
+  ): boolean {
+    if (
+      this.#limits.noFastProducerStall ||
+      this.#mayBuffer(receiver, state, kind, now) ||
+      this.#isMeshFree(receiver, state, waiter, now)
+    ) {
+      return false;
+    }
+    if (receiver.linkKind === "mesh" || isFast(state, now)) {
+      return true;
+    }
+    const pending = this.#fabric.pendingBytes(receiver.slot);
+    if (state.isStuck && (receiver.linkKind === null || pending < this.#indirectBytes)) {
+      return false;
+    }
+    // Slow receivers share the buffer that spares their publishers a wait.
+    if (pending * this.#blockedCount < this.#nearLimitBytes && !this.#budget.isHalfUsed) {
+      return false;
+    }
+    return (
+      !isPublisher(waiter) ||
+      (receiver.writeLimits ?? this.#limits).writeTimeout === "retry" ||
+      !hasFasterReceiver(waiter, receiver, now)
+    );
+  }
+
+  /** Whether a link buffers the messages of this kind of source, whatever its other receivers do. */
+  #mayBuffer(receiver: Receiver, state: BlockedState, kind: PublisherKind, now: number): boolean {
+    const isPausedMesh = receiver.linkKind === "mesh" && hasPaused(state, now);
+    if (!isPausedMesh && kind !== "forwarded") {
+      return false;
+    }
+    const pending = this.#fabric.pendingBytes(receiver.slot);
+    if (kind === "direct") {
+      return pending < this.#nearLimitBytes;
+    }
+    // Raft frames fill the system route to a frozen peer. Suspending other connections for it would
+    // stop the remaining replicas too.
+    return pending < this.#indirectBytes || (isPausedMesh && this.#isSystemRoute(receiver.slot));
+  }
+
+  /**
+   * Whether a route or gateway has waited long enough for a leaf node, which must not slow other
+   * accounts for long, nor make the server at the other end miss its own write deadline.
+   */
+  #isMeshFree(receiver: Receiver, state: BlockedState, waiter: Waiter, now: number): boolean {
+    const { writeDeadlineMillis } = receiver.writeLimits ?? this.#limits;
+    return (
+      waiter.linkKind === "mesh" &&
+      receiver.linkKind === "leafnode" &&
+      now - (state.meshStalledAt ?? now) >=
+        Math.min(writeDeadlineMillis, this.#limits.writeDeadlineMillis) / 2
+    );
+  }
+
+  /**
+   * Each publisher keeps a schedule of steps for each receiver, so that several slow receivers
+   * delay it no more than one does.
+   */
+  #nextStep(
+    publisher: Publisher,
+    recent: RecentReceivers,
+    receiver: Receiver,
+    bytes: number,
+    count: number,
+    now: number,
+  ): Step {
+    const last = recent.steps.get(receiver);
+    const sentBytes = this.#fabric.slotCounters(publisher.slot).inBytes;
+    const receivedBytes = this.#fabric.slotCounters(receiver.slot).outBytes;
+    const factor = last
+      ? (sentBytes - last.sentBytes) / Math.max(1, receivedBytes - last.receivedBytes)
+      : 1;
+    const millis = count * stepMillis * Math.min(Math.max(1, factor), maxStepFactor);
+    if (now - recent.slowedAt >= recentMillis) {
+      recent.slowedAt = now;
+    }
+    const quarterShare = Math.min(1, bytes / (this.#nearLimitBytes / 3));
+    const minMillis = now - recent.slowedAt < minFillMillis ? quarterShare * minFillMillis : 0;
+    // A wait ends at a probe, and the next one makes up for that rounding.
+    const dueAt = Math.max(
+      (last?.dueAt ?? now) + Math.max(millis, minMillis),
+      now - 2 * probeMillis,
+    );
+    const step = { dueAt, millis, sentBytes, receivedBytes };
+    recent.steps.set(receiver, step);
+    return step;
+  }
+}
