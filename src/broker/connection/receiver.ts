@@ -97,7 +97,7 @@ export interface RecentReceivers {
 /** The bytes by which a slowed publisher has raised a receiver's ceiling cost it a wait. */
 export interface Step {
   /** When the publisher may continue. */
-  dueAt: number;
+  readonly dueAt: number;
   /** What such a step lasts in the long run. */
   readonly millis: number;
   /** All payload that the publisher had sent, and that the receiver had received, at that step. */

@@ -24,12 +24,19 @@ import {
   type WriteLimits,
 } from "./receiver.ts";
 import { ReceiverRecorder, type RecorderDeps } from "./receiver-recorder.ts";
-import { noWait, probeMillis, type StallLimits, StallRule, untilRead } from "./stall-rule.ts";
+import {
+  maxGapMillis,
+  noWait,
+  probeMillis,
+  type StallLimits,
+  StallRule,
+  untilRead,
+} from "./stall-rule.ts";
 
-/** A receiver that accepts nothing for this long is stuck, and paces no publisher until it reads. */
+/**
+ * A receiver that accepts nothing for this long is stuck, and paces no publisher until it reads.
+ */
 export const stuckMillis = 1000;
-/** A longer gap between two probes is the server's own pause, and no receiver's fault. */
-const maxProbeGapMillis = 50;
 /**
  * What a link may buffer beyond max_pending before it is closed. Raft frames and replies are
  * written without waiting.
@@ -237,7 +244,7 @@ export class SlowConsumers {
     }
     const others = this.recorder.onFullReceiver(publisher);
     // The fabric reports only the first receiver of a message, which must not hide a slower one.
-    const receivers = kind === "direct" ? [receiver, ...others] : [receiver];
+    const receivers = publisher.linkKind === null ? [receiver, ...others] : [receiver];
     const cause = this.#waitForSlowest(receivers, kind, publisher);
     if (cause !== null) {
       cause.stalls += 1;
@@ -351,7 +358,7 @@ export class SlowConsumers {
   #probeAll(): void {
     const blocked = [...this.#blocked];
     const now = this.#clock.monotonicMillis();
-    const millis = Math.min(now - this.#probedAt, maxProbeGapMillis);
+    const millis = Math.min(now - this.#probedAt, maxGapMillis);
     this.#probedAt = now;
     for (const receiver of blocked) {
       this.#noteBlockedTime(receiver, millis, now);

@@ -37,14 +37,20 @@ const fastMillis = 10;
  */
 const stepBytes: number = 16 * 1024;
 const stepMillis = 3;
-/** A step takes up to this many times longer if the receiver gets only a part of the messages. */
+/**
+ * A large message makes a step up to this many times larger. A step takes up to this many times
+ * longer if the receiver gets only a part of the publisher's messages.
+ */
 const maxStepFactor = 5;
 /** A receiver's speed is known after it has read for this long. */
 const minSampleMillis = 2000;
-/** A longer gap between two reads is a pause, which says nothing about the receiver's speed. */
-const maxGapMillis = 250;
 /**
- * However small the limit or large the messages, a slowed publisher first needs this long to fill
+ * A longer gap between two reads or probes is a pause of the receiver or the server, which says
+ * nothing about the receiver's speed.
+ */
+export const maxGapMillis = 250;
+/**
+ * However small the limit, a slowed publisher first needs this long to fill
  * the last quarter of the limit. This applies once in `recentMillis`.
  */
 export const minFillMillis = 750;
@@ -168,53 +174,71 @@ export class StallRule {
     const pending = this.#fabric.pendingBytes(receiver.slot);
     const excessBytes = this.excessBytes(receiver, state);
     this.forgive(receiver, state);
-    if (this.#limits.noFastProducerStall) {
-      state.isStuck = true;
-      this.setCeiling(receiver, state, pending + this.stallBytes);
-      return noWait;
-    }
-    if (waiter.linkKind === "mesh" && !this.#mayBuffer(receiver, state, kind, now)) {
+    state.isStuck ||= this.#limits.noFastProducerStall;
+    const mayBuffer = this.#mayBuffer(receiver, state, kind, now);
+    if (waiter.linkKind === "mesh" && !mayBuffer) {
       state.meshStalledAt ??= now;
     }
     if (this.isPacedBy(receiver, state, kind, waiter, now)) {
-      // Forgiving the excess is undone by reading twice as much, and the rest lowers the ceiling.
+      // Reading twice the excess takes back the raise above, and the rest lowers the ceiling.
       state.promisedBytes = Math.max(state.promisedBytes, state.readBytes) + 3 * excessBytes;
       return untilRead;
     }
-    const spaceBytes = this.#budget.isHalfUsed ? 0 : this.#nearLimitBytes - pending;
+    const spaceBytes = this.#spaceBytes(pending);
     if (spaceBytes > 0) {
       this.setCeiling(receiver, state, pending + Math.min(spaceBytes, this.stallBytes));
       return noWait;
     }
-    if (
-      !isPublisher(waiter) ||
-      receiver.linkKind === "mesh" ||
-      waiter.recentReceivers?.isKnown !== true ||
-      this.#mayBuffer(receiver, state, kind, now)
-    ) {
-      return noWait;
-    }
-    state.isOutpaced = true;
-    // Slowing a link down would delay all its clients for the sake of one.
-    if (
-      (waiter.linkKind !== null && receiver.linkKind === null) ||
-      this.#isMeshFree(receiver, state, waiter, now)
-    ) {
+    // A publisher whose receivers are unknown gets no step, because there may be thousands of them.
+    if (mayBuffer || (isPublisher(waiter) && !waiter.recentReceivers?.isKnown)) {
       return noWait;
     }
     const bytes = Math.max(stepBytes, excessBytes);
     this.setCeiling(receiver, state, pending - excessBytes + bytes);
-    // nats-server disconnects no leaf node for its backlog, however large the messages are.
-    const steps = kind === "direct" && receiver.linkKind === null ? 1 : bytes / stepBytes;
-    const step = this.#nextStep(waiter, waiter.recentReceivers, receiver, bytes, steps, now);
-    const isHopeless =
-      (receiver.linkKind === null || waiter.linkKind === "mesh") &&
-      state.sampleMillis >= minSampleMillis &&
-      state.sampleBytes / state.sampleMillis < (2 * bytes) / step.millis;
-    if (isHopeless) {
-      step.dueAt = now;
+    if (!isPublisher(waiter)) {
+      return noWait;
     }
-    return step.dueAt > now ? step.dueAt : noWait;
+    state.isOutpaced = true;
+    return this.#slowDown(receiver, state, kind, waiter, bytes, now);
+  }
+
+  /** What a receiver with this backlog may still buffer before it is near its limit. */
+  #spaceBytes(pendingBytes: number): number {
+    if (this.#limits.noFastProducerStall) {
+      return Number.POSITIVE_INFINITY;
+    }
+    return this.#budget.isHalfUsed ? 0 : this.#nearLimitBytes - pendingBytes;
+  }
+
+  /** Returns when the publisher may continue after a step of so many bytes. */
+  #slowDown(
+    receiver: Receiver,
+    state: BlockedState,
+    kind: PublisherKind,
+    publisher: Publisher,
+    bytes: number,
+    now: number,
+  ): number {
+    const isClient = receiver.linkKind === null;
+    const recent = publisher.recentReceivers;
+    // Slowing a link down would delay all its clients for the sake of one.
+    if (
+      recent === null ||
+      (isClient && publisher.linkKind !== null) ||
+      this.#isMeshFree(receiver, state, publisher, now)
+    ) {
+      return noWait;
+    }
+    // nats-server disconnects no leaf node for its backlog. So a leaf node gets the same time for
+    // large messages, and however slowly it reads.
+    const sizeFactor = isClient && kind === "direct" ? maxStepFactor : 1;
+    const count = Math.max(1, bytes / stepBytes / sizeFactor);
+    const { dueAt, millis } = this.#nextStep(publisher, recent, receiver, bytes, count, now);
+    const isHopeless =
+      (isClient || publisher.linkKind === "mesh") &&
+      state.sampleMillis >= minSampleMillis &&
+      state.sampleBytes / state.sampleMillis < (2 * bytes) / millis;
+    return dueAt > now && !isHopeless ? dueAt : noWait;
   }
 
   /** Whether the waiter has to go at the speed of this receiver. */
@@ -250,7 +274,9 @@ export class StallRule {
     );
   }
 
-  /** Whether a link buffers the messages of this kind of source, whatever its other receivers do. */
+  /**
+   * Whether a link buffers the messages of this kind of source, whatever its other receivers do.
+   */
   #mayBuffer(receiver: Receiver, state: BlockedState, kind: PublisherKind, now: number): boolean {
     const isPausedMesh = receiver.linkKind === "mesh" && hasPaused(state, now);
     if (!isPausedMesh && kind !== "forwarded") {
@@ -305,7 +331,7 @@ export class StallRule {
     const minMillis = now - recent.slowedAt < minFillMillis ? quarterShare * minFillMillis : 0;
     // A wait ends at a probe, and the next one makes up for that rounding.
     const dueAt = Math.max(
-      (last?.dueAt ?? now) + Math.max(millis, minMillis),
+      Math.min(last?.dueAt ?? now, now) + Math.max(millis, minMillis),
       now - 2 * probeMillis,
     );
     const step = { dueAt, millis, sentBytes, receivedBytes };

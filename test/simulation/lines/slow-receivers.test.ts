@@ -341,6 +341,13 @@ describe("no message is lost", () => {
     expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 0]);
   });
 
+  test("by a subscriber on a gigabit line, however large the messages are", async () => {
+    const scene = await started("max_pending: 8MB");
+    const peers = [await scene.connect(70), await scene.connect(fast)];
+    await scene.publishTo(peers, { rate: burst, megabytes: 200, size: 500_000 });
+    expect(scene.slowConsumers()).toBe(0);
+  });
+
   test("with write_timeout: retry", async () => {
     const scene = await started(`${small}\nwrite_timeout: retry`);
     const peers = [await scene.connect(2), await scene.connect(fast)];
