@@ -160,6 +160,12 @@ export const benchmarks: readonly Benchmark[] = [
     summary: "The delay of a healthy subscriber beside a slow one",
   },
   {
+    name: "back-pressure",
+    path: "bench/back-pressure",
+    usage: "[FLAGS] NATS_SERVER SERVER...",
+    summary: "Loss and delay beside slow receivers; see bench/back-pressure/README.md",
+  },
+  {
     name: "distant-mirrors",
     path: "bench/distance/distant-mirrors.ts",
     usage: "HUB [EDGE] [--only TEXT]",

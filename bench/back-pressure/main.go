@@ -19,10 +19,10 @@ import (
 var (
 	only     = flag.String("only", "", "a regular expression that selects cells")
 	extra    = flag.String("cell", "", "run this cell instead of the grid")
-	parallel = flag.Int("parallel", 8, "cells at a time")
+	parallel = flag.Int("parallel", 5, "cells at a time")
 	again    = flag.Bool("again", false, "measure the last server again, although it has saved results")
 	isChild  = flag.Bool("child", false, "internal: measure -cell, and print the result as JSON")
-	saved    = flag.String("saved", "build/bench/back-pressure-results", "the directory of saved results")
+	saved    = flag.String("saved", "../../build/bench/back-pressure-results", "the directory of saved results")
 )
 
 // startGap keeps the bursts at the start of two cells apart.

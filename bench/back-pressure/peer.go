@@ -73,7 +73,8 @@ func (r *run) countAt(p *peer, rate float64, onCount func(before int64)) {
 	p.isClosed.Store(true)
 }
 
-// line returns an address that leads to `target` once, with `rate` bytes per second on the way back.
+// line returns an address that leads to `target` once, with `rate` bytes per second on the way
+// back.
 func (r *run) line(target string, rate float64) string {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	r.closeLater(listener)
