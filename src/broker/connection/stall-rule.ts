@@ -75,9 +75,8 @@ export function hasPaused({ isFull, progressAt }: BlockedState, now: number): bo
   return isFull && now - progressAt >= probeMillis;
 }
 
-/** A receiver whose writes the server has only deferred counts as fast too. */
 function isFast(state: BlockedState, now: number): boolean {
-  return !state.isFull || (!hasPaused(state, now) && now - state.fastAt < fastMillis);
+  return !hasPaused(state, now) && now - state.fastAt < fastMillis;
 }
 
 export class StallRule {
@@ -256,10 +255,15 @@ export class StallRule {
     ) {
       return false;
     }
-    if (receiver.linkKind === "mesh" || isFast(state, now)) {
+    // If the socket is not full, the server has deferred the write, and is the one that is late.
+    if (receiver.linkKind === "mesh" || !state.isFull) {
       return true;
     }
+    // This wait keeps the backlog small. It ends at the first pause, so it cannot guard the limit.
     const pending = this.#fabric.pendingBytes(receiver.slot);
+    if (isFast(state, now) && this.#spaceBytes(pending) > 0) {
+      return true;
+    }
     if (state.isStuck && (receiver.linkKind === null || pending < this.#indirectBytes)) {
       return false;
     }
