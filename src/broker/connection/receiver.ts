@@ -15,6 +15,8 @@ export interface BlockedState {
   /** What it has accepted lately, and the time that this took without its pauses. */
   sampleBytes: number;
   sampleMillis: number;
+  /** The longest time that one read has added to the sample. */
+  longestGapMillis: number;
   /** When `readBytes` last passed one of the marks by which a fast receiver is recognized. */
   fastAt: number;
   /** The value of `readBytes` at which the last source that it paces may continue. */

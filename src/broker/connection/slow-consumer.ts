@@ -167,6 +167,7 @@ export class SlowConsumers {
       readBytes: 0,
       sampleBytes: 0,
       sampleMillis: 0,
+      longestGapMillis: 0,
       fastAt: now,
       promisedBytes: 0,
       ceilingBytes: 0,

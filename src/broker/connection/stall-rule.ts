@@ -151,9 +151,11 @@ export class StallRule {
     state.readBytes += bytes;
     const kept = state.sampleMillis > 2 * minSampleMillis ? 0.5 : 1;
     state.sampleBytes = state.sampleBytes * kept + bytes;
-    state.sampleMillis = state.sampleMillis * kept + Math.min(now - state.progressAt, maxGapMillis);
-    // A shorter sample may consist of one pause.
-    if (state.sampleMillis >= 2 * maxGapMillis) {
+    const gapMillis = Math.min(now - state.progressAt, maxGapMillis);
+    state.sampleMillis = state.sampleMillis * kept + gapMillis;
+    state.longestGapMillis = Math.max(state.longestGapMillis, gapMillis, fastMillis);
+    // A sample that consists mostly of one pause is not worth remembering.
+    if (state.sampleMillis >= 4 * state.longestGapMillis) {
       receiver.speed = { bytesPerMilli: state.sampleBytes / state.sampleMillis, measuredAt: now };
     }
     this.setCeiling(receiver, state, state.ceilingBytes - bytes / 2);
