@@ -197,7 +197,7 @@ function headlinesOf(results: Results): string {
     "",
     `- **One waiting publisher:** Midge stores ${mine} messages per second. The disk's [floor](docs/BENCHMARKS.md#the-floor) for a server that syncs is ${floor}. nats-server stores ${synced} with syncs, and ${unsynced} without.`,
     `- **Routing:** ${routed[0]} million messages of 16 bytes per second to one subscriber, against ${routed[1]} million for nats-server.`,
-    `- **Isolation:** beside a [slow subscriber](docs/BENCHMARKS.md#a-slow-subscriber), the delay of a healthy one peaks at ${delay[0]} ms, against ${delay[1]} ms. In exchange, Midge can disconnect the slow subscriber where nats-server slows the publisher.`,
+    `- **Isolation:** beside a [slow subscriber](docs/BENCHMARKS.md#a-slow-subscriber), the delay of a healthy one peaks at ${delay[0]} ms, against ${delay[1]} ms.`,
     `- **Failover:** after \`kill -9\` of a stream's leader, a Go publisher on another server pauses for ${pause[0]} s, against ${pause[1]} s. Other clients [can wait longer](docs/BENCHMARKS.md#failover).`,
     `- **Memory:** an idle server needs ${idle[0]} MiB, against ${idle[1]} MiB. Each connection adds ${connection[0]} KiB, against ${connection[1]} KiB.`,
     "",

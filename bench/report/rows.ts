@@ -292,7 +292,7 @@ export function plannedRows(contestants: readonly Contestant[], scale: number): 
     ...payloads.map(([name, , rounds]) =>
       plan(name, (server) => costsRow(server, name, Math.ceil(rounds * scale))),
     ),
-    plan("slow subscriber", (server) => besideSlowSubscriber(server, 50, 50, scale)),
+    plan("slow subscriber", (server) => besideSlowSubscriber(server, 20, 25, scale)),
     { ...failoverRow("kill", Object.keys(applications)), contestants, maxRuns: 2 },
     { ...plan("footprint", (server) => footprint(server, scale)), maxRuns: 1 },
     { ...plan("light use", (server) => lightlyUsedCluster(server, scale, restMillis)), maxRuns: 1 },

@@ -8,6 +8,7 @@ import { type Contestant, type Figures, failed } from "./harness.ts";
 export const outputDirectory: string = join(root, "build", "bench");
 const sources = {
   "go-client": "./go-client",
+  "back-pressure": "./back-pressure",
   costs: "./costs",
   growth: "./go-client/growth",
   maintenance: "./maintenance",
