@@ -51,7 +51,7 @@ async function checkKilledServer(cluster: TestCluster, page: Page): Promise<void
     `browser: the killed server was reported after ${Math.round(performance.now() - start)} ms\n`,
   );
   await page.getByRole("row", { name: /s2.*down since/ }).waitFor();
-  await page.locator(".findings li", { hasText: /APP > AUDIT.*no quorum.*start s2/ }).waitFor();
+  await page.locator(".findings li", { hasText: /APP > AUDIT.*no quorum.*bring s2/ }).waitFor();
   await page.getByText("its replica on s2 is unreachable").first().waitFor();
 }
 
