@@ -82,6 +82,7 @@ export const sampleFiles: readonly string[] = [
   "test/simulation/mqtt/users.test.ts",
   "test/simulation/raft/raft-runs.test.ts",
   "test/simulation/raft/scenarios.test.ts",
+  "test/simulation/reloads/every-setting.test.ts",
   "test/simulation/replication/replicated-runs.test.ts",
   "test/simulation/replication/replicator.test.ts",
   "test/simulation/storage/disk-faults.test.ts",
