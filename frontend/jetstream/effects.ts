@@ -129,13 +129,14 @@ export function deleteStreamEffect({ config: { name }, state }: StreamInfo): Eff
 }
 
 export function editConsumerEffect(config: Settings, name: string): Effect {
-  const canDestroy = config?.retention === "interest";
   const description = sentences(
     `Updates the consumer ${name}. Its delivery state is kept.`,
-    canDestroy &&
+    config?.retention === "interest" &&
       "With a narrower filter, the stream may permanently delete the messages that no other consumer is waiting for.",
+    config?.retention === "workqueue" &&
+      "If the filter gains subjects, the consumer does not go back for their older messages, and the stream may permanently delete them.",
   );
-  return { description, canDestroy };
+  return { description, canDestroy: deletesConsumed(config) };
 }
 
 export function pauseEffect(config: Settings, name: string): Effect {

@@ -15,6 +15,7 @@ export interface Difference {
 }
 
 type DiscardRule = (current: unknown, defined: unknown) => boolean;
+type DiscardRules = Readonly<Record<string, DiscardRule>>;
 
 /** 0 and -1 mean no limit. */
 const isLowered: DiscardRule = (current, defined) => {
@@ -22,7 +23,7 @@ const isLowered: DiscardRule = (current, defined) => {
   return after > 0n && (before <= 0n || after < before);
 };
 
-const streamRules: Readonly<Record<string, DiscardRule>> = {
+const streamRules: DiscardRules = {
   max_msgs: isLowered,
   max_bytes: isLowered,
   max_age: isLowered,
@@ -32,23 +33,26 @@ const streamRules: Readonly<Record<string, DiscardRule>> = {
   discard_new_per_subject: (_, defined) => defined === false,
 };
 
-/** An interest stream discards the messages that no consumer waits for any more. */
-const interestRules: Readonly<Record<string, DiscardRule>> = {
-  filter_subject: () => true,
-  filter_subjects: () => true,
-  inactive_threshold: isLowered,
-  max_deliver: isLowered,
-};
+const filterRules: DiscardRules = { filter_subject: () => true, filter_subjects: () => true };
 
-/** `isOfInterestStream` matters only for a consumer. */
+/**
+ * The rules for a consumer, by the retention policy of its stream. An interest stream discards the
+ * messages that no consumer waits for any more. In a work queue, messages that a new filter matches
+ * count as consumed if the consumer has already passed them.
+ */
+const consumerRules: ReadonlyMap<unknown, DiscardRules> = new Map([
+  ["interest", { ...filterRules, inactive_threshold: isLowered, max_deliver: isLowered }],
+  ["workqueue", filterRules],
+]);
+
+/** `retention` is the current policy of the stream, and matters only for a consumer. */
 export function differencesOf(
   { stream, consumer, given }: Definition,
   config: JsonObject,
-  isOfInterestStream = false,
+  retention?: unknown,
 ): readonly Difference[] {
   const kinds: FieldKinds = consumer === null ? streamFields : consumerFields;
-  const consumerRules = isOfInterestStream ? interestRules : {};
-  const rules = consumer === null ? streamRules : consumerRules;
+  const rules = consumer === null ? streamRules : consumerRules.get(retention);
   const { metadata, ...fields }: Record<string, unknown> = given;
   const { subjects } = streamFields;
   // A stream without subjects gets its name as its subject.
@@ -64,7 +68,7 @@ export function differencesOf(
       field,
       current: (kinds[field] ?? text).print(config[field]),
       defined: (kinds[field] ?? text).print(value),
-      canDiscard: rules[field]?.(config[field], value) ?? false,
+      canDiscard: rules?.[field]?.(config[field], value) ?? false,
     })),
     ...Object.entries(ownMetadata(metadata)).map(([key, value]) => ({
       field: `metadata ${JSON.stringify(key)}`,

@@ -66,11 +66,7 @@ export class Reconciler {
         consumer === null || !ofStream.ok
           ? ofStream
           : await this.#request(`CONSUMER.INFO.${stream}.${consumer}`);
-      return comparisonOf(
-        definition,
-        reply,
-        ofStream.ok && ofStream.value["retention"] === "interest",
-      );
+      return comparisonOf(definition, reply, ofStream.ok ? ofStream.value["retention"] : null);
     });
   }
 
@@ -150,7 +146,7 @@ export function isChange(comparison: Comparison): comparison is Change {
 function comparisonOf(
   definition: Definition,
   reply: Result<JsonObject, ApiFailure>,
-  isOfInterestStream: boolean,
+  retention: unknown,
 ): Comparison {
   if (!reply.ok) {
     const { code } = reply.refusal;
@@ -158,7 +154,7 @@ function comparisonOf(
       ? { definition, kind: "missing" }
       : { definition, kind: "failed", failure: reply.refusal };
   }
-  const differences = differencesOf(definition, reply.value, isOfInterestStream);
+  const differences = differencesOf(definition, reply.value, retention);
   return differences.length === 0
     ? { definition, kind: "equal" }
     : { definition, kind: "different", config: reply.value, differences };

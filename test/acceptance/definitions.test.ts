@@ -52,6 +52,23 @@ test("a change to interest retention keeps the messages for a consumer of the sa
   expect((await client.streams.info("S")).state.messages).toBe(1);
 });
 
+test("another filter for a consumer of a work queue needs --force", async () => {
+  const withFilter = (filter_subject: string) =>
+    ({
+      streams: [
+        {
+          name: "JOBS",
+          subjects: ["jobs.*"],
+          retention: "workqueue",
+          consumers: [{ name: "worker", filter_subject }],
+        },
+      ],
+    }) as const;
+  await using server = await createServer({ definitions: withFilter("jobs.mail") });
+  expect(await apply(server.url, withFilter("jobs.*"))).toMatch(/can discard.*--force.*exit 1$/s);
+  expect(await apply(server.url, withFilter("jobs.*"), "--force")).toEndWith("exit 0");
+});
+
 test("apply names a wrong account, and a server without JetStream", async () => {
   await using server = await createServer();
   const streams = [{ name: "S" }];
