@@ -134,7 +134,8 @@ export class MonitorPort implements Service {
       return { status: 403, contentType: "text/plain", headers: {}, body };
     }
     if (!this.#login.isOn) {
-      return this.#page(request);
+      // A script element sends no Origin, so another site could otherwise read JSONP.
+      return isDevelopment ? this.#guardedPage(request) : this.#page(request);
     }
     const refusal = this.#login.refusalOf(request);
     return refusal instanceof Promise
