@@ -179,6 +179,15 @@ describe("an embedded server", () => {
     expect(await payloadFor({ user: "app", pass: "second" })).toBe(2000);
   });
 
+  test("keeps the passwords of its file if its text spells the block in another case", async () => {
+    using directory = temporaryDirectory();
+    const configFile = join(directory.path, "my.conf");
+    writeFileSync(configFile, "Authorization { user: app, password: secret }");
+    await using server = await createServer({ configFile, config: "authorization { timeout: 5 }" });
+    await expect(connect({ servers: server.url })).rejects.toThrow(/authorization/i);
+    await (await connect({ servers: server.url, user: "app", pass: "secret" })).close();
+  });
+
   test("accepts in-process connections without a socket", async () => {
     await using server = await createServer({ user: "u", password: "p" });
     await using connection = server.connect();
