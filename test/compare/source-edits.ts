@@ -51,8 +51,8 @@ async function play(
 }
 
 /**
- * Whether nats-server's source stalled, so that its work queue still had a job which Midge had taken.
- * A later edit may then give the job another subject there.
+ * Whether nats-server's source stalled, so that its work queue still had a job which Midge had
+ * taken. A later edit may then give the job another subject there.
  */
 function isLate(
   ours: readonly EditOutcome[],

@@ -56,10 +56,14 @@ export function compareConsumers(
     `JS_SRC_${hashOf(only ? base : `${base} ${index}`)}`;
   const derived = (index: string, only: boolean): string =>
     nameOf(hashOf(id), bytesAsLatin1(index), only);
-  // Earlier releases stored no name, and theirs changed with the number of sources.
-  const storedFor = (index: string, { consumer }: Position): readonly string[] =>
-    consumer === "" ? [derived(index, true), derived(index, false)] : [consumer];
-  const name = (own?.isRemoved === false && own.consumer) || derived(indexName, isOnly);
+  // Earlier releases stored no name, and theirs changed with the number of sources. After a restore
+  // in another account or domain, the stored name belongs to the stream that was backed up.
+  const storedFor = (index: string, { consumer }: Position): readonly string[] => {
+    const possible = [derived(index, true), derived(index, false)];
+    return possible.includes(consumer) ? [consumer] : possible;
+  };
+  const keepsName = own?.isRemoved === false && storedFor(indexName, own).includes(own.consumer);
+  const name = keepsName ? own.consumer : derived(indexName, isOnly);
   const predecessors: string[] = [];
   const replaced: string[] = [];
   let isStale = false;

@@ -192,7 +192,7 @@ export class Sources {
     }
     const siblings = [...this.#sources.values()].filter((one) => one.source.name === source.name);
     const successors = siblings.filter(
-      (one) => one.origin === origin && one.change.predecessors.length > 0,
+      (one) => one.origin === origin && (one.hasConsumer || this.#mayReplaceConsumer(one)),
     );
     if (successors.some(({ hasConsumer }) => !hasConsumer)) {
       return;
@@ -211,5 +211,14 @@ export class Sources {
     for (const name of obsolete) {
       reader.deleteConsumer(name);
     }
+  }
+
+  /**
+   * Whether a consumer of another name may hold this source's backlog. Without a stored name, that
+   * can be the name of an only source, which the other sources of the origin list as obsolete too.
+   */
+  #mayReplaceConsumer({ change, indexName }: Source): boolean {
+    const own = this.#positions.all.get(indexName);
+    return change.predecessors.length > 0 || (own !== undefined && own.consumer !== change.name);
   }
 }

@@ -71,7 +71,8 @@ test.each([...seeds(60), ...pickedSeeds([87, 217])])(
     const plan = editPlan(seed);
     const outcomes = await play(plan, seed % 2 === 0);
     const wanted = owed(plan);
-    // A start may go back, and a source learns a new filter of its consumer only when it reconnects.
+    // A start may go back, and a source learns a new filter of its consumer only when it
+    // reconnects.
     const mayRepeat = plan.steps.some(({ sources }) =>
       sources.some(({ start, consumer }) => start !== null || consumer !== ""),
     );

@@ -298,6 +298,40 @@ test("a durable consumer has nats-server's name, and replaces that of an earlier
   ]);
 });
 
+/** Restarts with durable positions that have this consumer name. */
+function restartWithStoredName(rig: SourceRig, consumer: string): void {
+  rig.stream.stop();
+  rig.time.turn();
+  const { sources } = rig.stream.config;
+  const position = { ...newPosition(7), isDurable: true, consumer };
+  const positions = new Map(sources.map((one) => [sourceIndexName(one, hashOf), position]));
+  rig.stream.origins.applied(positionsState(positions, 0));
+  rig.origin.ackPolicy = "flow_control";
+  rig.origin.requests.length = 0;
+  rig.restart();
+}
+
+test("a restored source neither uses nor deletes the consumer of a stream in another domain", () => {
+  const rig = new SourceRig();
+  restartWithStoredName(rig, "JS_SRC_other");
+  expect(rig.origin.requests[0]?.config).toMatchObject({ name: "JS_SRC_#2" });
+  expect(rig.status).toMatchObject([{ sequence: 7 }]);
+  expect(JSON.stringify(rig.origin.requests)).not.toContain("JS_SRC_other");
+});
+
+test("the consumer of a formerly only source is deleted after all sources have their own", () => {
+  const sources = ["o.a", "o.bb"].map((filterSubject) => ({ ...origin, filterSubject }));
+  const rig = new SourceRig({}, { sources });
+  const subjects = (): readonly string[] => rig.origin.requests.map(({ subject }) => subject);
+  const deletion = "$JS.API.CONSUMER.DELETE.O.JS_SRC_#2";
+  rig.origin.refusals.push({ code: 503, err_code: 10008, description: "unavailable" });
+  restartWithStoredName(rig, "");
+  expect(subjects()).toHaveLength(2);
+  expect(subjects()).not.toContain(deletion);
+  rig.time.advance(2000);
+  expect(subjects()).toContain(deletion);
+});
+
 test("a source requests its consumer again when the deliver prefix is corrected", () => {
   const rig = new SourceRig({ external: { api: "$JS.API", deliver: "wrong" } });
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
