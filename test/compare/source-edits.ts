@@ -69,14 +69,14 @@ function isLate(
   );
 }
 
-function differences(own: EditOutcome, reference: EditOutcome): readonly string[] {
+function differences(ours: EditOutcome, reference: EditOutcome): readonly string[] {
   const bodies = ({ copied, left }: EditOutcome): ReadonlySet<number> =>
     new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
   return [
-    ...[...new Set(reference.copied).difference(new Set(own.copied))].map(
+    ...[...new Set(reference.copied).difference(new Set(ours.copied))].map(
       (text) => `not copied: ${text}`,
     ),
-    ...[...bodies(reference).difference(bodies(own))].map((body) => `lost: ${body}`),
+    ...[...bodies(reference).difference(bodies(ours))].map((body) => `lost: ${body}`),
   ];
 }
 
