@@ -35,7 +35,12 @@ const streams: readonly Config[] = [
   { name: "KV_endless", subjects: ["$KV.endless.>"] },
 ];
 const consumers: Readonly<Record<string, Config>> = {
-  PLAIN: { ack_policy: "none", deliver_subject: "push", idle_heartbeat: 5e9, deliver_policy: "new" },
+  PLAIN: {
+    ack_policy: "none",
+    deliver_subject: "push",
+    idle_heartbeat: 5e9,
+    deliver_policy: "new",
+  },
   Größe: { ack_policy: "explicit", filter_subjects: ["a.x", "b,c"], backoff: [1e9, 120e9] },
   SOURCED: { ack_policy: "explicit", metadata: { "midge.order.key": "subject" } },
   KV_carts: { ack_policy: "all", max_ack_pending: -1, filter_subject: "$KV.carts.a" },
@@ -59,7 +64,8 @@ function configsOf(client: NatsConnection): Promise<(readonly [Config, Config | 
 }
 
 test("midge apply finds no difference in copied definitions, and re-creates them", async () => {
-  const config = "jetstream { store_dir: streams }, accounts { A { jetstream: enabled, users: [{ user: a, password: p }] }, B { jetstream: enabled, users: [{ user: b, password: p }] } }";
+  const config =
+    "jetstream { store_dir: streams }, accounts { A { jetstream: enabled, users: [{ user: a, password: p }] }, B { jetstream: enabled, users: [{ user: b, password: p }] } }";
   await using server = await ServerProcess.start({ config });
   await using origin = await connect({ port: server.port, user: "a", pass: "p" });
   await using other = await connect({ port: server.port, user: "b", pass: "p" });
