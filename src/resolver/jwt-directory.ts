@@ -232,14 +232,15 @@ export class JwtDirectory implements AccountResolver {
   keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
     return this.#inTurn(async () => {
       const path = `${this.#pathOf(publicKey)}${requestEnding}`;
-      if (this.#keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
+      if (this.keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
         await this.#replace(path, request);
         await this.#syncDirectory();
       }
     });
   }
 
-  get #keepsDeleted(): boolean {
+  /** Whether deleted JWTs and the requests that deleted them are kept. */
+  get keepsDeleted(): boolean {
     return this.#options.kind === "full" && this.#options.deletion === "renames";
   }
 
@@ -250,7 +251,7 @@ export class JwtDirectory implements AccountResolver {
       if (!this.#disk.exists(path)) {
         return;
       }
-      if (this.#keepsDeleted) {
+      if (this.keepsDeleted) {
         this.#disk.rename(path, `${path}${deletedEnding}`);
       } else {
         this.#disk.remove(path);

@@ -126,15 +126,27 @@ export class JwtUpdates implements ClaimsStore {
     }
   }
 
+  /**
+   * The deletion of an account that this server never had is stored too, because a server that
+   * missed the deletion may send the JWT later.
+   */
   async #mergeDeletion(account: string, request: string): Promise<void> {
-    if (this.lookup(account) === null) {
+    const { directory } = this.#target;
+    if (directory === null || !isNkeyId(account, "account")) {
+      return;
+    }
+    const isStored = this.lookup(account) !== null;
+    if (!isStored && (!directory.keepsDeleted || this.deletionOf(account) === request)) {
       return;
     }
     const wanted = this.#readRemoval(request);
     if (!wanted.ok || !wanted.value.names.includes(account)) {
       return;
     }
-    const error = await this.#removeAccount(account, request, wanted.value.issuedAt);
+    const { issuedAt } = wanted.value;
+    const error = isStored
+      ? await this.#removeAccount(account, request, issuedAt)
+      : await directory.keepDeletion(account, request, issuedAt).then(() => null, messageOf);
     if (error !== null && error !== olderRemovalError) {
       this.#host.log.error(`Cannot apply a deletion from another server: ${error} - ${account}`);
     }

@@ -124,6 +124,26 @@ describe("JWTs received from other servers", () => {
     expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
   });
 
+  test("do not restore an account that was deleted before this server joined", async () => {
+    directory = openDirectory("renames");
+    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
+    const requestOf = ({ keys }: TestOperator, iat: number): string =>
+      signToken(keys, {
+        kind: "generic",
+        subject: keys.getPublicKey(),
+        nats: { accounts: [account.id] },
+        more: { iat },
+      });
+    const request = requestOf(operator, issuedAt - 5);
+    tokens.mergeDeletion(account.id, request);
+    tokens.mergeDeletion(account.id, requestOf(new TestOperator(), issuedAt + 5));
+    await merge(tokenOf(10));
+    expect([inForce, tokens.deletionOf(account.id)]).toEqual([[], request]);
+    const reissued = tokenOf(0);
+    await merge(reissued);
+    expect(inForce).toEqual([reissued]);
+  });
+
   test("need no exchange between equal directories, which have equal digests", async () => {
     const other = openDirectory();
     const empty = directory.digest;
