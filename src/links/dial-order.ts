@@ -14,6 +14,8 @@ export interface DialOrderDeps extends Pick<Host, "random"> {
   readonly configured: readonly LinkUrl[];
   /** The configured URLs are tried in their order and before the advertised ones. */
   readonly isFixed: boolean;
+  /** Even in random order, the configured URLs are tried before the advertised ones. */
+  readonly prefersConfigured: boolean;
 }
 
 export class DialOrder {
@@ -62,7 +64,10 @@ export class DialOrder {
   ended(hasWorked: boolean): void {
     const { current } = this;
     if (hasWorked) {
-      const all = this.#arranged([...this.#deps.configured, ...this.#advertised]);
+      const { configured, prefersConfigured } = this.#deps;
+      const all = prefersConfigured
+        ? [...this.#arranged(configured), ...this.#arranged(this.#advertised)]
+        : this.#arranged([...configured, ...this.#advertised]);
       this.#urls = all.toSorted(
         (one, other) => Number(one === current) - Number(other === current),
       );

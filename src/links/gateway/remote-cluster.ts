@@ -78,7 +78,12 @@ export class RemoteCluster implements Disposable {
     this.name = name;
     this.hash = hash;
     this.configured = configured;
-    this.#order = new DialOrder({ random: deps.random, configured, isFixed: false });
+    this.#order = new DialOrder({
+      random: deps.random,
+      configured,
+      isFixed: false,
+      prefersConfigured: false,
+    });
     this.#aliveMillis = deps.clock.monotonicMillis();
     const network = new NameDialler({ ...deps, network: deps.networkFor(name, configured) });
     this.network = network;

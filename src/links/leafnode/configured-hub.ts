@@ -116,7 +116,13 @@ export class ConfiguredHub implements Disposable {
     this.#deps = deps;
     this.#remote = remote;
     this.#lostMillis = deps.sessions.clock.monotonicMillis();
-    this.#order = new DialOrder({ ...deps, configured: remote.urls, isFixed: remote.noRandomize });
+    // A hub often advertises private addresses, each of which would cost a timeout.
+    this.#order = new DialOrder({
+      ...deps,
+      configured: remote.urls,
+      isFixed: remote.noRandomize,
+      prefersConfigured: true,
+    });
     this.#security = deps.securityOf(() => this.#remote);
     // With a proxy, this server resolves the proxy's name, and the proxy those of the hub.
     const { proxy } = remote;

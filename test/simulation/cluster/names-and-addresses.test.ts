@@ -167,6 +167,27 @@ describe("a leaf node", () => {
     expect(peersOf(servers)).toEqual(["s0"]);
   });
 
+  test("fails over to a configured URL before it tries advertised addresses", async () => {
+    const servers = new ConfiguredServers();
+    const { network } = servers.simulation;
+    for (const index of far) {
+      servers.start(index, farCluster + hub(`advertise: "${ip(index + near + 1)}:7422"`));
+      servers.start(index + near + 1, hub());
+    }
+    await servers.run(500);
+    for (const index of far) {
+      servers.simulation.machine(ip(index + near + 1)).freeze();
+    }
+    servers.start(near, remote(far.map(ip)));
+    for (let round = 0; round < 8; round++) {
+      await servers.run(2000);
+      const [former = ""] = peersOf(servers);
+      network.breakConnections(ip(Number(former.slice(1))), ip(near));
+      await servers.run(500);
+      expect(peersOf(servers).filter((peer) => peer !== former)).toHaveLength(1);
+    }
+  });
+
   test.each([
     [true, []],
     [false, ["s0"]],
