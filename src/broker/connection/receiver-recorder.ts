@@ -5,7 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Router } from "../router.ts";
-import type { Publisher, Receiver } from "./receiver.ts";
+import type { BlockedState, Publisher, Receiver } from "./receiver.ts";
 
 /** A connection or stream counts as a receiver of a publisher for this long after a message. */
 export const recentMillis = 10_000;
@@ -24,20 +24,26 @@ export interface RecorderDeps {
   receiverAt(slot: SlotIndex): Receiver | undefined;
 }
 
-/** A receiver that has had no backlog lately may have any speed. */
-function speedOf({ speed, blockedState: state }: Receiver, now: number): number {
-  if (speed !== null && now - speed.measuredAt < maxSpeedAgeMillis) {
+/** The bytes per millisecond that a blocked receiver has read lately. A pause lowers the result. */
+export function currentSpeed(state: BlockedState, now: number): number {
+  return state.sampleBytes / Math.max(1, state.sampleMillis + now - state.progressAt);
+}
+
+/**
+ * A receiver may have any speed if it has had no backlog lately, or none since `since`, when
+ * another receiver fell behind.
+ */
+function speedOf({ speed, blockedState: state }: Receiver, since: number, now: number): number {
+  if (speed !== null && speed.measuredAt >= since && now - speed.measuredAt < maxSpeedAgeMillis) {
     return speed.bytesPerMilli;
   }
-  return state?.isFull
-    ? state.sampleBytes / Math.max(1, state.sampleMillis + now - state.progressAt)
-    : Number.POSITIVE_INFINITY;
+  return state?.isFull ? currentSpeed(state, now) : Number.POSITIVE_INFINITY;
 }
 
 /** Returns the speed of the publisher's fastest connection, or -1 if it has none. */
 function fastestSpeed({ recentReceivers: recent }: Publisher, now: number): number {
   return recent?.fastest && !recent.fastest.isClosed && now - recent.fastestAt < recentMillis
-    ? speedOf(recent.fastest, now)
+    ? speedOf(recent.fastest, recent.backlogSince, now)
     : -1;
 }
 
@@ -51,7 +57,7 @@ export function hasFasterReceiver(publisher: Publisher, receiver: Receiver, now:
     !recent?.isKnown ||
     publisher.linkKind === "mesh" ||
     now - recent.storedAt < recentMillis ||
-    fastestSpeed(publisher, now) > fasterFactor * speedOf(receiver, now)
+    fastestSpeed(publisher, now) > fasterFactor * speedOf(receiver, recent.backlogSince, now)
   );
 }
 
@@ -101,6 +107,7 @@ export class ReceiverRecorder {
       publisher.recentReceivers = {
         fastest: null,
         fastestAt: never,
+        backlogSince: never,
         storedAt: never,
         stalledAt,
         isKnown: false,
@@ -126,19 +133,24 @@ export class ReceiverRecorder {
       recent.storedAt = now;
     }
     const blocked: Receiver[] = [];
+    let since = now;
     for (let slot = fabric.takeReceiver(); slot !== noSlot; slot = fabric.takeReceiver()) {
       const receiver = this.#deps.receiverAt(slot);
       if (receiver?.blockedState) {
         blocked.push(receiver);
+        since = Math.min(since, receiver.blockedState.blockedAt);
       }
       if (
         receiver !== undefined &&
         receiver !== publisher &&
-        speedOf(receiver, now) >= fastestSpeed(publisher, now)
+        speedOf(receiver, recent.backlogSince, now) >= fastestSpeed(publisher, now)
       ) {
         recent.fastest = receiver;
         recent.fastestAt = now;
       }
+    }
+    if (blocked.length > 0) {
+      recent.backlogSince = since;
     }
     return blocked;
   }

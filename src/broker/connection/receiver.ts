@@ -4,6 +4,7 @@ import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
 /** The state of a receiver that could not write all its pending bytes. */
 export interface BlockedState {
+  readonly blockedAt: number;
   /** When the socket last accepted a byte. */
   progressAt: number;
   /** When the server at the other end of a link last showed that it is reading. */
@@ -84,6 +85,8 @@ export interface RecentReceivers {
   /** The fastest of the receiving connections, and when it last received a message. */
   fastest: Receiver | null;
   fastestAt: number;
+  /** When the oldest backlog among its latest receivers began. */
+  backlogSince: number;
   /** When a stream last received a message. */
   storedAt: number;
   /** When the publisher last met a full receiver. */

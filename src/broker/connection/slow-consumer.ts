@@ -161,6 +161,7 @@ export class SlowConsumers {
     }
     const now = this.#clock.monotonicMillis();
     receiver.blockedState = {
+      blockedAt: now,
       progressAt: now,
       peerReadAt: now,
       meshStalledAt: null,

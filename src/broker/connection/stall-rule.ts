@@ -16,7 +16,7 @@ import {
   type Waiter,
   type WriteLimits,
 } from "./receiver.ts";
-import { hasFasterReceiver, recentMillis } from "./receiver-recorder.ts";
+import { currentSpeed, hasFasterReceiver, recentMillis } from "./receiver-recorder.ts";
 
 /**
  * The interval at which blocked sockets are retried. The kernel accepts bytes long before it
@@ -31,6 +31,7 @@ export const probeMillis = 2;
 export const maxStallBytes: number = 1024 * 1024;
 /** A receiver is fast while it needs at most this long for each half of `maxStallBytes`. */
 const fastMillis = 10;
+const fastBytesPerMilli = maxStallBytes / 2 / fastMillis;
 /**
  * A slowed publisher may add this much, or one larger message, in each `stepMillis`. That is 5.5
  * MB/s, which is about what nats-server lets pass.
@@ -75,7 +76,14 @@ export function hasPaused({ isFull, progressAt }: BlockedState, now: number): bo
   return isFull && now - progressAt >= probeMillis;
 }
 
-function isFast(state: BlockedState, now: number): boolean {
+/**
+ * Far from the limit, waiting for a fast receiver keeps its backlog small, and ends at its first
+ * pause. Near the limit its average counts, because the steps of many publishers add up.
+ */
+function isFast(state: BlockedState, isNearLimit: boolean, now: number): boolean {
+  if (isNearLimit) {
+    return !state.isStuck && currentSpeed(state, now) >= fastBytesPerMilli;
+  }
   return !hasPaused(state, now) && now - state.fastAt < fastMillis;
 }
 
@@ -261,9 +269,8 @@ export class StallRule {
     if (receiver.linkKind === "mesh" || !state.isFull) {
       return true;
     }
-    // This wait keeps the backlog small. It ends at the first pause, so it cannot guard the limit.
     const pending = this.#fabric.pendingBytes(receiver.slot);
-    if (isFast(state, now) && this.#spaceBytes(pending) > 0) {
+    if (isFast(state, this.#spaceBytes(pending) <= 0, now)) {
       return true;
     }
     if (state.isStuck && (receiver.linkKind === null || pending < this.#indirectBytes)) {

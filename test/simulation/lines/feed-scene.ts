@@ -37,6 +37,18 @@ export class Peer {
   send(text: string): void {
     this.socket?.write(bytesOf(text), 0, text.length);
   }
+
+  /** Like `send`, for more than the socket accepts at once. */
+  sendAll(text: string): void {
+    const bytes = bytesOf(text);
+    let sent = 0;
+    this.onDrain = (): void => {
+      for (let taken = 1; taken > 0 && sent < bytes.length; sent += taken) {
+        taken = this.socket?.write(bytes, sent, bytes.length - sent) ?? 0;
+      }
+    };
+    this.onDrain();
+  }
 }
 
 export interface Feed {
@@ -77,7 +89,16 @@ export class FeedScene {
 
   /** Limits the line from a server to an address to `rate` megabytes per second. */
   limit(server: number, address: string, rate: number): void {
-    this.servers.simulation.network.link(ip(server), address).line = new SimulatedLine({
+    this.#limitLine(ip(server), address, rate);
+  }
+
+  /** Like `limit`, for the line from an address to the first server. */
+  limitInput(address: string, rate: number): void {
+    this.#limitLine(address, ip(0), rate);
+  }
+
+  #limitLine(from: string, to: string, rate: number): void {
+    this.servers.simulation.network.link(from, to).line = new SimulatedLine({
       roundTripMillis: 0,
       bitsPerSecond: rate * megabyte * 8,
       windowBytes: this.windowBytes,

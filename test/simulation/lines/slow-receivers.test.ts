@@ -101,6 +101,17 @@ describe.each(kinds)("a slow %s", (_name, config, backlog, join) => {
 describe("a slow subscriber hardly delays", () => {
   const feed = { rate: 4, megabytes: 12 };
 
+  test("a subscriber that was just as slow before the feed began", async () => {
+    const scene = await started(small);
+    const healthy = await scene.connect(1);
+    await scene.publishTo([healthy], { rate: 4, megabytes: 2, size: 8000 });
+    scene.limit(0, healthy.address, fast);
+    await scene.connect(1.2);
+    await scene.servers.run(1000);
+    healthy.bytes = 0;
+    expect(await scene.publishTo([healthy], feed)).toBeLessThan(briefMillis);
+  });
+
   test("a subscriber whose speed was similar a minute ago", async () => {
     const scene = await started(small);
     await scene.connect(1);
@@ -346,6 +357,22 @@ describe("no message is lost", () => {
     const peers = [await scene.connect(70), await scene.connect(fast)];
     await scene.publishTo(peers, { rate: burst, megabytes: 200, size: 500_000 });
     expect(scene.slowConsumers()).toBe(0);
+  });
+
+  test("by a subscriber on a gigabit line, however many publishers there are", async () => {
+    const scene = await started("max_pending: 8MB");
+    const peers = [await scene.connect(70), await scene.connect(fast)];
+    const frames = `PUB feed 64000\r\n${"x".repeat(64_000)}\r\n`.repeat(200);
+    const publishers: Peer[] = [];
+    for (let count = 0; count < 8; count++) {
+      publishers.push(await scene.connect(fast, subscription("own")));
+    }
+    for (const publisher of publishers) {
+      scene.limitInput(publisher.address, 25);
+      publisher.sendAll(frames);
+    }
+    await scene.servers.run(2000);
+    expect(peers.map(({ bytes }) => bytes > 102 * megabyte)).toEqual([true, true]);
   });
 
   test("with write_timeout: retry", async () => {
