@@ -5,6 +5,7 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { SecureContextOptions } from "node:tls";
 import { required } from "../../base/assert.ts";
 import type {
   HttpAddress,
@@ -14,9 +15,10 @@ import type {
   WebRequest,
   WebResponse,
 } from "../../ports/http.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
 import { loneClient } from "../disk/lone-client.ts";
 import { rethrowFatal } from "../fatal-errors.ts";
-import { httpsOptions } from "../tls/https-options.ts";
+import { httpsOptions, namedCertificates } from "../tls/https-options.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";
 import { targetOf } from "./request-target.ts";
@@ -120,19 +122,30 @@ function createServer(tls: HttpsSettings | null): Server {
     return process.getBuiltinModule("node:http").createServer(serverOptions);
   }
   const [first, ...others] = tls;
-  const server = process.getBuiltinModule("node:https").createServer({
-    ...serverOptions,
-    cert: first.certificate ?? undefined,
-    key: first.key ?? undefined,
-    minVersion: `TLSv${first.minVersion}`,
-    ciphers: first.ciphers?.join(":") || undefined,
-  });
-  if (others.length > 0) {
-    // Bun's node:https ignores SNICallback, but passes this property to Bun.serve.
+  const https = process.getBuiltinModule("node:https");
+  const server = https.createServer({ ...serverOptions, ...nodeOptions(first) });
+  if (others.length === 0) {
+    return server;
+  }
+  if (typeof server.addContext === "function") {
+    for (const { serverName, settings } of namedCertificates(tls)) {
+      server.addContext(serverName, nodeOptions(settings));
+    }
+  } else {
+    // Before 1.5, Bun's node:https selects no certificate, but passes this property to Bun.serve.
     const key = Object.getOwnPropertySymbols(server).find((one) => one.description === "tls");
     Reflect.set(server, required(key, "the TLS options of node:https"), httpsOptions(tls));
   }
   return server;
+}
+
+function nodeOptions({ certificate, key, minVersion, ciphers }: TlsSettings): SecureContextOptions {
+  return {
+    cert: certificate ?? undefined,
+    key: key ?? undefined,
+    minVersion: `TLSv${minVersion}`,
+    ciphers: ciphers?.join(":") || undefined,
+  };
 }
 
 const malformedReasons: Readonly<Record<string, readonly [status: string, message: string]>> = {

@@ -11,21 +11,31 @@ import { tlsVersions } from "./bun-tls-context.ts";
 const selectableName = /^(?:\*\.)?[\w-][\w.-]*$/;
 
 export function httpsOptions(all: HttpsSettings): object[] {
+  const named = namedCertificates(all).map(({ serverName, settings }) => ({
+    ...optionsOf(settings),
+    serverName,
+  }));
+  return [optionsOf(all[0]), ...named];
+}
+
+/** The server names that select a certificate, each with that certificate's settings. */
+export function namedCertificates(
+  all: HttpsSettings,
+): readonly { readonly serverName: string; readonly settings: TlsSettings }[] {
   const owners = (all.length > 1 ? all : []).map((settings) => {
     const { subjectAltName = "" } = new X509Certificate(settings.certificate ?? "");
     return { settings, names: dnsNamesIn(subjectAltName).map((name) => name.toLowerCase()) };
   });
   const serverNames = new Set(owners.flatMap(({ names }) => names));
-  const named = [...serverNames]
+  return [...serverNames]
     .filter((serverName) => selectableName.test(serverName))
     .map((serverName) => {
       // Bun would prefer an exact name to the wildcard of an earlier certificate.
       const owner = owners.find(({ names }) =>
         names.some((one) => matchesHostName(one, serverName)),
       );
-      return { ...optionsOf(owner?.settings ?? all[0]), serverName };
+      return { serverName, settings: owner?.settings ?? all[0] };
     });
-  return [optionsOf(all[0]), ...named];
 }
 
 function optionsOf({ certificate, key, minVersion, ciphers = [] }: TlsSettings): object {
