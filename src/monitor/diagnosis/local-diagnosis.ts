@@ -27,8 +27,8 @@ import {
   metaQuorumLost,
   replicaDiverged,
   separateMetaGroup,
-  strandedServer,
   serverDown,
+  strandedServer,
   unresolvedRoute,
 } from "./cluster-checks.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
