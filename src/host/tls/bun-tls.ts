@@ -357,7 +357,10 @@ function chainReader(
 function presentedOn(tls: TlsSocket): readonly X509Certificate[] {
   // Without the argument, which Bun's types omit, the issuers are left out.
   const withIssuers = tls as { getPeerCertificate(isAbbreviated: false): object | undefined };
-  return presentedCertificates(withIssuers.getPeerCertificate(false) as DetailedPeerCertificate);
+  const peer = withIssuers.getPeerCertificate(false) as DetailedPeerCertificate;
+  // Bun's types declare no result.
+  const session: unknown = tls.getSession();
+  return presentedCertificates(peer, session instanceof Uint8Array ? session : undefined);
 }
 
 export class BunTls implements Tls {

@@ -6,6 +6,7 @@ import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import type { TlsSettings } from "../../ports/tls.ts";
 import { type ChainRules, isCurrent, isValidChain } from "./chain-rules.ts";
+import { certificatesInSession } from "./session-certificates.ts";
 import { authoritiesOf } from "./trusted-authorities.ts";
 
 type Chain = readonly X509Certificate[];
@@ -18,6 +19,7 @@ const maxSignatureChecks = 32;
 /** The certificates that the peer sent, its own first. */
 export function presentedCertificates(
   peer: DetailedPeerCertificate | undefined,
+  session: Uint8Array = new Uint8Array(0),
 ): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
   let last = peer;
@@ -27,7 +29,10 @@ export function presentedCertificates(
     const next: DetailedPeerCertificate | undefined = last.issuerCertificate;
     last = next === last ? undefined : next;
   }
-  return found;
+  const omitted = certificatesInSession(session)
+    .slice(0, found.length === 0 ? 0 : maxChainLength)
+    .filter((der) => !found.some(({ raw }) => raw.equals(der)));
+  return [...found, ...omitted.map((der) => new X509Certificate(der))].slice(0, maxChainLength);
 }
 
 export function hasValidChain(presented: Chain, settings: TlsSettings, rules: ChainRules): boolean {
