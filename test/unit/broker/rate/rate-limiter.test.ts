@@ -420,7 +420,8 @@ describe.each(fabrics)("rate limits over %s", (_name, makeFabric) => {
       ["directly", "a"],
       ["through an import", "b"],
     ])("is also stalled by a full receiver that it reaches %s", (_how, user) => {
-      const scene = open(`accounts {
+      // A receiver is full at three quarters of max_pending.
+      const scene = open(`max_pending: 1400KB, accounts {
         A { users: [{ user: a }], exports: [{ service: own }], imports: [{ service { account: B, subject: b } }]
             rate_limit { messages: 200, message_burst: 1 } }
         B { users: [{ user: b }], exports: [{ service: b }] }
