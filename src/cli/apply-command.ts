@@ -28,7 +28,7 @@ export const applyCommand: Command = {
     "FILE is in JSON or the configuration syntax. Fields that it does not set are left alone, and nothing is deleted.",
   flags: [
     { names: ["dry-run"], help: "only print the differences; the exit code is 3 if there are any" },
-    { names: ["force"], help: "allow updates that can discard messages" },
+    { names: ["force"], help: "allow updates that can discard or skip messages" },
     ...loginFlags,
   ],
   run,
@@ -58,13 +58,12 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     deps.print(`${tally(changes, "to create", "to update")}, ${unchanged}\n`);
     return changes.length === 0 ? 0 : differsExitCode;
   }
-  const discarding = changes.filter(
-    (change) =>
-      change.kind === "different" && change.differences.some(({ canDiscard }) => canDiscard),
+  const risky = changes.filter(
+    (change) => change.kind === "different" && change.differences.some(({ risk }) => risk !== null),
   );
-  if (discarding.length > 0 && !line.flags.has("force")) {
+  if (risky.length > 0 && !line.flags.has("force")) {
     deps.fail(
-      `nothing was changed, because ${plural(discarding.length, "update")} can discard messages: repeat the command with --force to allow that`,
+      `nothing was changed, because ${plural(risky.length, "update")} can discard or skip messages: repeat the command with --force to allow that`,
     );
     return 1;
   }
@@ -98,8 +97,8 @@ function linesOf(change: Change): readonly string[] {
     return [`create ${label}`];
   }
   const lines = change.differences.map(
-    ({ field, current, defined, canDiscard }) =>
-      `  ${field}: ${current} -> ${defined}${canDiscard ? " (can discard messages)" : ""}`,
+    ({ field, current, defined, risk }) =>
+      `  ${field}: ${current} -> ${defined}${risk === null ? "" : ` (${risk})`}`,
   );
   return [`update ${label}`, ...lines];
 }

@@ -1,5 +1,5 @@
 // Compares a definition with the configuration that a server reports, and builds the configuration
-// for an update. It also decides which differences can discard messages.
+// for an update. It also decides which differences can discard or skip messages.
 
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
@@ -11,7 +11,8 @@ export interface Difference {
   /** Both values are printed for the user. */
   readonly current: string;
   readonly defined: string;
-  readonly canDiscard: boolean;
+  /** Null unless the update needs `--force`. */
+  readonly risk: string | null;
 }
 
 type DiscardRule = (current: unknown, defined: unknown) => boolean;
@@ -37,8 +38,8 @@ const filterRules: DiscardRules = { filter_subject: () => true, filter_subjects:
 
 /**
  * The rules for a consumer, by the retention policy of its stream. An interest stream discards the
- * messages that no consumer waits for any more. In a work queue, messages that a new filter matches
- * count as consumed if the consumer has already passed them.
+ * messages that no consumer waits for any more. The consumer of a work queue does not go back
+ * for the jobs that only its new filter matches, and nats-server and Midge 1.8 can delete those.
  */
 const consumerRules: ReadonlyMap<unknown, DiscardRules> = new Map([
   ["interest", { ...filterRules, inactive_threshold: isLowered, max_deliver: isLowered }],
@@ -53,6 +54,10 @@ export function differencesOf(
 ): readonly Difference[] {
   const kinds: FieldKinds = consumer === null ? streamFields : consumerFields;
   const rules = consumer === null ? streamRules : consumerRules.get(retention);
+  const risk =
+    retention === "workqueue" && consumer !== null
+      ? "can skip waiting jobs"
+      : "can discard messages";
   const { metadata, ...fields }: Record<string, unknown> = given;
   const { subjects } = streamFields;
   // A stream without subjects gets its name as its subject.
@@ -68,13 +73,13 @@ export function differencesOf(
       field,
       current: (kinds[field] ?? text).print(config[field]),
       defined: (kinds[field] ?? text).print(value),
-      canDiscard: rules?.[field]?.(config[field], value) ?? false,
+      risk: rules?.[field]?.(config[field], value) ? risk : null,
     })),
     ...Object.entries(ownMetadata(metadata)).map(([key, value]) => ({
       field: `metadata ${JSON.stringify(key)}`,
       current: text.print(stored.get(key)),
       defined: text.print(value),
-      canDiscard: false,
+      risk: null,
     })),
   ].filter(({ current, defined }) => current !== defined);
 }

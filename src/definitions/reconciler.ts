@@ -175,7 +175,7 @@ function stageOf(change: Change): (typeof stageOrder)[number] {
   if (change.kind === "missing") {
     return given["mirror"] || given["sources"] ? "copies" : "streams";
   }
-  return change.differences.some(({ field, canDiscard }) => field === "retention" && canDiscard)
+  return change.differences.some(({ field, risk }) => field === "retention" && risk !== null)
     ? "retention"
     : "updates";
 }

@@ -65,7 +65,9 @@ test("another filter for a consumer of a work queue needs --force", async () => 
       ],
     }) as const;
   await using server = await createServer({ definitions: withFilter("jobs.mail") });
-  expect(await apply(server.url, withFilter("jobs.*"))).toMatch(/can discard.*--force.*exit 1$/s);
+  expect(await apply(server.url, withFilter("jobs.*"))).toMatch(
+    /\(can skip waiting jobs\).*--force.*exit 1$/s,
+  );
   expect(await apply(server.url, withFilter("jobs.*"), "--force")).toEndWith("exit 0");
 });
 
