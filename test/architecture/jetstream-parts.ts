@@ -190,6 +190,7 @@ export const parts: readonly Part[] = [
       "config/consumer-config.ts",
       "config/consumer-defaults.ts",
       "config/dead-letter-config.ts",
+      "config/former-filters.ts",
       "config/key-order-config.ts",
       "config/work-queue-filters.ts",
       "consumer-core.ts",

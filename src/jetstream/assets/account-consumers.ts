@@ -32,6 +32,7 @@ import {
   withConsumerDefaults,
   withLifetime,
 } from "../consumer/config/consumer-defaults.ts";
+import { withFormerFilters } from "../consumer/config/former-filters.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
 import { WorkQueueFilters } from "../consumer/config/work-queue-filters.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
@@ -430,12 +431,13 @@ export class AccountConsumers implements ConsumerChanges {
     }
     const { config: stream } = this.#deps.stream;
     const limits = this.#limits();
-    const filled = withConsumerDefaults(wanted, stream, limits, isPedantic);
+    const former = this.#byName.get(name);
+    const requested = former ? withFormerFilters(wanted, former.config) : wanted;
+    const filled = withConsumerDefaults(requested, stream, limits, isPedantic);
     if (!filled.ok) {
       onDone(filled.refusal, null);
       return;
     }
-    const former = this.#byName.get(name);
     const config = withLifetime(filled.value, former?.config);
     const isRedefined =
       former !== undefined &&
@@ -658,7 +660,8 @@ export class AccountConsumers implements ConsumerChanges {
     return (consumer) => new JournalConsumerStore(journal, consumer, snapshot);
   }
 
-  #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {
+  #change(consumer: Consumer, wanted: ConsumerConfig, onDone: OnApiDone): void {
+    const config = consumer.prepareUpdate(wanted);
     this.#persist(consumer, config, (error) => {
       if (error === null) {
         const { accountDeps, location } = this.#deps;
@@ -670,6 +673,7 @@ export class AccountConsumers implements ConsumerChanges {
         this.#filters?.set(consumer);
         this.#whenDurable(consumer, onDone);
       } else {
+        consumer.cancelUpdate();
         onDone(error);
       }
     });

@@ -11,6 +11,7 @@ import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, unreadableNow } from "../api-error.ts";
 import { deadlineNowNanos } from "../deadline-time.ts";
 import { failoverActiveMillis } from "../failover/timing.ts";
+import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
@@ -28,6 +29,12 @@ import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
+import {
+  type FormerFilter,
+  formerFiltersOf,
+  withFormerFilters,
+  withReplacedFilter,
+} from "./config/former-filters.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
@@ -103,6 +110,8 @@ export class Consumer implements StreamListener, CoreOwner {
   #order: KeyOrder | null = null;
   readonly #turn: () => void;
   #filter: SubjectFilter;
+  /** Read from the configuration on demand. */
+  #formerFilters: readonly FormerFilter[] | null = null;
   /** The `resume` sequence from the stored state, or null if no state was recovered. */
   #recovered: number | null = null;
   readonly #owned: Disposable[] = [];
@@ -347,6 +356,29 @@ export class Consumer implements StreamListener, CoreOwner {
   // --- API requests
 
   /**
+   * Returns the configuration to store for an update. If a work queue's filter changes, that
+   * includes the consumer's position, so delivery waits for `update` or `cancelUpdate`.
+   */
+  prepareUpdate(wanted: ConsumerConfig): ConsumerConfig {
+    const { config, cursor, ledger } = this.#core;
+    const { stream } = this.#deps;
+    if (stream.config.retention !== "workqueue" || this.#hasFilterOf(wanted)) {
+      return withFormerFilters(wanted, config);
+    }
+    this.#delivery.isRefiltering = true;
+    // A search in the background would move the cursor.
+    cursor.recount();
+    const passed = Math.max(cursor.next, ledger.nextInStream) - 1;
+    return withReplacedFilter(wanted, config, passed, firstExisting(stream.store));
+  }
+
+  /** The result of `prepareUpdate` could not be stored. */
+  cancelUpdate(): void {
+    this.#delivery.isRefiltering = false;
+    this.wantPump();
+  }
+
+  /**
    * The caller has filled in defaults, validated the configuration (consumer-config-check.ts and
    * `mayBecome`) and stored it.
    */
@@ -354,6 +386,8 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = this.#core;
     const old = core.config;
     core.config = config;
+    this.#formerFilters = null;
+    this.#delivery.isRefiltering = false;
     if (!this.#isRunning) {
       return;
     }
@@ -547,9 +581,14 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.ledger.needs(sequence, this.#core.awaitsAcks);
   }
 
-  beginsAfter({ sequence, timeMicros }: MessageView): boolean {
-    const { optStartSequence, optStartTimeNanos } = this.#core.config;
+  disclaims(message: MessageView): boolean {
+    const { sequence, timeMicros } = message;
+    const { optStartSequence, optStartTimeNanos } = this.config;
+    this.#formerFilters ??= formerFiltersOf(this.config);
     return (
+      this.#formerFilters.some(
+        ({ upTo, filter }) => sequence <= upTo && filter?.matches(message.subject) !== true,
+      ) ||
       sequence < optStartSequence ||
       (optStartTimeNanos !== null && timeMicros < optStartTimeNanos / bigNanosPerMicro)
     );
@@ -774,15 +813,18 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
+  #hasFilterOf(config: ConsumerConfig): boolean {
+    return sortedPatterns(new SubjectFilter(filtersOf(config))) === sortedPatterns(this.#filter);
+  }
+
   #refilter(): void {
     const core = this.#core;
-    const filter = new SubjectFilter(filtersOf(core.config));
-    if (sortedPatterns(filter) === sortedPatterns(this.#filter)) {
+    if (this.#hasFilterOf(core.config)) {
       return;
     }
     const { stream } = this.#deps;
     const former = this.#filter;
-    this.#filter = filter;
+    this.#filter = new SubjectFilter(filtersOf(core.config));
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
     core.cursor.recount();

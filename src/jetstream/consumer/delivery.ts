@@ -68,6 +68,10 @@ export class Delivery {
   #retry: ReadRetry | null = null;
   /** True while the consumer is paused. */
   isPaused = false;
+  /**
+   * True while the cursor must not move, because its position is being stored with a new filter.
+   */
+  isRefiltering = false;
 
   constructor(core: ConsumerCore, receiver: Receiver, failover: AckFailover) {
     this.#core = core;
@@ -102,7 +106,8 @@ export class Delivery {
       // A `no_wait` request must not wait for the end of the pause.
       this.#receiver.ranDry(true, this.#core.now);
     }
-    const isBlocked = this.isPaused || this.#isStalled || this.#retry?.isBackingOff === true;
+    const isBlocked =
+      this.isPaused || this.isRefiltering || this.#isStalled || this.#retry?.isBackingOff === true;
     if (!this.#isRunning || this.#isPumping || isBlocked || this.#core.cursor.isCounting) {
       return;
     }

@@ -247,7 +247,7 @@ export class Retention {
   /**
    * Appends to `found`, in order and within one turn's limits, the sequences of the range that no
    * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
-   * A work queue keeps messages that match no consumer, or that precede the start of a source.
+   * A work queue keeps messages that match no consumer, or that their consumer disclaims.
    */
   #unneeded(range: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -355,7 +355,7 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
 function isMeantFor(groups: readonly FilterGroup[], message: MessageView): boolean {
   for (const group of groups) {
     for (const listener of group.listeners) {
-      if (listener.beginsAfter?.(message) !== true) {
+      if (listener.disclaims?.(message) !== true) {
         return true;
       }
     }

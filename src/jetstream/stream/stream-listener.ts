@@ -41,6 +41,9 @@ export interface StreamListener {
    * work-queue retention.
    */
   needs(sequence: number): boolean;
-  /** Whether the message precedes the listener's configured start, so that it never gets it. */
-  beginsAfter?(message: MessageView): boolean;
+  /**
+   * Whether the listener may have passed this matching message without receiving it, because of its
+   * configured start or a former filter. A work queue does not take such a job for acknowledged.
+   */
+  disclaims?(message: MessageView): boolean;
 }

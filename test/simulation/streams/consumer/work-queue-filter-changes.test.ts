@@ -1,0 +1,202 @@
+// Tests that a work queue keeps the jobs which a consumer had passed before its filter covered
+// them, and still removes the acknowledged ones.
+
+import { describe, expect, test } from "bun:test";
+import type { Received } from "../../host/simulated-client.ts";
+import { localReplicas } from "../support/replica-comparison.ts";
+import { StreamCluster } from "../support/stream-cluster.ts";
+import { createBucket, success } from "../support/watcher.ts";
+
+const create = "$JS.API.CONSUMER.CREATE.S.W";
+const next = "$JS.API.CONSUMER.MSG.NEXT.S.W";
+const syncIntervalMillis = 10_000;
+
+function worker(filters: string, more: object = {}): object {
+  const filter_subjects = [...filters].map((token) => `k.${token}`);
+  const config = { durable_name: "W", ack_policy: "explicit", filter_subjects, ...more };
+  return { stream_name: "S", config };
+}
+
+class Queue {
+  readonly cluster: StreamCluster;
+  readonly #replicas: number;
+
+  constructor(replicas: number, seed = 1) {
+    this.#replicas = replicas;
+    const options = { syncIntervalMillis };
+    this.cluster =
+      replicas === 1
+        ? StreamCluster.standalone(seed, options)
+        : new StreamCluster(seed, [0, 1, 2], options);
+  }
+
+  play(story: () => Promise<void>): Promise<unknown> {
+    return this.cluster.play(async () => {
+      await createBucket(this.cluster, { num_replicas: this.#replicas, retention: "workqueue" });
+      await story();
+    });
+  }
+
+  ask(subject: string, body: object | string = ""): Promise<string> {
+    return this.cluster.ask(0, subject, body, success);
+  }
+
+  /** Publishes one job for each letter, which is the last token of its subject. */
+  async publish(tokens: string): Promise<void> {
+    for (const token of tokens) {
+      await this.cluster.client(0).request(`k.${token}`, token);
+    }
+  }
+
+  /** Acknowledges the next jobs, and returns their letters. */
+  async work(count: number): Promise<string> {
+    const client = this.cluster.client(0);
+    const taken: Received[] = [];
+    await client.pull(next, `${count}`, (message) => taken.push(message) === count);
+    await Promise.all(taken.map(({ reply }) => client.request(reply, "+ACK")));
+    return taken.map(({ body }) => body).join("");
+  }
+
+  async restart(fault: "kill" | "losePower"): Promise<void> {
+    for (let at = 0; at < this.#replicas; at++) {
+      this.cluster[fault](at);
+      this.cluster.start(at);
+    }
+    await this.cluster.pause(8000);
+  }
+
+  async expectStored(sequences: readonly number[]): Promise<void> {
+    const { state } = JSON.parse(await this.ask("$JS.API.STREAM.INFO.S"));
+    expect([state.messages, state.first_seq]).toEqual([sequences.length, sequences[0]]);
+    for (const seq of sequences) {
+      await this.ask("$JS.API.STREAM.MSG.GET.S", { seq });
+    }
+    if (this.#replicas > 1) {
+      const replicas = [...localReplicas(this.cluster, "S").values()];
+      expect(replicas.map(({ store }) => store.state.messages)).toEqual(
+        Array(this.#replicas).fill(sequences.length),
+      );
+    }
+  }
+}
+
+describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
+  test.each(["kill", "losePower"] as const)(
+    "keeps the passed jobs of an added subject, and only those, after %s",
+    async (fault) => {
+      const queue = new Queue(replicas);
+      await queue.play(async () => {
+        await queue.ask(create, worker("a"));
+        await queue.publish("babab");
+        // A power failure then loses the removals, but not the jobs.
+        await queue.cluster.pause(syncIntervalMillis + 1000);
+        expect(await queue.work(2)).toBe("aa");
+        await queue.ask(create, worker("ab"));
+        expect(await queue.work(1)).toBe("b");
+        await queue.restart(fault);
+        await queue.expectStored([1, 3]);
+        await queue.ask("$JS.API.CONSUMER.RESET.S.W", { seq: 1 });
+        expect(await queue.work(2)).toBe("bb");
+      });
+    },
+  );
+
+  test("keeps passed jobs over further updates and a repeated create request", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a"));
+      await queue.publish("ba");
+      await queue.work(1);
+      await queue.ask(create, worker("b"));
+      await queue.publish("ab");
+      await queue.work(1);
+      await queue.ask(create, worker("ab"));
+      await queue.ask(create, { ...worker("ab"), action: "create" });
+      await queue.ask(create, worker("ab", { description: "edited" }));
+      await queue.ask("$JS.API.CONSUMER.PAUSE.S.W", {});
+      await queue.restart("kill");
+      await queue.expectStored([1, 3]);
+    });
+  });
+
+  test("loses no job that arrives while the new filter is being stored", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a"));
+      await queue.publish("ba");
+      await queue.work(1);
+      const client = queue.cluster.client(0);
+      const taken: Received[] = [];
+      client.subscribe("jobs", (message) => taken.push(message));
+      client.publish(next, "100", "jobs");
+      client.publish(create, JSON.stringify(worker("ab")), "updated");
+      await queue.publish("ba".repeat(10));
+      await queue.cluster.pause(500);
+      await Promise.all(taken.map(({ reply }) => client.request(reply, "+ACK")));
+      await queue.restart("kill");
+      const { state } = JSON.parse(await queue.ask("$JS.API.STREAM.INFO.S"));
+      expect(state.messages + taken.length).toBe(21);
+    });
+  });
+
+  test("keeps the jobs before the start of a source's consumer", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.publish("aaa");
+      const start = { sourcing: true, deliver_policy: "by_start_sequence", opt_start_seq: 3 };
+      await queue.ask(create, worker("a", start));
+      await queue.work(1);
+      await queue.restart("kill");
+      await queue.expectStored([1, 2]);
+    });
+  });
+});
+
+test.each([1, 2, 3, 4])(
+  "a job of the former filter that is acknowledged before a power failure is removed (seed %d)",
+  async (seed) => {
+    const queue = new Queue(1, seed);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a"));
+      await queue.publish("ba");
+      const client = queue.cluster.client(0);
+      const taken: Received[] = [];
+      await client.pull(next, "1", (message) => taken.push(message) === 1);
+      await queue.ask(create, worker("ab"));
+      await queue.cluster.pause(syncIntervalMillis + 1000);
+      await Promise.all(taken.map(({ reply }) => client.request(reply, "+ACK")));
+      await queue.restart("losePower");
+      // The failure may lose the acknowledgement, its removal, both or neither.
+      const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
+      await queue.expectStored(info.num_ack_pending === 0 ? [1] : [1, 2]);
+    });
+  },
+);
+
+test("a work queue keeps passed jobs when the former filters exceed their limit", async () => {
+  const queue = new Queue(1);
+  await queue.play(async () => {
+    const unused = Array.from({ length: 30 }, (_, at) => `k.${"x".repeat(100)}${at}`);
+    await queue.ask(create, worker("", { filter_subjects: ["k.a", ...unused] }));
+    await queue.publish("ba");
+    await queue.work(1);
+    await queue.ask(create, worker("", { filter_subjects: ["k.a", "k.b", ...unused] }));
+    const { config } = JSON.parse(await queue.ask(create, worker("abc")));
+    expect(config.metadata["_nats.midge.former_filters"]).toStartWith("2\n2 k.a k.b ");
+    await queue.restart("kill");
+    await queue.expectStored([1]);
+  });
+});
+
+test("a new leader keeps the passed jobs of an added subject", async () => {
+  const queue = new Queue(3);
+  await queue.play(async () => {
+    await queue.ask(create, worker("a"));
+    await queue.publish("baba");
+    await queue.work(2);
+    await queue.ask(create, worker(""));
+    await queue.ask("$JS.API.STREAM.LEADER.STEPDOWN.S");
+    await queue.cluster.pause(3000);
+    await queue.expectStored([1, 3]);
+  });
+});
