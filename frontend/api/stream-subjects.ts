@@ -19,5 +19,7 @@ export async function subjectCounts(
     subjects_filter: filter,
     offset,
   });
-  return { total, counts: Object.entries(state.subjects ?? {}) };
+  const { subjects = {} } = state;
+  // `Object.entries` is several times slower for an object with 100,000 properties.
+  return { total, counts: Object.keys(subjects).map((one) => [one, subjects[one] ?? 0]) };
 }

@@ -22,7 +22,7 @@ export interface Subjects {
 
 /** The subjects of a mirror contain the name of its origin, so any bucket name is accepted. */
 export function keyOf(subject: string): string {
-  return subject.split(".").slice(2).join(".");
+  return subject.slice(subject.indexOf(".", "$KV.".length) + 1);
 }
 
 /**

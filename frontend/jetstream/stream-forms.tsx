@@ -1,7 +1,7 @@
 // Defines the forms that create and edit streams, key-value buckets and object stores.
 
 import type { JSX } from "preact";
-import { api, requestText } from "../session/session.ts";
+import { api, request } from "../session/session.ts";
 import { linkTo } from "../ui/route.ts";
 import { type Config, type ConfigField, parseExact } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
@@ -182,8 +182,8 @@ export function CreateButtons({
 
 /** Requests a stream's or consumer's configuration as the logged-in user. */
 export async function currentConfig(operation: string): Promise<Config> {
-  const text = await requestText(`$JS.API.${operation}`);
-  return (parseExact(text) as { readonly config: Config }).config;
+  const subject = `$JS.API.${operation}`;
+  return (await request<{ readonly config: Config }>(subject, "", { parse: parseExact })).config;
 }
 
 export function EditStreamButton({ name }: { readonly name: string }): JSX.Element {

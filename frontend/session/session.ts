@@ -183,25 +183,18 @@ export async function send(
   return (await exchange(subject, data, options)).answers[0];
 }
 
-/**
- * Sends a request whose reply is JSON, and returns that text. Rejects if the reply contains an
- * error.
- */
-export async function requestText(
+/** Sends a request whose reply is JSON. Rejects if the reply contains an error. */
+export async function request<T>(
   subject: string,
   data: Uint8Array | string = "",
-  options: SendOptions = {},
-): Promise<string> {
-  const text = textOf((await send(subject, data, { ...options, reply: true }))?.data ?? "");
-  const { error } = JSON.parse(text) as { readonly error?: { readonly description: string } };
+  { parse = JSON.parse, ...options }: SendOptions & { parse?(text: string): unknown } = {},
+): Promise<T> {
+  const reply = parse(textOf((await send(subject, data, { ...options, reply: true }))?.data ?? ""));
+  const { error } = reply as { readonly error?: { readonly description: string } };
   if (error !== undefined) {
     throw new Error(error.description);
   }
-  return text;
-}
-
-export async function request<T>(...args: Parameters<typeof requestText>): Promise<T> {
-  return JSON.parse(await requestText(...args)) as T;
+  return reply as T;
 }
 
 /** Like `request`, for the JetStream API. */
