@@ -2,7 +2,7 @@
 // of subscribing, so its cost does not depend on how fast the bucket changes.
 
 import type { JSX } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { StreamInfo } from "../api/responses.ts";
 import { messagesOf } from "../api/stored-messages.ts";
 import { useFollowed } from "../api/use-fetched.ts";
@@ -85,6 +85,12 @@ export function Bucket({ info }: { readonly info: StreamInfo }): JSX.Element {
   const prefix = `$KV.${stream.slice("KV_".length)}.`;
   const isMirror = config["mirror"] !== undefined;
   const total = list.value?.total;
+  useEffect(() => {
+    // Keys that expire or are purged can leave the current page beyond the end of the list.
+    if (total !== undefined && offset > 0 && offset >= total) {
+      move({ offset: Math.max(0, Math.ceil(total / keysPerPage) - 1) * keysPerPage });
+    }
+  }, [total]);
   return (
     <Panel
       title="Keys"

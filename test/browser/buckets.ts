@@ -68,6 +68,19 @@ async function checkFollowing({ manager, page }: Workplace, bucket: KV): Promise
   await keys.getByText(attack).waitFor({ state: "detached" });
 }
 
+async function checkShrinking({ connection, manager, page }: Workplace): Promise<void> {
+  const bucket = await new Kvm(connection).create("shrinking");
+  await Promise.all(Array.from({ length: 50 }, (_, at) => bucket.put(`early.${at}`, "removed")));
+  await bucket.put("late", "kept");
+  await goTo(page, "#/stream/APP/KV_shrinking");
+  const keys = panelOf(page, "Keys");
+  await keys.getByRole("button", { name: "Next" }).click();
+  await keys.getByText("kept").waitFor();
+  await manager.streams.purge("KV_shrinking", { filter: "$KV.shrinking.early.*" });
+  await keys.getByRole("button", { name: "Back" }).waitFor({ state: "detached" });
+  await keys.getByText("kept").waitFor();
+}
+
 async function checkConflict({ checks, page }: Workplace, bucket: KV): Promise<void> {
   await bucket.put("limits", '{"rate":1}');
   const item = await openKey(page, "config", "limits");
@@ -190,6 +203,7 @@ export async function checkBuckets(place: Workplace): Promise<void> {
   for (const [name, check] of [
     ["buckets and object stores are listed under their own names", checkList],
     ["the list of keys follows changes", checkFollowing],
+    ["a list that shrinks returns to its last page", checkShrinking],
     ["an edit is saved only if the key has not changed", checkConflict],
     ["binary values and line endings survive an edit", checkExactValues],
     ["an earlier revision is restored whole", checkRestoring],
