@@ -69,7 +69,8 @@ function entryOf(config: Config): readonly [list: string, entry: Config] {
  * otherwise create a missing stream with default settings.
  */
 export function definitionText(stream: Config, consumer: Config | null): string {
-  const [list, entry] = entryOf(stream);
+  // The server rejects the creation of a sealed stream.
+  const [list, entry] = entryOf({ ...stream, sealed: false });
   const consumers = consumer && [
     settingsOf(
       { name: consumer["durable_name"], ...consumer, durable_name: "", pause_until: "" },

@@ -98,6 +98,12 @@ test("midge apply finds no difference in copied definitions, and re-creates them
   expect(await configsOf(other)).toEqual(configs);
 }, 60_000);
 
+test("the definition of a sealed stream omits the seal, with which it cannot be created", () => {
+  expect(JSON.parse(definitionText({ name: "A", sealed: true, deny_purge: true }, null))).toEqual({
+    streams: [{ name: "A", deny_purge: true }],
+  });
+});
+
 test("a definition has the settings in the metadata, and no status", () => {
   const { stream, consumer, ...status } = extensionKeys;
   const metadataOf = (...groups: readonly object[]): Config =>
