@@ -5,6 +5,8 @@
 const maxTextLength = 500;
 const maxMetadataEntries = 20;
 const maxEndpointsPerReply = 1000;
+/** Services count in 64-bit integers. */
+const maxAmount: number = 2 ** 63;
 
 export interface Totals {
   requests: number;
@@ -68,7 +70,7 @@ function textOf(value: unknown): string {
 }
 
 function amountOf(value: unknown): number {
-  return typeof value === "number" && Number.isFinite(value) && value > 0 ? value : 0;
+  return typeof value === "number" && value >= 1 && value <= maxAmount ? value : 0;
 }
 
 function metadataOf({ metadata }: Fields): string {

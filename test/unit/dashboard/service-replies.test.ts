@@ -29,6 +29,16 @@ describe("the replies of services", () => {
     expect(servicesIn(replies)).toEqual({ services: [], malformed: replies.length });
   });
 
+  test("lose the statistics that no 64-bit counter can have", () => {
+    const endpoints = [
+      { name: "get", num_requests: 1e308, num_errors: 1e-9, processing_time: 1e18 },
+    ];
+    const { services } = servicesIn([reply("a", { endpoints })]);
+    expect(services.flatMap((service) => sortedValues(service.endpoints))).toMatchObject([
+      { requests: 0, errors: 0, nanos: 1e18 },
+    ]);
+  });
+
   test("lose only the fields that have a wrong type", () => {
     const endpoints = [null, 1, { name: "get", subject: [], num_requests: "1", num_errors: -1 }];
     const { services } = servicesIn([
