@@ -25,10 +25,18 @@ const maxPages = 1 << (31 - pageBits);
 const noWords: Uint32Array<ArrayBuffer> = new Uint32Array(0);
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
-export class WordArena {
-  /** The maximum record size in words. */
-  static readonly maxWords: number = pageWords - reservedWords;
+export const maxRecordWords: number = pageWords - reservedWords;
 
+export function pageOf(reference: number): number {
+  return reference >> pageBits;
+}
+
+/** Returns a record's offset within its page, in words. */
+export function offsetInPage(reference: number): number {
+  return reference & (pageWords - 1);
+}
+
+export class WordArena {
   #words: Uint32Array<ArrayBuffer>[] = [];
   #bytes: Uint8Array<ArrayBuffer>[] = [];
   /** Offset of the first unallocated word in the last page. */
@@ -52,8 +60,8 @@ export class WordArena {
   }
 
   /**
-   * Returns the page that contains a record; `offset` gives its position there. Valid until the
-   * next allocation.
+   * Returns the page that contains a record; `offsetInPage` gives its position there. Valid until
+   * the next allocation.
    */
   wordsOf(reference: number): Uint32Array<ArrayBuffer> {
     return this.#words[reference >>> pageBits] ?? noWords;
@@ -63,22 +71,13 @@ export class WordArena {
     return this.#bytes[reference >>> pageBits] ?? noBytes;
   }
 
-  static page(reference: number): number {
-    return reference >> pageBits;
-  }
-
-  /** Returns a record's offset within its page, in words. */
-  static offset(reference: number): number {
-    return reference & (pageWords - 1);
-  }
-
   /** Allocates an uninitialized record of `size` words and returns its reference. */
   allocate(size: number): number {
     const freed = this.#free.get(size) ?? 0;
     if (freed === 0) {
       return this.#extend(size);
     }
-    this.#free.set(size, this.wordsOf(freed)[WordArena.offset(freed)] ?? 0);
+    this.#free.set(size, this.wordsOf(freed)[offsetInPage(freed)] ?? 0);
     this.#freeWords -= size;
     return freed;
   }
@@ -88,12 +87,12 @@ export class WordArena {
    * change.
    */
   willChange(reference: number, size: number): void {
-    this.#snapshot?.preserve(reference >>> pageBits, WordArena.offset(reference), size);
+    this.#snapshot?.preserve(reference >>> pageBits, offsetInPage(reference), size);
   }
 
   free(reference: number, size: number): void {
     this.willChange(reference, size);
-    this.wordsOf(reference)[WordArena.offset(reference)] = this.#free.get(size) ?? 0;
+    this.wordsOf(reference)[offsetInPage(reference)] = this.#free.get(size) ?? 0;
     this.#free.set(size, reference);
     this.#freeWords += size;
   }
@@ -172,10 +171,7 @@ export class WordArena {
   }
 
   #extend(size: number): number {
-    assert(
-      size > 0 && size <= WordArena.maxWords,
-      `a record of ${size} words exceeds the arena page size`,
-    );
+    assert(size > 0 && size <= maxRecordWords, "a record is empty or exceeds the arena page size");
     const last = this.#words.length - 1;
     const page = this.#words[last];
     if (page !== undefined && this.#end + size <= page.length) {

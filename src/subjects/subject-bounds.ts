@@ -2,7 +2,7 @@
 // (subject-walk.ts), it needs neither the subjects nor their order, and it does not match a leaf
 // whose sequences cannot lower the result.
 
-import { WordArena } from "../base/word-arena.ts";
+import { offsetInPage, type WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {
   childOffset,
@@ -56,7 +56,7 @@ export class LowerBoundSearch {
       return;
     }
     const words = this.#arena.wordsOf(record);
-    const at = WordArena.offset(record);
+    const at = offsetInPage(record);
     const head = words[at] ?? 0;
     const isLeaf = kindOf(head) === leafKind;
     const start = (at + fixedWordsOf(head)) * 4;
@@ -79,7 +79,7 @@ export class LowerBoundSearch {
   #expand(fork: number, state: number): void {
     const steps = this.#steps;
     const words = this.#arena.wordsOf(fork);
-    const at = WordArena.offset(fork);
+    const at = offsetInPage(fork);
     this.#enter(words[at + terminalWord] ?? 0, state);
     const wanted = steps.wanted(state);
     if (wanted !== anyByte) {
@@ -104,7 +104,7 @@ export class LowerBoundSearch {
 
   #mayLower(record: number): boolean {
     const words = this.#arena.wordsOf(record);
-    const at = WordArena.offset(record);
+    const at = offsetInPage(record);
     return kindOf(words[at] ?? 0) !== leafKind || firstOf(words, at) < this.#lowest;
   }
 }

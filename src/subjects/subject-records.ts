@@ -1,7 +1,7 @@
 // Creates and modifies the leaves and forks of a subject tree in an arena. A change may move a
 // record, in which case the caller must update the parent's reference to it.
 
-import { WordArena } from "../base/word-arena.ts";
+import { offsetInPage, WordArena } from "../base/word-arena.ts";
 import {
   capacityFor,
   capacityOf,
@@ -40,7 +40,7 @@ export class SubjectRecords {
   }
 
   head(record: number): number {
-    return this.#arena.wordsOf(record)[WordArena.offset(record)] ?? 0;
+    return this.#arena.wordsOf(record)[offsetInPage(record)] ?? 0;
   }
 
   isLeaf(record: number): boolean {
@@ -65,7 +65,7 @@ export class SubjectRecords {
 
   makeLeaf(bytes: Uint8Array, start: number, end: number): number {
     const leaf = this.#arena.allocate(leafSize(end - start));
-    const offset = WordArena.offset(leaf);
+    const offset = offsetInPage(leaf);
     const words = this.#arena.wordsOf(leaf);
     clearWords(words, offset, leafWords);
     words[offset] = leafKind | ((end - start) << lengthShift);
@@ -94,22 +94,22 @@ export class SubjectRecords {
 
   setTerminal(fork: number, leaf: number): void {
     this.#arena.willChange(fork, forkWords);
-    this.#arena.wordsOf(fork)[WordArena.offset(fork) + terminalWord] = leaf;
+    this.#arena.wordsOf(fork)[offsetInPage(fork) + terminalWord] = leaf;
   }
 
   childOffset(fork: number, byte: number): number {
     const words = this.#arena.wordsOf(fork);
-    return childOffset(words, WordArena.offset(fork), byte);
+    return childOffset(words, offsetInPage(fork), byte);
   }
 
   /**
    * Adds a child for `byte`, which must not have one yet. Returns the fork, which may have moved.
    */
   addChild(fork: number, byte: number, child: number): number {
-    const count = countOf(this.#arena.wordsOf(fork), WordArena.offset(fork));
+    const count = countOf(this.#arena.wordsOf(fork), offsetInPage(fork));
     const roomy = this.#isFull(fork) ? this.#withCapacity(fork, capacityFor(count + 1)) : fork;
     const words = this.#arena.wordsOf(roomy);
-    const offset = WordArena.offset(roomy);
+    const offset = offsetInPage(roomy);
     this.#arena.willChange(roomy, sizeAt(words, offset));
     const children = childrenAt(words, offset);
     words[offset + 1] = (words[offset + 1] ?? 0) + 1;
@@ -135,7 +135,7 @@ export class SubjectRecords {
    */
   dropChild(fork: number, byte: number): number {
     const words = this.#arena.wordsOf(fork);
-    const offset = WordArena.offset(fork);
+    const offset = offsetInPage(fork);
     const children = childrenAt(words, offset);
     const count = countOf(words, offset) - 1;
     this.#arena.willChange(fork, sizeAt(words, offset));
@@ -162,7 +162,7 @@ export class SubjectRecords {
    */
   joined(fork: number): number {
     const words = this.#arena.wordsOf(fork);
-    const offset = WordArena.offset(fork);
+    const offset = offsetInPage(fork);
     const terminal = words[offset + terminalWord] ?? 0;
     const count = countOf(words, offset);
     if (count + (terminal === 0 ? 0 : 1) > 1) {
@@ -200,7 +200,7 @@ export class SubjectRecords {
   #makeFork(length: number, capacity: number): number {
     const size = forkSize(length, capacity);
     const fork = this.#arena.allocate(size);
-    const offset = WordArena.offset(fork);
+    const offset = offsetInPage(fork);
     const words = this.#arena.wordsOf(fork);
     clearWords(words, offset, size);
     words[offset] = forkKind(capacity) | (length << lengthShift);
@@ -220,8 +220,8 @@ export class SubjectRecords {
     const made = this.#arena.allocate(size);
     const from = this.#arena.wordsOf(record);
     const to = this.#arena.wordsOf(made);
-    const source = WordArena.offset(record);
-    const target = WordArena.offset(made);
+    const source = offsetInPage(record);
+    const target = offsetInPage(made);
     for (let word = 0; word < fixed; word++) {
       to[target + word] = from[source + word] ?? 0;
     }
@@ -254,16 +254,16 @@ export class SubjectRecords {
 
   #copy(old: WordArena, record: number): number {
     const from = old.wordsOf(record);
-    const source = WordArena.offset(record);
+    const source = offsetInPage(record);
     const size = sizeAt(from, source);
     const made = this.#arena.allocate(size);
-    this.#arena.wordsOf(made).set(from.subarray(source, source + size), WordArena.offset(made));
+    this.#arena.wordsOf(made).set(from.subarray(source, source + size), offsetInPage(made));
     return made;
   }
 
   #copyBelow(old: WordArena, fork: number, copies: number[]): void {
     const words = this.#arena.wordsOf(fork);
-    const at = WordArena.offset(fork);
+    const at = offsetInPage(fork);
     const terminal = words[at + terminalWord] ?? 0;
     const children = childrenAt(words, at);
     const positions = kindOf(words[at] ?? 0) === denseKind ? byteValues : countOf(words, at);
@@ -283,22 +283,22 @@ export class SubjectRecords {
 
   /** Where the bytes of a record begin in its page. */
   #bytesAt(record: number): number {
-    return (WordArena.offset(record) + (this.isLeaf(record) ? leafWords : forkWords)) * 4;
+    return (offsetInPage(record) + (this.isLeaf(record) ? leafWords : forkWords)) * 4;
   }
 
   #sizeOf(record: number): number {
-    return sizeAt(this.#arena.wordsOf(record), WordArena.offset(record));
+    return sizeAt(this.#arena.wordsOf(record), offsetInPage(record));
   }
 
   #isFull(fork: number): boolean {
     const words = this.#arena.wordsOf(fork);
-    const offset = WordArena.offset(fork);
+    const offset = offsetInPage(fork);
     return countOf(words, offset) === capacityOf(words, offset);
   }
 
   #onlyKey(fork: number): number {
     const words = this.#arena.wordsOf(fork);
-    const offset = WordArena.offset(fork);
+    const offset = offsetInPage(fork);
     if (kindOf(words[offset] ?? 0) !== denseKind) {
       return this.#arena.bytesOf(fork)[keysAt(words, offset)] ?? 0;
     }
@@ -314,7 +314,7 @@ export class SubjectRecords {
   #withCapacity(fork: number, capacity: number): number {
     const made = this.#makeFork(this.#load(fork, 0), capacity);
     const from = this.#arena.wordsOf(fork);
-    const source = WordArena.offset(fork);
+    const source = offsetInPage(fork);
     this.setTerminal(made, from[source + terminalWord] ?? 0);
     const children = childrenAt(from, source);
     const isDense = kindOf(from[source] ?? 0) === denseKind;

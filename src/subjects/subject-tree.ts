@@ -10,7 +10,7 @@ import {
 } from "../base/byte-snapshot.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { TextBytes } from "../base/text-bytes.ts";
-import { WordArena } from "../base/word-arena.ts";
+import { offsetInPage, pageOf } from "../base/word-arena.ts";
 import type { PatternSteps } from "./pattern-steps.ts";
 import { LowerBoundSearch } from "./subject-bounds.ts";
 import {
@@ -121,7 +121,7 @@ export class SubjectTree {
   entry(handle: number): Readonly<SubjectEntry> {
     if (handle !== this.#decodedHandle) {
       this.#decodedHandle = handle;
-      this.#decoded.read(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
+      this.#decoded.read(this.#records.arena.wordsOf(handle), offsetInPage(handle));
     }
     return this.#decoded;
   }
@@ -150,7 +150,7 @@ export class SubjectTree {
     const { arena } = this.#records;
     arena.willChange(handle, leafWords);
     const words = arena.wordsOf(handle);
-    this.entry(handle).writeNumbers(words, WordArena.offset(handle), messages, first, last);
+    this.entry(handle).writeNumbers(words, offsetInPage(handle), messages, first, last);
   }
 
   /**
@@ -162,7 +162,7 @@ export class SubjectTree {
     if (entry.isFirstStale !== isFirstStale || entry.isLastStale !== isLastStale) {
       const { arena } = this.#records;
       arena.willChange(handle, 1);
-      entry.writeFlags(arena.wordsOf(handle), WordArena.offset(handle), isFirstStale, isLastStale);
+      entry.writeFlags(arena.wordsOf(handle), offsetInPage(handle), isFirstStale, isLastStale);
     }
   }
 
@@ -240,7 +240,7 @@ export class SubjectTree {
     let record = this.#root | 0;
     let words = arena.wordsOf(record);
     while (record !== 0) {
-      const offset = WordArena.offset(record);
+      const offset = offsetInPage(record);
       const head = (words[offset] ?? 0) | 0;
       const known = lengthOf(head);
       const isLeaf = kindOf(head) === leafKind;
@@ -257,7 +257,7 @@ export class SubjectTree {
         return 0;
       }
       const child = (words[linkOffset] ?? 0) | 0;
-      if (WordArena.page(child) !== WordArena.page(record)) {
+      if (pageOf(child) !== pageOf(record)) {
         words = arena.wordsOf(child);
       }
       record = child;
@@ -276,7 +276,7 @@ export class SubjectTree {
       this.#root = record;
     } else {
       const { arena } = this.#records;
-      const link = this.#linkRecord - WordArena.offset(this.#linkRecord) + this.#linkWord;
+      const link = this.#linkRecord - offsetInPage(this.#linkRecord) + this.#linkWord;
       arena.willChange(link, 1);
       arena.wordsOf(link)[this.#linkWord] = record;
     }

@@ -2,7 +2,7 @@
 // branches that may match a set of patterns.
 
 import { textAt, utf8Bytes } from "../base/text.ts";
-import { WordArena } from "../base/word-arena.ts";
+import { offsetInPage, type WordArena } from "../base/word-arena.ts";
 import { anyByte, deadState, type PatternSteps } from "./pattern-steps.ts";
 import {
   childOffset,
@@ -210,7 +210,7 @@ class Walk {
   #enter(record: number, from: number, to: number): boolean {
     const words = this.#arena.wordsOf(record);
     const page = this.#arena.bytesOf(record);
-    const at = WordArena.offset(record);
+    const at = offsetInPage(record);
     const head = words[at] ?? 0;
     const isLeaf = kindOf(head) === leafKind;
     const start = (at + (isLeaf ? leafWords : forkWords)) * 4;
@@ -249,7 +249,7 @@ class Walk {
 
   #push(fork: number, from: number, to: number): void {
     const words = this.#arena.wordsOf(fork);
-    const at = WordArena.offset(fork);
+    const at = offsetInPage(fork);
     const level = this.#levels[this.#depth] ?? {
       fork,
       from,
@@ -286,7 +286,7 @@ class Walk {
     let heads = 0;
     for (let at = children; at < children + count; at++) {
       const child = words[at] ?? 0;
-      heads |= arena.wordsOf(child)[WordArena.offset(child)] ?? 0;
+      heads |= arena.wordsOf(child)[offsetInPage(child)] ?? 0;
     }
     return heads;
   }
@@ -299,7 +299,7 @@ class Walk {
     const { fork, from, to, length } = level;
     const words = this.#arena.wordsOf(fork);
     const page = this.#arena.bytesOf(fork);
-    const at = WordArena.offset(fork);
+    const at = offsetInPage(fork);
     const isDense = kindOf(words[at] ?? 0) === denseKind;
     const children = childrenAt(words, at);
     const keys = keysAt(words, at);
