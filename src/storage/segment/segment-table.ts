@@ -51,6 +51,11 @@ export class SegmentTable implements Cached {
     return this.#firsts[entry] ?? 0;
   }
 
+  /** Whether another block follows the one that can contain the sequence. */
+  hasBlockAfter(sequence: number): boolean {
+    return this.firstOf(this.count - 1) > sequence;
+  }
+
   offsetOf(entry: number): number {
     return this.#offsets[entry] ?? -1;
   }

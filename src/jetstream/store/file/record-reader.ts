@@ -98,7 +98,9 @@ export class RecordReader {
     first.exposeBlock(recordLayout.file, maxBytes, into);
     const { list } = this.#log;
     const segment = into.end - into.start < maxBytes ? list.segmentOf(first.sequence) : null;
-    if (segment === null || !ReadAhead.suits(segment, into.end - into.start)) {
+    // Readers that keep up are in the last block, which needs no copy.
+    const hasMore = segment?.table?.hasBlockAfter(first.sequence) === true;
+    if (!hasMore || !ReadAhead.suits(segment, into.end - into.start)) {
       return;
     }
     const ahead = new ReadAhead(this.#deps, first.coldMode);
