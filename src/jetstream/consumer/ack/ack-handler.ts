@@ -8,6 +8,7 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import { parseGoDuration } from "../../../formats/go-time.ts";
 import { parseJsonObject } from "../../../formats/json-fields.ts";
+import { formerFiltersOf } from "../config/former-filters.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { AckConfirmer, AckFailover } from "../failover-hooks.ts";
 import { AckNumbers } from "./ack-subject.ts";
@@ -222,7 +223,11 @@ export class AckHandler implements AckConfirmer {
     const wasFull = core.isFull;
     const { stream } = core.deps;
     const { floorStream } = ledger;
-    this.#removalsLeft = maxRemovedAtOnce;
+    // The removal in steps would take the jobs that a reset has delivered for skipped ones.
+    const mayBeKept =
+      ledger.pending.size > maxRemovedAtOnce &&
+      formerFiltersOf(core.config).some(({ upTo }) => upTo > floorStream);
+    this.#removalsLeft = mayBeKept ? ledger.pending.size + 1 : maxRemovedAtOnce;
     if (core.keepsUntilAcknowledged) {
       this.#onAcknowledged ??= (other): boolean => {
         if (--this.#removalsLeft >= 0) {

@@ -188,6 +188,33 @@ test("a work queue keeps passed jobs when the former filters exceed their limit"
   });
 });
 
+test("one acknowledgement removes thousands of passed jobs that a reset has delivered", async () => {
+  const queue = new Queue(1);
+  await queue.play(async () => {
+    const count = 2100;
+    const push = {
+      ack_policy: "flow_control",
+      deliver_subject: "jobs",
+      flow_control: true,
+      idle_heartbeat: 1e9,
+      max_ack_pending: count,
+    };
+    const client = queue.cluster.client(0);
+    const taken: Received[] = [];
+    client.subscribe("jobs", (message) => taken.push(message));
+    await queue.ask(create, worker("a", push));
+    await queue.publish(`${"b".repeat(count)}a`);
+    await queue.ask(create, worker("b", push));
+    await queue.ask("$JS.API.CONSUMER.RESET.S.W", { seq: 1 });
+    await queue.cluster.pause(500);
+    const flowControl = taken.findLast(({ reply }) => reply.startsWith("$JS.FC."));
+    const position = `Nats-Last-Stream: ${count}\r\nNats-Last-Consumer: ${count}\r\n`;
+    client.publish(flowControl?.reply ?? "", "", "", position);
+    await queue.cluster.pause(500);
+    await queue.expectStored([count + 1]);
+  });
+});
+
 test("a new leader keeps the passed jobs of an added subject", async () => {
   const queue = new Queue(3);
   await queue.play(async () => {
