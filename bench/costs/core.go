@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"math/rand"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,13 +17,14 @@ import (
 
 // text is about as compressible as JSON.
 var text = func() (t []byte) {
-	for random := rand.New(rand.NewSource(1)); len(t) < 1<<20; {
+	for random := rand.New(rand.NewSource(1)); len(t) < 8<<20; {
 		t = append(t, fmt.Sprintf(`{"id":%d,"state":"open","sum":%d},`, random.Int31(), random.Intn(999))...)
 	}
 	return
 }()
 
-func body(i, size int) []byte { return text[i*257%(len(text)-size):][:size] }
+// Consecutive bodies do not overlap, because compression would find the repetition.
+func body(i, size int) []byte { return text[i*(size+1)%(len(text)-size):][:size] }
 
 // A topology starts servers, and says where a sender and a receiver connect.
 type topology func(*rig) (from, to string, with nats.Option)
@@ -137,11 +139,13 @@ func pubsub(topology string, burst, size, receivers int, header nats.Header) fun
 		nc := r.pair(topology, receivers, func(m *nats.Msg) { got <- m })
 		return func(i int) {
 			for k := range burst {
-				check(nc.PublishMsg(&nats.Msg{Subject: fmt.Sprintf("s.%d", i*burst+k), Data: body(i, size), Header: header}))
+				check(nc.PublishMsg(&nats.Msg{Subject: fmt.Sprintf("s.%d", i*burst+k), Data: body(i*burst+k, size), Header: header}))
 			}
 			for range burst {
 				m := receive(got)
-				expect(string(m.Data) == string(body(i, size)) && len(m.Header) == len(header), true)
+				number := must(strconv.Atoi(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:]))
+				expect(number/burst, i)
+				expect(string(m.Data) == string(body(number, size)) && len(m.Header) == len(header), true)
 			}
 		}
 	}

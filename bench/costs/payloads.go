@@ -10,11 +10,21 @@ import (
 
 const payloadBatch = 32
 
-// publishPayloads keeps a batch of messages in flight.
+// publishBatch keeps a batch of messages in flight. Each batch has other bodies.
+func publishBatch(r *rig, batch, size int) {
+	var open [payloadBatch]jetstream.PubAckFuture
+	for k := range open {
+		open[k] = must(r.js.PublishAsync(subject(k), body(batch*payloadBatch+k, size)))
+	}
+	for _, ack := range open {
+		receive(ack.Ok())
+	}
+}
+
 func publishPayloads(c config, size int) func(*rig) step {
 	return func(r *rig) step {
 		r.stream(c, 0)
-		return func(int) { r.fill(payloadBatch, size, subject) }
+		return func(i int) { publishBatch(r, i, size) }
 	}
 }
 
@@ -22,8 +32,8 @@ func publishPayloads(c config, size int) func(*rig) step {
 func replayPayloads(c config, size int) func(*rig) step {
 	return func(r *rig) step {
 		r.stream(c, 0)
-		for range r.total {
-			r.fill(payloadBatch, size, subject)
+		for i := range r.total {
+			publishBatch(r, i, size)
 		}
 		server := r.servers[0]
 		check(server.Stop(syscall.SIGTERM))
@@ -31,10 +41,10 @@ func replayPayloads(c config, size int) func(*rig) step {
 		until("the restart", server.IsHealthy)
 		r.assignRoles()
 		reader := must(r.js.CreateConsumer(ctx, "s", consumer{Durable: "c", AckPolicy: jetstream.AckNonePolicy}))
-		return func(int) {
+		return func(i int) {
 			k := 0
 			for m := range must(reader.Fetch(payloadBatch)).Messages() {
-				expect(string(m.Data()) == string(body(k, size)), true)
+				expect(string(m.Data()) == string(body(i*payloadBatch+k, size)), true)
 				k++
 			}
 			expect(k, payloadBatch)
