@@ -21,6 +21,7 @@ export const kinds = {
   routing: "Routing core messages and requests",
   reading: "Reading streams",
   gets: "Key-value gets",
+  objects: "Putting and getting large objects",
   pipelined: "Pipelined or batched writes",
   waiting: "Writes that wait for each acknowledgement",
   "cloud pipelined": "Batched writes on a cloud volume",
@@ -66,7 +67,7 @@ const workloads = {
   "request-32": ["Core request-reply, 32 clients", "routing"],
   "kv-get": ["Key-value get, 1 client", "gets"],
   "kv-watch": ["Open a watch and read 100 keys, 4 clients", "reading"],
-  "object-8MiB": ["Put and get an object of 8 MiB", undefined],
+  "object-8MiB": ["Put and get an object of 8 MiB", "objects"],
 } as const;
 
 /**
@@ -93,15 +94,15 @@ function burstLines(...wanted: Kind[]): Line[] {
   );
 }
 
-/** The rows of bench/costs, with the number of rounds that last about `runSeconds`. */
+/** The rows of bench/costs, with the number of rounds to measure. */
 const payloads: readonly (readonly [row: string, title: string, rounds: number])[] = [
   ["compressed-publish-1k-r1", "S2: Publishes of 1 KiB", 4],
-  ["compressed-publish-16k-r1", "S2: Publishes of 16 KiB", 3],
-  ["compressed-replay-16k-r1", "S2: Replay of 16 KiB", 3],
-  ["encrypted-aes-publish-16k-r1", "AES: Publishes of 16 KiB", 3],
-  ["encrypted-aes-replay-16k-r1", "AES: Replay of 16 KiB", 3],
-  ["encrypted-chacha-publish-16k-r1", "ChaCha: Publishes of 16 KiB", 3],
-  ["encrypted-chacha-replay-16k-r1", "ChaCha: Replay of 16 KiB", 3],
+  ["compressed-publish-16k-r1", "S2: Publishes of 16 KiB", 6],
+  ["compressed-replay-16k-r1", "S2: Replay of 16 KiB", 6],
+  ["encrypted-aes-publish-16k-r1", "AES: Publishes of 16 KiB", 6],
+  ["encrypted-aes-replay-16k-r1", "AES: Replay of 16 KiB", 6],
+  ["encrypted-chacha-publish-16k-r1", "ChaCha: Publishes of 16 KiB", 6],
+  ["encrypted-chacha-replay-16k-r1", "ChaCha: Replay of 16 KiB", 6],
   ["pubsub-route-s2-4k", "Route with s2_fast: 4 KiB to one subscriber", 8],
 ];
 
