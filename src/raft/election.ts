@@ -73,6 +73,11 @@ export class Election {
     );
   }
 
+  /** True from a leader's request to campaign until that election is over. */
+  get isTakingOver(): boolean {
+    return this.isTransfer && this.#candidacy?.isPre === false;
+  }
+
   /**
    * True for the leader of this term. When it has stepped down and its quorum returns, it campaigns
    * before the other voters, which may lack its uncommitted entries and the requests that it has

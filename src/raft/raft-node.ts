@@ -466,6 +466,10 @@ export class RaftNode {
     return this.#election.isTransfer;
   }
 
+  get isTakingOver(): boolean {
+    return this.#election.isTakingOver && this.hasActiveQuorum;
+  }
+
   /**
    * Steps down in favour of `to` without waiting for anything. Proposals that are not applied yet
    * have an unknown outcome.

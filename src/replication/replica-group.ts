@@ -177,6 +177,11 @@ export class ReplicaGroup {
     return this.#node.isTransferee;
   }
 
+  /** Whether that campaign is still open and can succeed. */
+  get isTakingOver(): boolean {
+    return this.#node.isTakingOver;
+  }
+
   get term(): number {
     return this.#node.term;
   }

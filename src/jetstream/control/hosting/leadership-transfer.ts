@@ -256,11 +256,15 @@ export class LeadershipTransfer {
       }
       return isRunning || hasBegun;
     };
+    // If a transferee stopped during its campaign, its voters would wait for an election timeout.
+    const isAwaited = (replica: LocalReplica): boolean => {
+      const { group } = replica.replicated;
+      return group?.isLeading ? isLeaving(replica) : group?.isTakingOver === true;
+    };
     const { holding } = this.#deps;
     const leavingMeta = meta?.transferLeadership() ? meta : null;
     const isWaiting = (): boolean =>
-      [...replicas()].filter((one) => one.replicated.group?.isLeading && isLeaving(one)).length >
-        0 ||
+      [...replicas()].filter(isAwaited).length > 0 ||
       leavingMeta?.isLeading === true ||
       (attempts.size > 0 && (holding.heldBytes > 0 || !holding.orphanedPulls.isEmpty)) ||
       isBusy();

@@ -107,3 +107,26 @@ test("nothing is lost if the next leader takes longer to start than a hold after
   );
   expect(hasChanged).toBe(true);
 }, 120_000);
+
+test.each([15, 45, 75])(
+  "a server that stops %p ms after a step-down in its favour causes no election timeout",
+  async (delayMillis) => {
+    const cluster = new StreamCluster(599);
+    await cluster.play(async () => {
+      await prepare(cluster);
+      const leader = await leaderOf(cluster);
+      const [next, other] = [(leader + 1) % 3, (leader + 2) % 3];
+      cluster.delayAll(15);
+      const clients = clientsAt(cluster, [leader, other]);
+      const applications = await runDuring(cluster, clients, async () => {
+        const body = JSON.stringify({ placement: { preferred: cluster.options(next).serverName } });
+        const reply = cluster.client(leader).request("$JS.API.STREAM.LEADER.STEPDOWN.S", body);
+        await cluster.pause(delayMillis);
+        await Promise.all([cluster.stop(next), reply]);
+        await cluster.pause(1500);
+      });
+      expect(applications.flatMap(({ errors, pauses }) => [...errors, ...pauses])).toEqual([]);
+    });
+  },
+  120_000,
+);
