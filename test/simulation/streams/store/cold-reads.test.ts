@@ -101,6 +101,8 @@ async function play(config: object, story: (stream: ColdStream) => Promise<void>
     await createStream(cluster, "S", { subjects: ["s.>"], allow_direct: true, ...config });
     for (const sequence of range(messages)) {
       await cluster.ask(0, subjectOf(sequence), `${sequence}`.padEnd(5000, "x"), succeeded);
+      // A simulated publish can take no time, and the searches by time need distinct timestamps.
+      await cluster.pause(1);
     }
     const { alive } = cluster;
     await Promise.all(alive.map((at) => cluster.stop(at)));
