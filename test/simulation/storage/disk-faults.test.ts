@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { UnreadableError } from "../../../src/jetstream/store/unreadable.ts";
-import { seeds } from "../../support/seeds.ts";
+import { allSeeds, seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -82,7 +82,7 @@ describe("a full disk", () => {
 describe("a failing disk", () => {
   test("never loses durable messages", async () => {
     let failures = 0;
-    for (const seed of seeds(150)) {
+    for (const seed of allSeeds(150)) {
       const variety = { segmentLimits: { minBytes: 4000, maxBytes: 10_000, minMillis: 0 } };
       const stage = stageOf(seed, { ...variety, blockCacheBytes: 20_000 });
       const { random } = stage;
@@ -103,14 +103,14 @@ describe("a failing disk", () => {
       }
       checked(stage, `seed ${seed}, ${action} fails`);
     }
-    expect(failures).toBeGreaterThan(seeds(150).length / 6);
+    expect(failures).toBeGreaterThan(allSeeds(150).length / 6);
   }, 600_000);
 
   test.each([0, 30])(
     "has the messages of a failed sync written again at the next start (sync interval %p)",
     async (syncIntervalMillis) => {
       let failures = 0;
-      for (const seed of seeds(150)) {
+      for (const seed of allSeeds(150)) {
         const isSealed = seed % 3 === 0;
         const segmentLimits = { minBytes: 2000, maxBytes: 6000, minMillis: 0 };
         const stage = stageOf(seed, { syncIntervalMillis, isSealed, segmentLimits });
@@ -126,7 +126,7 @@ describe("a failing disk", () => {
         stage.losePower();
         checked(stage, `seed ${seed}, after a loss of power`);
       }
-      expect(failures).toBeGreaterThan(seeds(150).length / 2);
+      expect(failures).toBeGreaterThan(allSeeds(150).length / 2);
     },
     600_000,
   );

@@ -74,13 +74,18 @@ test.each([
   ["sealed, with a sync interval", { isSealed: true, syncIntervalMillis: 60_000 }],
   ["sealed, with the redo log", { isSealed: true, minSharers: 1 }],
 ] as const)("a confirmed erasure survives a power loss: %s", async (_name, variety) => {
-  let checked = 0;
   for (const seed of seeds(25)) {
     const stage = stageOf(seed, { ...variety, segmentLimits: smallSegments });
     const { random, store } = stage;
     await fill(stage, 5 + random.below(70));
-    const sequence = 1 + random.below(store.state.lastSequence);
-    const find = finderOf(stage, sequence);
+    let sequence = 1 + random.below(store.state.lastSequence);
+    let find = finderOf(stage, sequence);
+    // A short message cannot be recognised in the files, so a later one is erased instead.
+    for (; find === null; find = finderOf(stage, sequence)) {
+      if (++sequence > store.state.lastSequence) {
+        await fill(stage, 5);
+      }
+    }
     // These removals start compactions, which may copy the message just before it is erased.
     for (let other = 1; other <= store.state.lastSequence; other++) {
       if (other !== sequence && seed % 2 === 0 && !random.isOne(5)) {
@@ -88,9 +93,6 @@ test.each([
       }
     }
     await turn(stage, 195 + random.below(15));
-    if (find === null) {
-      continue;
-    }
     expect(find()).not.toEqual([]);
     stage.removeOne(sequence, true);
     const write = (): void => {
@@ -106,9 +108,7 @@ test.each([
     if (!stage.isRelaxed) {
       stage.checkRecovered();
     }
-    checked++;
   }
-  expect(checked).toBeGreaterThan(0.4 * seeds(25).length);
 });
 
 test.each([false, true])(

@@ -8,7 +8,7 @@ import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { attemptRead } from "../../../src/jetstream/store/unreadable.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { maxWriteDelayMillis } from "../../../src/storage/file/group-commit.ts";
-import { seeds } from "../../support/seeds.ts";
+import { allSeeds, seeds } from "../../support/seeds.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
@@ -27,7 +27,7 @@ function append(store: MessageStore, bytes: number): void {
 
 test("after a power failure a replica's store ends before the first missing message, and reports no loss", () => {
   let cut = 0;
-  for (const seed of seeds(40)) {
+  for (const seed of allSeeds(40)) {
     const random = new SimulatedRandom(seed);
     const time = new SimulatedTime();
     let disk = new SimulatedDisk({ random, timers: time });
@@ -67,7 +67,7 @@ test("after a power failure a replica's store ends before the first missing mess
       disk = disk.killProcess(time);
     }
   }
-  expect(cut).toBeGreaterThan(seeds(40).length / 2);
+  expect(cut).toBeGreaterThan(allSeeds(40).length / 2);
 });
 
 test("after a power failure, damage before the durable position truncates nothing", async () => {
