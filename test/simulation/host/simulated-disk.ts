@@ -15,7 +15,7 @@ import type {
 } from "../../../src/ports/disk.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { isDirectory, isFile, SimulatedDirectory } from "./simulated-directory.ts";
-import { SimulatedFile } from "./simulated-file.ts";
+import { SimulatedFile, sectorBytes } from "./simulated-file.ts";
 import { SimulatedPageCache } from "./simulated-page-cache.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
@@ -382,7 +382,11 @@ export class SimulatedDisk implements Disk {
     // A failed write may have been partly applied.
     const part = bytes.subarray(0, this.#random.below(bytes.length));
     const room = Math.max(0, this.capacity - this.#used);
-    const taken = part.subarray(0, Math.min(part.length, room));
+    const stop = position + Math.min(part.length, room);
+    // The kernel copies a write page by page, so only a file's end can cut a sector, as at a size
+    // limit. A sector that was partly overwritten could not be told from a damaged one.
+    const end = stop < file.size ? Math.max(position, stop - (stop % sectorBytes)) : stop;
+    const taken = part.subarray(0, end - position);
     this.#used += Math.max(0, position + taken.length - file.size);
     file.write(taken, position);
     throw failure("write", path, code ?? "ENOSPC");
