@@ -12,12 +12,15 @@ export interface DevelopmentPorts {
   readonly mqtt: number | null;
 }
 
-/** The blocks of a configuration file apply, except for their addresses. */
+/**
+ * The blocks of a configuration file apply, except for the addresses of client listeners. A leaf
+ * node port without a host listens on the clients' host.
+ */
 export function createDevelopmentServer(
   wanted: CreateServerOptions,
   ports: DevelopmentPorts,
 ): Promise<StartedServer> {
-  return startDefined({ jetStream: true, ...wanted }, (options) => {
+  return startDefined({ jetStream: true, ...wanted }, (options, hostless) => {
     const { host } = options.client;
     const websocket = {
       ...(options.websocket ?? defaultWebsocketOptions),
@@ -26,8 +29,13 @@ export function createDevelopmentServer(
       isForLocalPages: true,
     };
     const mqtt = { ...(options.mqtt ?? defaultMqttOptions), host };
+    const { leafnodes } = options;
     return {
       ...options,
+      leafnodes:
+        leafnodes?.listen && hostless.has("leafnodes")
+          ? { ...leafnodes, listen: { ...leafnodes.listen, host } }
+          : leafnodes,
       isDevelopment: true,
       serverName: options.serverName ?? "dev",
       http: options.http && { ...options.http, host },

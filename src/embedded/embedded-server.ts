@@ -41,6 +41,9 @@ export interface StartedServer {
   readonly server: Server;
 }
 
+/** Changes the options whenever they have been read. `hostless` lists the blocks without a host. */
+type Adjustment = (options: Options, hostless: LoadedOptions["hostlessListeners"]) => Options;
+
 /**
  * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or
  * the configuration is invalid.
@@ -52,7 +55,7 @@ export function createServer(wanted: CreateServerOptions = {}): Promise<Embedded
 /** Like `startEmbedded`, but also waits for the definitions. */
 export async function startDefined(
   wanted: CreateServerOptions,
-  adjust: (options: Options) => Options,
+  adjust: Adjustment,
 ): Promise<StartedServer> {
   const { embedded, server } = await startEmbedded(wanted, adjust);
   try {
@@ -101,15 +104,14 @@ function portsOf({ disk, process, crypto }: Host): ConfigPorts {
   return { disk, environment: (name) => process.environment(name), crypto };
 }
 
-/** `adjust` changes the options whenever they have been read. */
 export async function startEmbedded(
   wanted: CreateServerOptions,
-  adjust: (options: Options) => Options,
+  adjust: Adjustment,
 ): Promise<StartedServer> {
   const host = new BunHost("midge");
   const store = temporaryStore(host);
   const read = (): Gradual<Options> =>
-    readOptions(wanted, host, (given) => withStore(adjust(given), store.path));
+    readOptions(wanted, host, (given, hostless) => withStore(adjust(given, hostless), store.path));
   const options = atOnce(read());
   // The log still writes to stderr here, so the warnings also reach the author of a program with a
   // silent server.
@@ -256,12 +258,13 @@ function withLog(host: BunHost, log: ServerHost["log"]): ServerHost {
 function* readOptions(
   wanted: CreateServerOptions,
   host: BunHost,
-  adjust: (options: Options) => Options,
+  adjust: Adjustment,
 ): Gradual<Options> {
-  const configured = yield* configuredOptions(wanted, portsOf(host));
+  const loaded = yield* loadedOptions(wanted, portsOf(host));
+  const configured = configuredOptions(wanted, loaded);
   const isImplied = Boolean(wanted.definitions) && !configured.jetStream.isEnabled;
   const jetStream = jetStreamOf(wanted.jetStream ?? (isImplied || undefined), configured.jetStream);
-  const options = adjust({ ...configured, jetStream });
+  const options = adjust({ ...configured, jetStream }, loaded.hostlessListeners);
   validateOptions(options);
   return options;
 }
@@ -314,8 +317,7 @@ function* loadedOptions(
     : loadOptionsFromText(config, "midge.conf", ports);
 }
 
-function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gradual<Options> {
-  const loaded = yield* loadedOptions(wanted, ports);
+function configuredOptions(wanted: CreateServerOptions, loaded: LoadedOptions): Options {
   const flags = flagsOf(wanted, loaded.namesClientAddress);
   const options = applyFlags(loaded.options, flags);
   // The host that the embedding API chose for clients also applies to the listeners that name none.

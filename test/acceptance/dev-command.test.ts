@@ -1,7 +1,7 @@
 // Tests the `dev` command: its listeners, which pages and hosts it accepts, and its ports and data.
 
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
 import { wsconnect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
@@ -122,6 +122,20 @@ test("a port in use is reported with its flag, also by the cluster command", asy
   const { text, code } = await commandResult(host, ["cluster", "-p", "-1", "-m", `${other.port}`]);
   expect([text, code]).toEqual([expect.stringContaining("with -m PORT"), 1]);
 });
+
+test("a leaf node port listens on loopback, unless its block names a host", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/dev.conf`;
+  const leafnodesWith = async (block: string): Promise<unknown> => {
+    writeFileSync(file, `leafnodes { ${block} }`);
+    await using dev = await startDev("--mqtt", "0", "-c", file);
+    return await (await fetch(new URL("/varz", dev.urlOf("Dashboard")))).json();
+  };
+  expect(await leafnodesWith("port: -1")).toMatchObject({ leaf: { host: "127.0.0.1" } });
+  expect(await leafnodesWith("host: localhost, port: -1")).toMatchObject({
+    leaf: { host: "localhost" },
+  });
+}, 30_000);
 
 test("streams are kept only with a store directory", async () => {
   using directory = temporaryDirectory();

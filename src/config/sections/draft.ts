@@ -18,7 +18,7 @@ export type Draft = Writable<Options> & {
   httpPort: number;
   httpsPort: number;
   /** The listeners whose blocks name no host. */
-  readonly hostlessListeners: Set<"websocket" | "mqtt">;
+  readonly hostlessListeners: Set<"websocket" | "mqtt" | "leafnodes">;
   /** The location for errors about the accounts block as a whole. */
   accountsNode: ConfigNode | null;
   /** The location for errors about the operators. */

@@ -113,6 +113,9 @@ const loginKeys: BlockKeys<Login> = {
 /** Without a port there is no listener, but the remotes are still dialled. */
 export function readLeafnodes(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading = readBlock(node, keys, { ...defaultLeafnodeOptions }, diagnostics);
+  if (reading.listen?.host === "") {
+    draft.hostlessListeners.add("leafnodes");
+  }
   const listen = listenOf(reading.listen);
   draft.leafnodes = listen === null && reading.remotes.length === 0 ? null : { ...reading, listen };
 }
