@@ -97,7 +97,8 @@ export class Dissolution {
 
   /**
    * Like `meet`, for this server's hub. A leaf node server reaches the hub's group only over its
-   * own link, so the group gives way only when all its members have reported one.
+   * own link, so the group gives way only when all its running members have reported one. Members
+   * that are down abstain: the first stream would otherwise keep the groups separate permanently.
    */
   meetHub(hub: RivalGroup): void {
     const { group, isLeading } = this.#meta;
@@ -139,11 +140,13 @@ export class Dissolution {
     if (group === null || !isLeading) {
       return;
     }
-    const members = [this.#deps.replicator.peer, ...group.peers.map(peerOf)];
+    const { replicator } = this.#deps;
+    const members = [replicator.peer, ...group.peers.map(peerOf)];
     if (members.includes(from)) {
       this.#hubs.set(from, { group: hub, age: 0 });
     }
-    if (members.every((peer) => this.#hubs.get(peer)?.group === hub)) {
+    const running = members.filter((peer) => !replicator.silenceOf(peer).isSilent);
+    if (running.every((peer) => this.#hubs.get(peer)?.group === hub)) {
       this.meet({ streamGroup: hub, isGroupEmpty: false, dissolvedGroups: [] });
     }
   }

@@ -102,7 +102,7 @@ export function separateMetaGroup(cluster: string): Finding {
     problem:
       "it is configured to share this cluster's JetStream, but has a separate meta group, so each side has its own streams and buckets",
     advice:
-      "nothing was deleted; to join them, back up and delete the streams of the leaf cluster, or of either side of a gateway (with tiered streams, move its store directories away instead), and restore them when it has joined, which needs a quorum and Midge 1.8 on all its servers, and in a leaf cluster all servers running with the system account's remote; to keep them separate, link them as leaf node and hub with different JetStream domains",
+      "nothing was deleted; to join them, back up and delete the streams of the leaf cluster, or of either side of a gateway (with tiered streams, move its store directories away instead), and restore them when it has joined, which needs a quorum and Midge 1.8 on all its servers, and in a leaf cluster the system account's remote on every running server; to keep them separate, link them as leaf node and hub with different JetStream domains",
   };
 }
 

@@ -68,14 +68,32 @@ describe("a meta group without streams", () => {
     await world.fill(0, "S", 2);
     world.kill(4);
     await world.connect([0, 1, 2, 3]);
-    // A leaf cluster waits for that member, which may have no link to the hub.
-    await world.expectUnited(link === "leaf nodes" ? [2, 3] : [0, 1, 2, 3]);
-    expect(world.groupOf(2) === world.groupOf(0)).toBe(link !== "leaf nodes");
+    await world.expectUnited([0, 1, 2, 3]);
     await world.connect([0, 1, 2, 3], 0);
     await world.connect([4]);
     await world.expectUnited();
     await world.expectKept(world.all, "S");
     expect([...(await world.checks(0)), ...(await world.checks(4))]).not.toContain("wrong_store");
+  });
+
+  test("names a leaf server that was down and returns without the hub's remotes", async () => {
+    const world = await new TwoSites("leaf nodes", 2, 3).form();
+    world.kill(4);
+    await world.connect([0, 1, 2, 3]);
+    await world.expectUnited([0, 1, 2, 3]);
+    world.start(4);
+    await world.run(5000);
+    expect(await world.doctor(4)).toContainEqual(
+      expect.objectContaining({
+        check: "wrong_store",
+        subject: "server 's4'",
+        problem: expect.stringContaining("has no link to that group's leader"),
+      }),
+    );
+    await world.expectUnited([0, 1, 2, 3]);
+    await world.connect([4]);
+    await world.expectUnited();
+    expect(await world.checks(4)).not.toContain("wrong_store");
   });
 
   test("either gives way or keeps a stream that is being created", async () => {
