@@ -206,8 +206,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       return apiErrors.streamReconfigureInProgress;
     }
     const staying = peers.filter((one) => one !== from);
-    const { tags } = move;
-    return this.#deps.placement.relocate(known, { staying, excluded: [from], tags });
+    const { placement } = this.#deps;
+    const request = { staying, excluded: [from], tags: move.tags };
+    return move.tags.length > 0
+      ? placement.moveToTags(known, request, [])
+      : placement.relocate(known, request);
   }
 
   cancelMove(account: string, stream: string): ApiError | null {

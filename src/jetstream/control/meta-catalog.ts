@@ -220,7 +220,9 @@ export class MetaCatalog implements StreamCatalog {
       onDone(resultOf(apiErrors.streamOffline, ""));
     } else {
       const checked = this.#validate(change, known, leaderError);
-      const error = checked.ok ? placement.change(known, checked.value) : checked.refusal;
+      const error = checked.ok
+        ? placement.change(known, checked.value, change.near)
+        : checked.refusal;
       this.#afterCommit(error, onDone, () => this.#confirm(account, stream, "update", onDone));
     }
   }

@@ -129,15 +129,20 @@ export class StreamPlacement {
 
   /**
    * Like `place`, for updating an existing stream. A new replica count or placement adds or removes
-   * replicas.
+   * replicas. New tags can move the stream to another cluster; see `moveToTags`.
    */
-  change(known: DecodedStream, config: StreamConfig): ApiError | null {
+  change(known: DecodedStream, config: StreamConfig, near: NearClusters): ApiError | null {
     const staying = this.#fitting(known, config);
     if (!this.#hasCapacity(known, config, staying.slice(0, config.replicas))) {
       return resourcesExceeded(config.storage);
     }
     if (staying.length !== config.replicas || config.replicas !== known.config.replicas) {
-      const failure = this.relocate({ ...known, config }, { staying, excluded: [] });
+      const formerTags = known.config.placement?.tags ?? [];
+      const hasNewTag = config.placement?.tags.some((tag) => !formerTags.includes(tag));
+      const request = { staying, excluded: [] };
+      const failure = hasNewTag
+        ? this.moveToTags({ ...known, config }, request, near)
+        : this.relocate({ ...known, config }, request);
       if (failure !== null) {
         return failure;
       }
@@ -168,16 +173,49 @@ export class StreamPlacement {
     return this.#propose(stream, config, placed.replicas);
   }
 
-  /** Proposes a new set of replicas. Returns null if the proposal was made. */
-  relocate({ placed, config }: DecodedStream, request: Relocation): ApiError | null {
+  /**
+   * Like `relocate`, for a user's request that names tags. If too few servers of the stream's
+   * cluster have them, all replicas move to another cluster, preferably one of `near`. A server
+   * that is offline or full still counts, so that a temporary condition moves no stream.
+   */
+  moveToTags(known: DecodedStream, request: Relocation, near: NearClusters): ApiError | null {
+    const { placed, config } = known;
+    const { staying, excluded } = request;
+    const servers = [...(this.#deps.meta.state?.servers.values() ?? [])];
+    const own = this.#clusterOf(placed);
+    const tags = [...(config.placement?.tags ?? []), ...(request.tags ?? [])];
+    const spare = servers.filter(
+      (server) =>
+        server.cluster === own &&
+        !staying.includes(server.peer) &&
+        !excluded.includes(server.peer) &&
+        matchesTags(server, tags),
+    );
+    if (staying.length + spare.length >= config.replicas || config.placement?.cluster) {
+      return this.relocate(known, request);
+    }
+    const clusters = new Set([...near, ...servers.map(({ cluster }) => cluster)]);
+    return this.#relocateIn([...clusters], known, { ...request, staying: [] });
+  }
+
+  /**
+   * Proposes a new set of replicas in the stream's cluster. Returns null if the proposal was made.
+   */
+  relocate(known: DecodedStream, request: Relocation): ApiError | null {
+    return this.#relocateIn([this.#clusterOf(known.placed)], known, request);
+  }
+
+  #relocateIn(
+    clusters: NearClusters,
+    { placed, config }: DecodedStream,
+    request: Relocation,
+  ): ApiError | null {
     const { meta } = this.#deps;
     const { group } = placed.stream;
     const min = Math.max(request.min ?? config.replicas, 1);
     let refusal = "";
     for (let replicas = config.replicas; replicas >= min; replicas--) {
-      const chosen = this.#choose(group, { ...config, replicas }, request, [
-        this.#clusterOf(placed),
-      ]);
+      const chosen = this.#choose(group, { ...config, replicas }, request, clusters);
       if (chosen.ok) {
         const avoided = replicas < config.replicas ? request.excluded : [];
         const entry = { kind: "replicas", group, replicas: chosen.value, avoided } as const;
@@ -375,10 +413,11 @@ function mayKeep(server: MetaServer | undefined, { placement }: StreamConfig): b
     return true;
   }
   const isThere = placement.cluster === "" || placement.cluster === server.cluster;
-  return (
-    isThere &&
-    placement.tags.every((tag) =>
-      tag.startsWith("!") ? !hasTag(server.tags, tag.slice(1)) : hasTag(server.tags, tag),
-    )
+  return isThere && matchesTags(server, placement.tags);
+}
+
+function matchesTags(server: MetaServer, tags: readonly string[]): boolean {
+  return tags.every((tag) =>
+    tag.startsWith("!") ? !hasTag(server.tags, tag.slice(1)) : hasTag(server.tags, tag),
   );
 }

@@ -99,6 +99,44 @@ test.each(seeds(1))(
   },
 );
 
+test("a stream leaves its cluster only for a new tag that too few of its servers have", async () => {
+  const servers = new StreamCluster(7, [], {}, regions);
+  const tags = [["ssd"], ["ssd", "new"], [], ["ssd", "new"], ["ssd", "new"], ["ssd", "new"]];
+  for (const [at, serverTags] of tags.entries()) {
+    servers.start(at, { serverTags });
+  }
+  await servers.play(async () => {
+    const config = { name: "S", subjects: ["s.*"], placement: { tags: ["ssd"] } };
+    const admin = servers.administrator(2);
+    const update = (change: object): Promise<string> =>
+      servers.ask(2, "$JS.API.STREAM.UPDATE.S", { ...config, ...change }, ({ body }) => body);
+    const region = async (): Promise<readonly string[]> => {
+      await servers.pause(5000);
+      return regionsOf(servers, await servers.ask(2, "$JS.API.STREAM.INFO.S", "", success));
+    };
+    await servers.ask(2, "$JS.API.STREAM.CREATE.S", { ...config, num_replicas: 2 }, success);
+    expect(await update({ num_replicas: 3 })).toContain("no suitable peers");
+    const moved = await admin.request("$JS.API.ACCOUNT.STREAM.MOVE.$G.S", "{}");
+    expect(moved?.body).toContain("no suitable peers");
+    servers.kill(1);
+    await servers.pause(8000);
+    await servers.ask(2, "$JS.API.STREAM.CREATE.T", { name: "T" }, success);
+    const tagged = { name: "T", placement: { tags: ["new"] } };
+    expect(await servers.ask(2, "$JS.API.STREAM.UPDATE.T", tagged, ({ body }) => body)).toContain(
+      "peer offline",
+    );
+    servers.start(1, { serverTags: tags[1] ?? [] });
+    expect(await region()).toEqual(["east"]);
+    const pinned = { cluster: "east", tags: ["new"] };
+    expect(await update({ num_replicas: 2, placement: pinned })).toContain("no suitable peers");
+    expect(await update({ num_replicas: 2, placement: { tags: ["new"] } })).not.toContain("error");
+    expect(await region()).toEqual(["west"]);
+    await servers.ask(admin, "$JS.API.SERVER.EVACUATE", { peer: "four" }, success);
+    await servers.ask(admin, "$JS.API.SERVER.EVACUATE", { peer: "five" }, success);
+    expect(await region()).toEqual(["west"]);
+  });
+}, 60_000);
+
 test.each(seeds(1))(
   "a mirror in another cluster answers for its origin there (seed %d)",
   async (seed) => {

@@ -154,6 +154,43 @@ test.each([1, 3])(
   120_000,
 );
 
+test.each(
+  [1, 3].flatMap((replicas) =>
+    ["an update", "the system account"].flatMap((by) =>
+      ["completes", "is cancelled"].map((end) => [replicas, by, end] as const),
+    ),
+  ),
+)(
+  "no client notices a move of %d replicas to another cluster's tag, by %s, that %s",
+  async (replicas, by, end) => {
+    const regions = ["C", "C", "C", "D", "D", "D"];
+    const cluster = new StreamCluster(576, [], {}, regions);
+    for (const [at, region] of regions.entries()) {
+      cluster.start(at, { serverTags: [`region:${region.toLowerCase()}`] });
+    }
+    await cluster.play(async () => {
+      cluster.delay(10);
+      const config = { ...stream, num_replicas: replicas, placement: null };
+      await prepare(cluster, config);
+      const [admin, tags] = [cluster.administrator(0), ["region:d"]];
+      await expectUnnoticed(cluster, clientsAt(cluster, [0, 1, 4]), async () => {
+        if (by === "an update") {
+          const changed = { ...config, placement: { tags } };
+          await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", changed, succeeded);
+        } else {
+          await cluster.ask(admin, "$JS.API.ACCOUNT.STREAM.MOVE.$G.S", { tags }, succeeded);
+        }
+        if (end === "is cancelled") {
+          await cluster.ask(admin, "$JS.API.ACCOUNT.STREAM.CANCEL_MOVE.$G.S", "", succeeded);
+        }
+        await cluster.pause(4000);
+        expect(regions[await leaderOf(cluster)]).toBe(end === "completes" ? "D" : "C");
+      });
+    });
+  },
+  120_000,
+);
+
 test("no client of a leaf node or of a server without JetStream notices a step-down", async () => {
   const cluster = new StreamCluster(575, [0, 1, 2, 4], {}, ["C", "C", "C", "C", "L"], "leafnodes");
   await cluster.play(async () => {
