@@ -5,7 +5,13 @@ import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { Log } from "../ports/log.ts";
 import type { Definition } from "./definition.ts";
 import type { Difference } from "./differences.ts";
-import { Reconciler, type Requester } from "./reconciler.ts";
+import {
+  awaitsConsumers,
+  type Change,
+  isChange,
+  Reconciler,
+  type Requester,
+} from "./reconciler.ts";
 
 export interface Unfinished {
   readonly definition: Definition;
@@ -52,23 +58,50 @@ export async function createMissing(
     log.warn(`Definitions: ${label} differs: ${parts.join("; ")} (${advice})`);
   };
   const comparisons = await reconciler.compare(definitions);
-  for (const comparison of comparisons) {
-    if (comparison.kind === "different") {
-      warn(comparison.definition, comparison.differences, 'run "midge apply" to update it');
-    } else if (comparison.kind === "failed") {
-      fail(comparison.definition, "look up", comparison.failure);
+  const failedLookups = new Map<string, ApiFailure>();
+  for (const { definition, failure } of comparisons.filter((one) => one.kind === "failed")) {
+    fail(definition, "look up", failure);
+    failedLookups.set(definition.stream, failure);
+  }
+  const changes: Change[] = [];
+  for (const change of comparisons.filter(isChange)) {
+    const { definition } = change;
+    if (change.kind === "missing") {
+      changes.push(change);
+      continue;
+    }
+    const steps = change.isInterrupted ? 1 : 0;
+    if (change.differences.length > steps) {
+      warn(definition, change.differences.slice(steps), 'run "midge apply" to update it');
+    }
+    const blocker = failedLookups.get(definition.stream);
+    if (change.isInterrupted && blocker) {
+      fail(definition, "create", { ...blocker, description: awaitsConsumers });
+    } else if (change.isInterrupted) {
+      changes.push({ ...change, differences: change.differences.slice(0, steps) });
     }
   }
-  const missing = comparisons.filter((comparison) => comparison.kind === "missing");
-  for (const { change, failure, overridden } of await reconciler.perform(missing)) {
+  for (const { change, failure, overridden } of await reconciler.perform(changes)) {
     if (failure !== null) {
       fail(change.definition, "create", failure);
       continue;
     }
     log.notice(`Definitions: created ${change.definition.label}`);
-    if (overridden.length > 0) {
+    if (overridden.length > 0 && change.kind === "missing") {
       warn(change.definition, overridden, "other settings override it");
     }
   }
-  return unfinished;
+  return withRejectedStreams(unfinished);
+}
+
+/** A stream is not retried if one of its consumers is not, because that would complete it. */
+function withRejectedStreams(unfinished: readonly Unfinished[]): readonly Unfinished[] {
+  const rejected = new Set(
+    unfinished.filter(({ isTemporary }) => !isTemporary).map(({ definition }) => definition.stream),
+  );
+  return unfinished.map((one) =>
+    one.definition.consumer === null && rejected.has(one.definition.stream)
+      ? { ...one, isTemporary: false }
+      : one,
+  );
 }

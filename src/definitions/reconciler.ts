@@ -10,10 +10,18 @@ import { type ClientConnection, timeoutError } from "../client/client-connection
 import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
 import { type Difference, differencesOf, updatedConfig } from "./differences.ts";
+import {
+  hasPendingRetention,
+  pendingRetentionKey,
+  withFinalRetention,
+  withPendingRetention,
+} from "./pending-retention.ts";
 
 /** Requests in flight share the server's syncs. A client connection allows twice as many. */
 const maxConcurrentRequests = 16;
 const timeoutMillis = 10_000;
+
+export const awaitsConsumers = "it has limits retention until all its consumers exist";
 
 export type Requester = Pick<ClientConnection, "request">;
 
@@ -24,6 +32,8 @@ export type Comparison = { readonly definition: Definition } & (
       readonly kind: "different";
       readonly config: JsonObject;
       readonly differences: readonly Difference[];
+      /** The stream's creation in steps is incomplete. The first difference is the last step. */
+      readonly isInterrupted: boolean;
     }
   | { readonly kind: "failed"; readonly failure: ApiFailure }
 );
@@ -70,20 +80,28 @@ export class Reconciler {
     });
   }
 
-  /** Continues after a failure, except with the consumers of a stream that was not created. */
+  /**
+   * Continues after a failure, except with the consumers of a stream that was not created. The
+   * changes must include every missing consumer of their streams.
+   */
   async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const outcomes = new Map<Change, Outcome>();
     const absent = new Map<string, ApiFailure>();
+    const newConsumers = Map.groupBy(
+      changes.filter(({ kind, definition }) => kind === "missing" && definition.consumer !== null),
+      ({ definition }) => definition.stream,
+    );
+    const isInSteps = (change: Change): boolean =>
+      change.kind === "missing"
+        ? change.definition.given["retention"] === "interest" &&
+          newConsumers.has(change.definition.stream)
+        : change.isInterrupted;
     const run = async (change: Change): Promise<void> => {
       const { stream, consumer } = change.definition;
       const blocker = consumer === null ? undefined : absent.get(stream);
       const outcome = blocker
-        ? {
-            change,
-            failure: { ...blocker, description: "its stream was not created" },
-            overridden: [],
-          }
-        : await this.#performOne(change);
+        ? failed(change, { ...blocker, description: "its stream was not created" })
+        : await this.#performOne(change, isInSteps(change));
       outcomes.set(change, outcome);
       if (consumer === null && change.kind === "missing") {
         absent.delete(stream);
@@ -101,16 +119,35 @@ export class Reconciler {
         outcomes.get(change)?.failure?.code === apiErrorCode.subjectOverlap;
       await inParallel(stage.filter(isOverlapping), run);
     }
+    await inParallel(changes.filter(isInSteps), async (change) => {
+      const outcome = required(outcomes.get(change), "the outcome of the first step");
+      // A rejected update does not keep an interrupted creation from being completed.
+      if (outcome.failure === null || change.kind === "different") {
+        const consumers = newConsumers.get(change.definition.stream) ?? [];
+        const last = await this.#complete(
+          change,
+          consumers.flatMap((one) => outcomes.get(one) ?? []),
+        );
+        outcomes.set(change, outcome.failure === null ? last : outcome);
+      }
+    });
     return changes.flatMap((change) => outcomes.get(change) ?? []);
   }
 
-  async #performOne(change: Change): Promise<Outcome> {
+  /** With `isInSteps`, the stream has limits retention afterwards. */
+  async #performOne(change: Change, isInSteps: boolean): Promise<Outcome> {
     const { definition } = change;
     const { stream, consumer, initial, given } = definition;
-    const [action, config] =
+    if (change.kind === "different" && isInSteps && change.differences.length === 1) {
+      return { change, failure: null, overridden: [] };
+    }
+    const [action, defined] =
       change.kind === "missing"
         ? ["create", { ...initial, ...given }]
         : ["update", updatedConfig(definition, change.config)];
+    const isPending =
+      isInSteps && (change.kind === "missing" || change.config["retention"] === "limits");
+    const config = isPending ? withPendingRetention(defined) : defined;
     const reply = await (consumer === null
       ? this.#request(`STREAM.${action.toUpperCase()}.${stream}`, config)
       : this.#request(`CONSUMER.CREATE.${stream}.${consumer}`, {
@@ -118,9 +155,26 @@ export class Reconciler {
           config,
           action,
         }));
-    return reply.ok
-      ? { change, failure: null, overridden: differencesOf(definition, reply.value) }
-      : { change, failure: reply.refusal, overridden: [] };
+    return outcomeOf(change, reply);
+  }
+
+  /** Takes the last step of a creation in steps, unless one of the new consumers has failed. */
+  async #complete(change: Change, consumers: readonly Outcome[]): Promise<Outcome> {
+    const { definition } = change;
+    const blocker = consumers.find(({ failure }) => failure !== null)?.failure;
+    if (blocker) {
+      return failed(change, { ...blocker, description: awaitsConsumers });
+    }
+    // Another server with the same definitions may have completed the stream in the meantime.
+    const current = await this.#request(`STREAM.INFO.${definition.stream}`);
+    const reply =
+      current.ok && hasPendingRetention(current.value)
+        ? await this.#request(
+            `STREAM.UPDATE.${definition.stream}`,
+            withFinalRetention(definition, current.value),
+          )
+        : current;
+    return outcomeOf(change, reply);
   }
 
   /** Returns the configuration in the response. */
@@ -143,6 +197,16 @@ export function isChange(comparison: Comparison): comparison is Change {
   return comparison.kind === "missing" || comparison.kind === "different";
 }
 
+function failed(change: Change, failure: ApiFailure): Outcome {
+  return { change, failure, overridden: [] };
+}
+
+function outcomeOf(change: Change, reply: Result<JsonObject, ApiFailure>): Outcome {
+  return reply.ok
+    ? { change, failure: null, overridden: differencesOf(change.definition, reply.value) }
+    : failed(change, reply.refusal);
+}
+
 function comparisonOf(
   definition: Definition,
   reply: Result<JsonObject, ApiFailure>,
@@ -154,10 +218,28 @@ function comparisonOf(
       ? { definition, kind: "missing" }
       : { definition, kind: "failed", failure: reply.refusal };
   }
-  const differences = differencesOf(definition, reply.value, retention);
+  const config = reply.value;
+  const isInterrupted = definition.consumer === null && hasPendingRetention(config);
+  const completed = isInterrupted ? withFinalRetention(definition, config) : config;
+  const differences = [
+    ...(isInterrupted ? [lastStep(config, completed)] : []),
+    ...differencesOf(definition, completed, retention),
+  ];
   return differences.length === 0
     ? { definition, kind: "equal" }
-    : { definition, kind: "different", config: reply.value, differences };
+    : { definition, kind: "different", config, differences, isInterrupted };
+}
+
+/** The step needs no `--force`, because the stream was never meant to keep more messages. */
+function lastStep(config: JsonObject, completed: JsonObject): Difference {
+  return config["retention"] === completed["retention"]
+    ? {
+        field: `metadata "${pendingRetentionKey}"`,
+        current: '"interest"',
+        defined: '""',
+        risk: null,
+      }
+    : { field: "retention", current: "limits", defined: "interest", risk: null };
 }
 
 /**

@@ -24,6 +24,8 @@ export const extensionKeys = {
     sources: "midge.migrate.sources",
     keepsExpired: "midge.migrate.keeps_expired",
   },
+  /** A stream that is created from a definition has this until its consumers exist. */
+  definitions: { pendingRetention: "midge.definitions.pending_retention" },
   /** Consumer info has these while dead letters are waiting to be stored. */
   deadLetterStatus: {
     waiting: "midge.dead_letter.waiting",
@@ -65,7 +67,9 @@ export function ignoredKeyWarnings(
   metadata: Readonly<Record<string, string>> | null,
 ): readonly string[] {
   const isKnown = (key: string): boolean =>
-    keysOf(kind).includes(key) || keysOf("migration").includes(key) || isStatusKey(key);
+    [kind, "migration" as const, "definitions" as const].some((group) =>
+      keysOf(group).includes(key),
+    ) || isStatusKey(key);
   return Object.keys(metadata ?? {})
     .filter((key) => /^[ _]?midge[._-]/i.test(key) && !isKnown(key))
     .slice(0, maxReportedKeys)
