@@ -42,6 +42,10 @@ export interface BucketDefinition extends ObjectStoreDefinition {
   /** The number of values that are kept per key, from 1 to 64. Default: 1. */
   readonly history?: number;
   readonly max_value_size?: Size;
+  /** The bucket that this one mirrors, with or without `KV_`. */
+  readonly mirror?: Source | null;
+  /** The buckets whose keys are copied into this one. */
+  readonly sources?: readonly Source[];
 }
 
 /**
@@ -53,7 +57,7 @@ export interface BucketDefinition extends ObjectStoreDefinition {
 export interface ObjectStoreDefinition extends SharedSettings {
   readonly name: string;
   readonly ttl?: Duration;
-  readonly replicas?: number;
+  readonly max_bucket_size?: Size;
 }
 
 /**
@@ -119,6 +123,7 @@ interface SharedSettings {
   readonly discard?: "old" | "new";
   readonly storage?: "file" | "memory";
   readonly num_replicas?: number;
+  readonly replicas?: number;
   readonly no_ack?: boolean;
   readonly duplicate_window?: Duration;
   readonly placement?: { readonly cluster?: string; readonly tags?: readonly string[] } | null;

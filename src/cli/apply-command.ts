@@ -28,7 +28,7 @@ export const applyCommand: Command = {
     "FILE is in JSON or the configuration syntax. Fields that it does not set are left alone, and nothing is deleted.",
   flags: [
     { names: ["dry-run"], help: "only print the differences; the exit code is 3 if there are any" },
-    { names: ["force"], help: "allow updates that can discard or skip messages" },
+    { names: ["force"], help: "allow unsafe updates, such as those that can discard messages" },
     ...loginFlags,
   ],
   run,
@@ -39,7 +39,8 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const { account, assets } = readDefinitionsFile(path, deps.ports);
   using login = await logIn(deps.host, line.flags);
   checkAccount(account, login);
-  const reconciler = new Reconciler(login.client, login.prefix);
+  const isMidge = String(login.client.serverInfo["git_commit"]).startsWith("midge-");
+  const reconciler = new Reconciler(login.client, login.prefix, isMidge);
   const comparisons = await reconciler.compare(assets);
   const failed = comparisons.find((comparison) => comparison.kind === "failed");
   if (failed !== undefined) {
@@ -63,7 +64,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   );
   if (risky.length > 0 && !line.flags.has("force")) {
     deps.fail(
-      `nothing was changed, because ${plural(risky.length, "update")} can discard or skip messages: repeat the command with --force to allow that`,
+      `nothing was changed, because of ${plural(risky.length, "unsafe update")}: check the reasons above, and repeat the command with --force to proceed`,
     );
     return 1;
   }

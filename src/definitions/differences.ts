@@ -1,10 +1,20 @@
 // Compares a definition with the configuration that a server reports, and builds the configuration
-// for an update. It also decides which differences can discard or skip messages.
+// for an update.
 
+import { required } from "../base/assert.ts";
+import { defaultWindowNanos } from "../client/bucket-config.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
-import { type FieldKinds, integerIn, ownMetadata, text } from "./field-kinds.ts";
-import { consumerFields, streamFields } from "./fields.ts";
+import { integerIn, ownMetadata, text } from "./field-kinds.ts";
+import { consumerFields, type Field, metadataRules, streamFields } from "./fields.ts";
+import {
+  alwaysSafe,
+  isCopy,
+  isLowered,
+  type Risk,
+  textsIn,
+  type UpdateContext,
+} from "./update-rules.ts";
 
 export interface Difference {
   readonly field: string;
@@ -12,52 +22,16 @@ export interface Difference {
   readonly current: string;
   readonly defined: string;
   /** Null unless the update needs `--force`. */
-  readonly risk: string | null;
+  readonly risk: Risk | null;
 }
 
-type DiscardRule = (current: unknown, defined: unknown) => boolean;
-type DiscardRules = Readonly<Record<string, DiscardRule>>;
-
-/** 0 and -1 mean no limit. */
-const isLowered: DiscardRule = (current, defined) => {
-  const [before, after] = [integerIn(current), integerIn(defined)];
-  return after > 0n && (before <= 0n || after < before);
-};
-
-const streamRules: DiscardRules = {
-  max_msgs: isLowered,
-  max_bytes: isLowered,
-  max_age: isLowered,
-  max_msgs_per_subject: isLowered,
-  retention: (_, defined) => defined !== "limits",
-  discard: (_, defined) => defined === "old",
-  discard_new_per_subject: (_, defined) => defined === false,
-};
-
-const filterRules: DiscardRules = { filter_subject: () => true, filter_subjects: () => true };
-
-/**
- * The rules for a consumer, by the retention policy of its stream. An interest stream discards the
- * messages that no consumer waits for any more. The consumer of a work queue does not go back
- * for the jobs that only its new filter matches, and nats-server and Midge 1.8 can delete those.
- */
-const consumerRules: ReadonlyMap<unknown, DiscardRules> = new Map([
-  ["interest", { ...filterRules, inactive_threshold: isLowered, max_deliver: isLowered }],
-  ["workqueue", filterRules],
-]);
-
-/** `retention` is the current policy of the stream, and matters only for a consumer. */
+/** Without a context, the differences are only to be printed, and have no risks. */
 export function differencesOf(
   { stream, consumer, given }: Definition,
   config: JsonObject,
-  retention?: unknown,
+  context?: UpdateContext,
 ): readonly Difference[] {
-  const kinds: FieldKinds = consumer === null ? streamFields : consumerFields;
-  const rules = consumer === null ? streamRules : consumerRules.get(retention);
-  const risk =
-    retention === "workqueue" && consumer !== null
-      ? "can skip waiting jobs"
-      : "can discard messages";
+  const table: Readonly<Record<string, Field>> = consumer === null ? streamFields : consumerFields;
   const { metadata, ...fields }: Record<string, unknown> = given;
   const { subjects } = streamFields;
   // A stream without subjects gets its name as its subject.
@@ -67,32 +41,58 @@ export function differencesOf(
   ) {
     delete fields["subjects"];
   }
+  const compare = (
+    name: string,
+    field: Field,
+    current: unknown,
+    defined: unknown,
+  ): Difference[] => {
+    const printed = { current: field.print(current), defined: field.print(defined) };
+    if (printed.current === printed.defined) {
+      return [];
+    }
+    const update = { current, defined, before: config, after: { ...config, ...fields } };
+    const risk = context === undefined ? null : field.riskOf({ ...context, ...update });
+    return [{ field: name, ...printed, risk }];
+  };
   const stored = new Map(Object.entries(ownMetadata(config["metadata"])));
   return [
-    ...Object.entries(fields).map(([field, value]) => ({
-      field,
-      current: (kinds[field] ?? text).print(config[field]),
-      defined: (kinds[field] ?? text).print(value),
-      risk: rules?.[field]?.(config[field], value) ? risk : null,
-    })),
-    ...Object.entries(ownMetadata(metadata)).map(([key, value]) => ({
-      field: `metadata ${JSON.stringify(key)}`,
-      current: text.print(stored.get(key)),
-      defined: text.print(value),
-      risk: null,
-    })),
-  ].filter(({ current, defined }) => current !== defined);
+    ...Object.entries(fields).flatMap(([name, value]) =>
+      compare(name, required(table[name], "a defined field"), config[name], value),
+    ),
+    ...Object.entries(ownMetadata(metadata)).flatMap(([key, value]) => {
+      const field = { ...text, riskOf: metadataRules.get(key) ?? alwaysSafe };
+      return compare(`metadata ${JSON.stringify(key)}`, field, stored.get(key), value);
+    }),
+  ];
+}
+
+export function subjectsDefinedIn(definitions: readonly Definition[]): readonly string[] {
+  return definitions.flatMap(({ given }) => textsIn(given["subjects"]));
 }
 
 /** Keeps every field that the definition does not set, including those that Midge does not know. */
-export function updatedConfig({ given }: Definition, config: JsonObject): JsonObject {
+export function updatedConfig(definition: Definition, config: JsonObject): JsonObject {
+  const { given } = definition;
   const metadata = { ...ownMetadata(config["metadata"]), ...ownMetadata(given["metadata"]) };
-  // The server rejects a duplicate window that is longer than `max_age`.
-  const isWindowTooLong = isLowered(config["duplicate_window"] ?? 1, given["max_age"]);
   return {
     ...config,
-    ...(isWindowTooLong && { duplicate_window: given["max_age"] }),
+    ...("max_age" in given && windowFor(definition, config)),
     ...given,
     metadata,
   };
+}
+
+/** Lets the duplicate window follow `max_age`, as it does when the stream is created. */
+function windowFor({ given, initial }: Definition, config: JsonObject): JsonObject {
+  const { max_age } = given;
+  const [window, formerAge] = [integerIn(config["duplicate_window"]), integerIn(config["max_age"])];
+  // The server rejects a window that is longer than `max_age`.
+  if (window > 0n && isLowered(config["duplicate_window"], max_age)) {
+    return { duplicate_window: max_age };
+  }
+  const wasShortened = window > 0n && window === formerAge && window < defaultWindowNanos;
+  // The server replaces 0 with its default, except in a mirror or a stream with sources.
+  const fresh = isCopy({ ...config, ...given }) ? initial["duplicate_window"] : 0;
+  return wasShortened && fresh !== undefined ? { duplicate_window: fresh } : {};
 }

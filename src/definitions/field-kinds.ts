@@ -27,6 +27,9 @@ export type FieldKinds = Readonly<Record<string, FieldKind>>;
 const none = "none";
 const hoursPerDay = 24;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
+const nanosPerTenth: bigint = bigNanosPerSecond / 10n;
+/** Read as milliseconds, the nanoseconds of an hour are more than a century. */
+const maxAmbiguousNanos: bigint = 3600n * bigNanosPerSecond;
 const sizeUnits = ["", "KB", "MB", "GB", "TB"];
 
 /** Returns an integer of the API exactly, also one that is too large for a double. */
@@ -97,6 +100,29 @@ export const duration: FieldKind = {
     const [days, rest] = [nanos / nanosPerDay, nanos % nanosPerDay];
     const short = goDuration(Number(rest)).replace(/m0s$/, "m").replace(/h0m$/, "h");
     return `${days > 0n ? `${days}d` : ""}${rest === 0n ? "" : short}` || none;
+  },
+};
+
+/**
+ * A duration after which the server deletes something, where -1 also means never. Client libraries
+ * and other tools take these in milliseconds or seconds, and such numbers are rarely whole tenths
+ * of a second when they are read as nanoseconds.
+ */
+export const lifetime: FieldKind = {
+  ...duration,
+  read: (node, diagnostics) => {
+    if (takeText(node) === "-1") {
+      return 0;
+    }
+    const plain = isPlainNumber(node) ? quantityOf(node, "whole nanoseconds") : 0n;
+    if (plain > 0n && plain < maxAmbiguousNanos && plain % nanosPerTenth !== 0n) {
+      const inUnitsOf = (nanos: bigint): string => duration.print(exactInteger(plain * nanos));
+      throw new WrongType(
+        node,
+        `"${node.key}" would be ${inUnitsOf(1n)}, because a plain number is nanoseconds: add a unit, as in "${inUnitsOf(bigNanosPerMilli)}" for ${plain} milliseconds or "${inUnitsOf(bigNanosPerSecond)}" for ${plain} seconds`,
+      );
+    }
+    return duration.read(node, diagnostics);
   },
 };
 
@@ -208,10 +234,20 @@ function isGrouped(written: string | null): boolean {
   return /\.\d{3}$/.test(written ?? "");
 }
 
-/** The configuration syntax reads an unquoted 5m as five million, so this uses the source text. */
+/**
+ * The configuration syntax reads an unquoted 5m as five million, so durations use the source text.
+ */
+function durationTextOf(node: ConfigNode): string {
+  return (takeText(node) ?? "").replaceAll(" ", "");
+}
+
+function isPlainNumber(node: ConfigNode): boolean {
+  return node.content.kind === "float" || /^\d+$/.test(durationTextOf(node));
+}
+
 function nanosOf(node: ConfigNode): bigint {
-  const written = (takeText(node) ?? "").replaceAll(" ", "");
-  const isNumber = node.content.kind === "float" || /^\d+$/.test(written);
+  const written = durationTextOf(node);
+  const isNumber = isPlainNumber(node);
   const nanos = isNumber
     ? quantityOf(node, "whole nanoseconds")
     : parseGoDuration(

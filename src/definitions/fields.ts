@@ -1,7 +1,9 @@
-// Lists the fields of streams and consumers. The types of the embedding API require these tables to
-// be complete, and a test compares them with those of the JetStream API.
+// Lists the fields of streams and consumers, each with its kind of value and its safe updates. The
+// types of the embedding API require these tables to be complete, and a test compares them with
+// those of the JetStream API.
 
 import type { ConsumerDefinition, StreamDefinition } from "../../types/index.d.ts";
+import { extensionKeys } from "../formats/extension-keys.ts";
 import {
   blockOf,
   count,
@@ -9,14 +11,41 @@ import {
   duration,
   type FieldKind,
   flag,
+  lifetime,
   limit,
   listOf,
   metadata,
   oneOf,
+  ownMetadata,
   size,
   text,
   time,
 } from "./field-kinds.ts";
+import { sourcesRule } from "./source-rule.ts";
+import {
+  alwaysSafe,
+  consumerLimitsRule,
+  duplicateWindowRule,
+  filterRule,
+  immutable,
+  inCopies,
+  neverSafe,
+  replicasRule,
+  risks,
+  safeIf,
+  safeIfRaised,
+  safeIfSetTo,
+  subjectsRule,
+  type UpdateRule,
+} from "./update-rules.ts";
+
+export interface Field extends FieldKind {
+  readonly riskOf: UpdateRule;
+}
+
+function field(kind: FieldKind, riskOf: UpdateRule): Field {
+  return { ...kind, riskOf };
+}
 
 const texts = listOf(text, "unordered");
 const transform = { src: text, dest: text };
@@ -49,89 +78,124 @@ const republishSource: FieldKind = {
   print: (value) => text.print(value !== ">" && value),
 };
 
+/** The server rejects an update that turns such a flag off. */
+const permanentFlag = safeIfSetTo(false, risks.isPermanent);
+/** Delete markers turn `allow_msg_ttl` on. */
+const markerRule = safeIf(({ before }) => before["allow_msg_ttl"] === true, risks.isPermanent);
+const deadLetterRule = safeIf(({ defined }) => defined !== "", risks.discards);
+
 export const streamFields: Readonly<
-  Record<Exclude<keyof StreamDefinition, "consumers">, FieldKind>
+  Record<Exclude<keyof StreamDefinition, "consumers" | "replicas">, Field>
 > = {
-  name: text,
-  description: text,
-  subjects: texts,
-  retention: oneOf("limits", "interest", "workqueue"),
-  max_consumers: limit(count),
-  max_msgs: limit(count),
-  max_bytes: limit(size),
-  max_age: duration,
-  max_msgs_per_subject: limit(count),
-  max_msg_size: limit(size),
-  discard: oneOf("old", "new"),
-  storage: oneOf("file", "memory"),
-  num_replicas: defaulted(count),
-  no_ack: flag,
-  duplicate_window: defaulted(duration),
-  placement: blockOf({ cluster: text, tags: texts }),
-  mirror: source,
-  sources: listOf(source, "unordered"),
-  compression,
-  first_seq: count,
-  subject_transform: blockOf(transform),
-  republish: blockOf({ src: republishSource, dest: text, headers_only: flag }),
-  allow_direct: flag,
-  mirror_direct: flag,
-  discard_new_per_subject: flag,
-  sealed: flag,
-  deny_delete: flag,
-  deny_purge: flag,
-  allow_rollup_hdrs: flag,
-  consumer_limits: blockOf({ inactive_threshold: duration, max_ack_pending: count }),
-  allow_msg_ttl: flag,
-  subject_delete_marker_ttl: duration,
-  allow_msg_counter: flag,
-  allow_atomic: flag,
-  allow_msg_schedules: flag,
-  persist_mode: oneOf("default", "async"),
-  allow_batched: flag,
-  metadata,
+  name: field(text, immutable),
+  description: field(text, alwaysSafe),
+  subjects: field(texts, subjectsRule),
+  retention: field(oneOf("limits", "interest", "workqueue"), safeIfSetTo("limits", risks.discards)),
+  max_consumers: field(limit(count), alwaysSafe),
+  max_msgs: field(limit(count), safeIfRaised(risks.discards)),
+  max_bytes: field(limit(size), safeIfRaised(risks.discards)),
+  max_age: field(lifetime, safeIfRaised(risks.discards)),
+  max_msgs_per_subject: field(limit(count), safeIfRaised(risks.discards)),
+  max_msg_size: field(limit(size), inCopies(safeIfRaised(risks.skips))),
+  discard: field(oneOf("old", "new"), safeIfSetTo("new", risks.discards)),
+  storage: field(oneOf("file", "memory"), immutable),
+  num_replicas: field(defaulted(count), replicasRule),
+  // Without acknowledgements, publishers retry.
+  no_ack: field(flag, safeIfSetTo(false, risks.repeats)),
+  duplicate_window: field(defaulted(duration), duplicateWindowRule),
+  placement: field(blockOf({ cluster: text, tags: texts }), alwaysSafe),
+  mirror: field(source, neverSafe(risks.discards)),
+  sources: field(listOf(source, "unordered"), sourcesRule),
+  compression: field(compression, alwaysSafe),
+  first_seq: field(count, immutable),
+  subject_transform: field(blockOf(transform), neverSafe(risks.skips)),
+  republish: field(blockOf({ src: republishSource, dest: text, headers_only: flag }), alwaysSafe),
+  allow_direct: field(flag, alwaysSafe),
+  mirror_direct: field(flag, alwaysSafe),
+  discard_new_per_subject: field(flag, safeIfSetTo(true, risks.discards)),
+  sealed: field(flag, permanentFlag),
+  deny_delete: field(flag, permanentFlag),
+  deny_purge: field(flag, permanentFlag),
+  allow_rollup_hdrs: field(flag, inCopies(neverSafe(risks.discards))),
+  consumer_limits: field(
+    blockOf({ inactive_threshold: lifetime, max_ack_pending: count }),
+    consumerLimitsRule,
+  ),
+  allow_msg_ttl: field(flag, permanentFlag),
+  subject_delete_marker_ttl: field(duration, markerRule),
+  allow_msg_counter: field(flag, immutable),
+  allow_atomic: field(flag, alwaysSafe),
+  allow_msg_schedules: field(flag, permanentFlag),
+  persist_mode: field(oneOf("default", "async"), immutable),
+  allow_batched: field(flag, alwaysSafe),
+  // `metadataRules` has the exceptions.
+  metadata: field(metadata, alwaysSafe),
 };
 
-export const consumerFields: Readonly<Record<keyof ConsumerDefinition, FieldKind>> = {
-  name: text,
-  durable_name: text,
-  description: text,
-  deliver_policy: oneOf(
-    "all",
-    "last",
-    "last_per_subject",
-    "new",
-    "by_start_sequence",
-    "by_start_time",
+export const consumerFields: Readonly<Record<keyof ConsumerDefinition, Field>> = {
+  name: field(text, immutable),
+  durable_name: field(text, immutable),
+  description: field(text, alwaysSafe),
+  deliver_policy: field(
+    oneOf("all", "last", "last_per_subject", "new", "by_start_sequence", "by_start_time"),
+    immutable,
   ),
-  opt_start_seq: count,
-  opt_start_time: time,
-  ack_policy: oneOf("none", "all", "explicit", "flow_control"),
-  ack_wait: defaulted(duration),
-  max_deliver: limit(count),
-  backoff: listOf(duration, "ordered"),
-  filter_subject: text,
-  filter_subjects: texts,
-  replay_policy: oneOf("instant", "original"),
-  rate_limit_bps: count,
-  sample_freq: text,
-  max_waiting: defaulted(count),
-  max_ack_pending: defaulted(count),
-  flow_control: flag,
-  headers_only: flag,
-  max_batch: count,
-  max_expires: duration,
-  max_bytes: size,
-  deliver_subject: text,
-  deliver_group: text,
-  idle_heartbeat: duration,
-  inactive_threshold: duration,
-  num_replicas: count,
-  mem_storage: flag,
-  metadata,
-  pause_until: time,
-  priority_groups: texts,
-  priority_policy: oneOf("none", "overflow", "pinned_client", "prioritized"),
-  priority_timeout: defaulted(duration),
-  dead_letter_subject: text,
+  opt_start_seq: field(count, immutable),
+  opt_start_time: field(time, immutable),
+  ack_policy: field(oneOf("none", "all", "explicit", "flow_control"), immutable),
+  // This and `backoff` change only when an unacknowledged message is delivered again.
+  ack_wait: field(defaulted(duration), alwaysSafe),
+  max_deliver: field(limit(count), safeIfRaised(risks.skips)),
+  backoff: field(listOf(duration, "ordered"), alwaysSafe),
+  filter_subject: field(text, filterRule),
+  filter_subjects: field(texts, filterRule),
+  replay_policy: field(oneOf("instant", "original"), immutable),
+  rate_limit_bps: field(count, alwaysSafe),
+  sample_freq: field(text, alwaysSafe),
+  max_waiting: field(defaulted(count), immutable),
+  max_ack_pending: field(defaulted(count), alwaysSafe),
+  flow_control: field(flag, immutable),
+  headers_only: field(flag, safeIfSetTo(false, risks.skips)),
+  max_batch: field(count, alwaysSafe),
+  max_expires: field(duration, alwaysSafe),
+  max_bytes: field(size, alwaysSafe),
+  deliver_subject: field(text, alwaysSafe),
+  deliver_group: field(text, alwaysSafe),
+  idle_heartbeat: field(duration, immutable),
+  inactive_threshold: field(lifetime, safeIfRaised(risks.deletesConsumer)),
+  num_replicas: field(count, replicasRule),
+  mem_storage: field(flag, immutable),
+  // `metadataRules` has the exceptions.
+  metadata: field(metadata, alwaysSafe),
+  pause_until: field(time, alwaysSafe),
+  priority_groups: field(texts, alwaysSafe),
+  priority_policy: field(oneOf("none", "overflow", "pinned_client", "prioritized"), alwaysSafe),
+  priority_timeout: field(defaulted(duration), alwaysSafe),
+  dead_letter_subject: field(text, deadLetterRule),
 };
+
+type SettingKeys = (typeof extensionKeys)["stream"] & (typeof extensionKeys)["consumer"];
+
+const { stream: streamKeys, consumer: consumerKeys } = extensionKeys;
+/** Tiered storage cannot be turned off once the bucket has messages of the stream. */
+const tierRule = safeIf(({ before }) => {
+  const stored = ownMetadata(before["metadata"]);
+  return streamKeys.tierLocalBytes in stored || streamKeys.tierLocalAge in stored;
+}, risks.isPermanent);
+
+const settingRules: Readonly<Record<SettingKeys[keyof SettingKeys], UpdateRule>> = {
+  [streamKeys.reads]: alwaysSafe,
+  [streamKeys.allowStale]: alwaysSafe,
+  [streamKeys.writeCaching]: safeIfSetTo("false", risks.discards),
+  [streamKeys.tierLocalBytes]: tierRule,
+  [streamKeys.tierLocalAge]: tierRule,
+  [consumerKeys.deadLetterSubject]: deadLetterRule,
+  [consumerKeys.orderKey]: immutable,
+  [consumerKeys.orderOnFailure]: safeIf(({ current }) => current !== "block", risks.skips),
+};
+
+/** The rules for the metadata keys that a server interprets. Any other key is only a label. */
+export const metadataRules: ReadonlyMap<string, UpdateRule> = new Map([
+  ...Object.entries(settingRules),
+  ...Object.values(extensionKeys.migration).map((key) => [key, neverSafe(risks.discards)] as const),
+]);

@@ -19,6 +19,7 @@ import {
 } from "../config/syntax/tree.ts";
 import { extensionKeys } from "../formats/extension-keys.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
+import { withBucketOrigins } from "./bucket-origins.ts";
 import type { AccountDefinitions, Definition } from "./definition.ts";
 import {
   type FieldKind,
@@ -44,14 +45,25 @@ interface ListKind {
 
 /** A list that has a reader of its own. */
 const nested: FieldKind = { read: () => undefined, print: () => "" };
-const { subjects: _subjects, mirror: _mirror, sources: _sources, ...bucketFields } = streamFields;
-const storeSynonyms = { bucket: "name", ttl: "max_age", replicas: "num_replicas" } as const;
+const { subjects: _subjects, ...bucketFields } = streamFields;
+const { mirror: _mirror, sources: _sources, ...objectStoreFields } = bucketFields;
+const streamSynonyms = { replicas: "num_replicas" } as const;
+const storeSynonyms = {
+  ...streamSynonyms,
+  bucket: "name",
+  ttl: "max_age",
+  max_bucket_size: "max_bytes",
+} as const;
+
+const streamKind: ListKind = {
+  noun: "stream",
+  fields: streamFields,
+  synonyms: streamSynonyms,
+  initial: (name) => ({ name }),
+};
 
 const lists: ReadonlyMap<string, ListKind> = new Map([
-  [
-    "streams",
-    { noun: "stream", fields: streamFields, synonyms: {}, initial: (name) => ({ name }) },
-  ],
+  ["streams", streamKind],
   [
     "buckets",
     {
@@ -69,12 +81,20 @@ const lists: ReadonlyMap<string, ListKind> = new Map([
     "object_stores",
     {
       noun: "object store",
-      fields: bucketFields,
+      fields: objectStoreFields,
       synonyms: storeSynonyms,
       initial: objectStoreConfig,
     },
   ],
 ] satisfies [string, ListKind][]);
+
+/** The top-level keys by which a file of the nats CLI describes a consumer. */
+const consumerMarks: readonly string[] = ["stream_name", "durable_name", "ack_policy"];
+const streamMarks: readonly string[] = ["config", "name"];
+const consumerAdvice =
+  'a consumer belongs in its stream, as in {"streams": [{"name": "ORDERS", "consumers": [...]}]}';
+const streamAdvice =
+  'a stream belongs in the list "streams", as in {"streams": [{"name": "ORDERS"}]}';
 
 /** Throws ConfigError, with a line for each error. */
 export function readDefinitionsFile(path: string, ports: Ports): AccountDefinitions {
@@ -129,10 +149,19 @@ function read(
     }
   };
   const entries = entriesFrom(path, parse(sources));
-  const topFields = Object.fromEntries([...lists.keys()].map((key) => [key, nested]));
-  const { account } = readFields(entries, { account: text, ...topFields }, diagnostics);
+  const only = onlyStreamIn(entries, path);
+  const account = accountIn(
+    entries.filter(({ key }) => only === null || key === "account"),
+    diagnostics,
+  );
   const assets: Definition[] = [];
   const names = new Set<string>();
+  if (only !== null) {
+    pushAll(
+      assets,
+      diagnostics.guard(() => readStream(only, streamKind, names, diagnostics)) ?? [],
+    );
+  }
   for (const list of new Set([...listNodes, ...entries])) {
     const kind = lists.get(list.key);
     for (const node of kind === undefined ? [] : itemsIn(list)) {
@@ -148,7 +177,50 @@ function read(
     );
     throw new ConfigError(lines.join("\n"));
   }
-  return { account: account ? String(account) : null, assets };
+  return { account, assets };
+}
+
+/** Reads the top level, apart from its lists. */
+function accountIn(entries: ConfigEntries, diagnostics: Diagnostics): string | null {
+  const find = (keys: readonly string[]): ConfigNode | undefined =>
+    entries.find(({ key, isUsedVariable }) => keys.includes(key) && !isUsedVariable);
+  const consumer = find(["consumers", ...consumerMarks]);
+  const misplaced = consumer ?? find(streamMarks);
+  if (misplaced !== undefined) {
+    // Its other fields would each be reported as unknown.
+    diagnostics.error(misplaced, consumer === undefined ? streamAdvice : consumerAdvice);
+    return null;
+  }
+  const topFields = Object.fromEntries([...lists.keys()].map((key) => [key, nested]));
+  const { account } = readFields(entries, { account: text, ...topFields }, diagnostics);
+  return account ? String(account) : null;
+}
+
+/**
+ * Returns the whole file as one block if it describes a single stream, as the files of the nats CLI
+ * do. An included file cannot, because the fields of two such files would be merged.
+ */
+function onlyStreamIn(entries: ConfigEntries, path: string): ConfigNode | null {
+  const start = valueUnder("config", entries) ?? valueUnder("name", entries);
+  if (
+    start?.source.path !== path ||
+    start.isUsedVariable ||
+    entries.some(({ key }) => lists.has(key) || consumerMarks.includes(key))
+  ) {
+    return null;
+  }
+  const fields = entries.filter(({ key }) => key !== "account");
+  return { ...start, content: { kind: "map", entries: fields } };
+}
+
+/**
+ * Returns the `config` block of the output of `nats stream info` or `nats consumer info`, or else
+ * the node.
+ */
+function configIn(node: ConfigNode): ConfigNode {
+  const entries = entriesOf(node);
+  const isInfo = entries.length === 1 || valueUnder("created", entries) !== undefined;
+  return (isInfo && valueUnder("config", entries)) || node;
 }
 
 /** Syntax errors name only a line, and a server reads two files. */
@@ -164,11 +236,12 @@ function entriesFrom(path: string, parsing: Gradual<ConfigEntries>): ConfigEntri
 
 /** Returns the stream and its consumers. `names` collects those of all definitions. */
 function readStream(
-  node: ConfigNode,
+  item: ConfigNode,
   kind: ListKind,
   names: Set<string>,
   diagnostics: Diagnostics,
 ): readonly Definition[] {
+  const node = configIn(item);
   const entries = entriesOf(node);
   const { name: written, first_seq, ...given } = streamFieldsIn(entries, kind, diagnostics);
   const name = nameOf(node, kind.noun, written);
@@ -187,15 +260,17 @@ function readStream(
   }
   const initial: JsonObject = { ...kind.initial(name), first_seq };
   const stream = String(initial["name"]);
-  const definition = { label: `${kind.noun} ${name}`, stream, consumer: null, given, initial };
+  const settings =
+    kind.noun === "bucket" ? withBucketOrigins(name, { given, initial }) : { given, initial };
+  const definition = { label: `${kind.noun} ${name}`, stream, consumer: null, ...settings };
   claimName(node, definition, names);
-  const consumers = valueUnder("consumers", entries);
-  const consumerAt = (item: ConfigNode): Definition =>
-    claimName(item, readConsumer(item, stream, diagnostics), names);
+  const consumers = valueUnder("consumers", entries) ?? valueUnder("consumers", entriesOf(item));
+  const consumerAt = (one: ConfigNode): Definition =>
+    claimName(one, readConsumer(configIn(one), stream, diagnostics), names);
   return [
     definition,
     ...(consumers ? itemsIn(consumers) : []).flatMap(
-      (item) => diagnostics.guard(() => consumerAt(item)) ?? [],
+      (one) => diagnostics.guard(() => consumerAt(one)) ?? [],
     ),
   ];
 }

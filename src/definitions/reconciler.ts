@@ -9,13 +9,14 @@ import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
 import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
-import { type Difference, differencesOf, updatedConfig } from "./differences.ts";
+import { type Difference, differencesOf, subjectsDefinedIn, updatedConfig } from "./differences.ts";
 import {
   hasPendingRetention,
   pendingRetentionKey,
   withFinalRetention,
   withPendingRetention,
 } from "./pending-retention.ts";
+import type { UpdateContext } from "./update-rules.ts";
 
 /** Requests in flight share the server's syncs. A client connection allows twice as many. */
 const maxConcurrentRequests = 16;
@@ -51,15 +52,17 @@ export interface Outcome {
 export class Reconciler {
   readonly #client: Requester;
   readonly #prefix: string;
+  readonly #isMidge: boolean;
   /**
    * The last failure without a response. After many of them, the remaining requests fail at once
    * instead of timing out one after another.
    */
   #silence: { readonly failure: ApiFailure; readonly count: number } | null = null;
 
-  constructor(client: Requester, prefix = "$JS.API") {
+  constructor(client: Requester, prefix = "$JS.API", isMidge = true) {
     this.#client = client;
     this.#prefix = prefix;
+    this.#isMidge = isMidge;
   }
 
   /** Changes nothing. The result is in the order of the definitions. */
@@ -69,6 +72,7 @@ export class Reconciler {
     await inParallel(names, async (name) =>
       streams.set(name, await this.#request(`STREAM.INFO.${name}`)),
     );
+    const context = { definedSubjects: subjectsDefinedIn(definitions), isMidge: this.#isMidge };
     return inParallel(definitions, async (definition) => {
       const { stream, consumer } = definition;
       const ofStream = required(streams.get(stream), "the information of a defined stream");
@@ -76,7 +80,10 @@ export class Reconciler {
         consumer === null || !ofStream.ok
           ? ofStream
           : await this.#request(`CONSUMER.INFO.${stream}.${consumer}`);
-      return comparisonOf(definition, reply, ofStream.ok ? ofStream.value["retention"] : null);
+      return comparisonOf(definition, reply, {
+        ...context,
+        stream: ofStream.ok ? ofStream.value : {},
+      });
     });
   }
 
@@ -210,7 +217,7 @@ function outcomeOf(change: Change, reply: Result<JsonObject, ApiFailure>): Outco
 function comparisonOf(
   definition: Definition,
   reply: Result<JsonObject, ApiFailure>,
-  retention: unknown,
+  context: UpdateContext,
 ): Comparison {
   if (!reply.ok) {
     const { code } = reply.refusal;
@@ -223,7 +230,7 @@ function comparisonOf(
   const completed = isInterrupted ? withFinalRetention(definition, config) : config;
   const differences = [
     ...(isInterrupted ? [lastStep(config, completed)] : []),
-    ...differencesOf(definition, completed, retention),
+    ...differencesOf(definition, completed, context),
   ];
   return differences.length === 0
     ? { definition, kind: "equal" }
@@ -262,7 +269,7 @@ function stageOf(change: Change): (typeof stageOrder)[number] {
     : "updates";
 }
 
-async function inParallel<Item, Value>(
+export async function inParallel<Item, Value>(
   items: readonly Item[],
   work: (item: Item) => Promise<Value>,
 ): Promise<readonly Value[]> {

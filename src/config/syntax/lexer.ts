@@ -11,6 +11,7 @@ type Expected = "entry" | "value" | "after value" | "block end";
 const nestingLimit = 1000;
 const separator = /[\s\x85]*(?:[=:][\s\x85]*)?/y;
 const whitespace = /[^\S\n]*/y;
+const spaceBeforeBracket = /\s*(?=[[{])/y;
 const restOfKey = /[^\s\x85=:\0]*/y;
 const singleQuotedKey = /[^'\0]*/y;
 const includedFile = /[^\n \t;}'\0]*/y;
@@ -183,6 +184,8 @@ export class Lexer {
     const char = this.#cursor.peek();
     if (isSeparator(char)) {
       this.#cursor.take();
+      // Some JSON formatters put the bracket on a line of its own.
+      this.#cursor.skip(spaceBeforeBracket);
     } else if (char === nothing) {
       return this.#cursor.token("end", "", this.#cursor.mark());
     }

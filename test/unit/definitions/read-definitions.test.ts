@@ -22,6 +22,9 @@ test.each([
   ["max_age: 365d", '{"max_age":31536000000000000}'],
   ["max_age: 31536000000000001", '{"max_age":31536000000000001}'],
   ["max_age: 6.048e+14", '{"max_age":604800000000000}'],
+  ["max_age: 1500000000", '{"max_age":1500000000}'],
+  ["max_age: 604.8ms", '{"max_age":604800000}'],
+  ["max_age: -1, replicas: 3", '{"max_age":0,"num_replicas":3}'],
   ["max_bytes: 1GB", '{"max_bytes":1073741824}'],
   ['max_bytes: "1.5 KiB"', '{"max_bytes":1536}'],
   ["max_msgs: 0, num_replicas: 0", '{"max_msgs":-1}'],
@@ -39,6 +42,17 @@ test.each([
   ["stream: []", 'd.conf:1:0: unknown field "stream" (did you mean "streams"?)'],
   ["streams: [{ name: S, placement { tag: a } }]", 'unknown field "tag"'],
   ["streams: [{ name: S, consumers: [{ name: c, ack_wait: 30 }] }]", "would be 30 nanoseconds"],
+  [
+    "buckets: [{ name: b, ttl: 604800000 }]",
+    '"ttl" would be 604.8ms, because a plain number is nanoseconds: add a unit, as in "7d" for 604800000 milliseconds or "7000d" for 604800000 seconds',
+  ],
+  ["streams: [{ name: S, max_age: 157680000 }]", '"1825d" for 157680000 seconds'],
+  ["name: S, consumers: [{ name: c, inactive_threshold: 3.6e+6 }]", '"1h" for 3600000 milli'],
+  ["streams: [], consumers: [{ name: c }]", "a consumer belongs in its stream"],
+  ["stream_name: S, name: c, config {}, created: now", "a consumer belongs in its stream"],
+  ["name: S, buckets: []", 'a stream belongs in the list "streams"'],
+  ["streams: [{ name: S, config { max_age: 1h } }]", 'unknown field "config"'],
+  ["object_stores: [{ name: o, mirror { name: p } }]", 'unknown field "mirror"'],
   ["streams: [{ name: S, max_age: 1month }]", '"max_age" takes a duration'],
   ["streams: [{ name: S, max_msgs: 10.000 }]", '"max_msgs" takes a whole number'],
   ["streams: [{ name: S, max_age: 1h, max_age: 2h }]", '"max_age" is set twice'],
@@ -62,6 +76,55 @@ test("the lists of included files add up", () => {
   expect(assets.map(({ stream }) => stream)).toEqual(["A", "B"]);
 });
 
+test("the files of the nats CLI, and a bracket on its own line, define the same stream", () => {
+  const config = { name: "S", subjects: ["s.>"], max_age: 6e10, consumer_limits: {} };
+  const info = { config, created: "2030-01-31T12:00:00Z", state: { messages: 1 }, sources: [] };
+  const expected = readDefinitionsObject({ streams: [config] }, memoryPorts({}));
+  for (const file of [config, info, { config }, { streams: [info] }]) {
+    expect(read(JSON.stringify(file, null, 2))).toEqual(expected);
+    expect(read(JSON.stringify(file, null, 2).replace(/ (?=[[{])/g, "\r\n"))).toEqual(expected);
+  }
+});
+
+test("files of single streams are included inside the list, where they cannot be merged", () => {
+  const files = { "a.json": '{"name": "A"}', "b.json": '{"name": "B"}' };
+  expect(() => read("include a.json\ninclude b.json", files)).toThrow('in the list "streams"');
+  const { assets } = read("streams: [{ include a.json }, { include b.json }]", files);
+  expect(assets.map(({ stream }) => stream)).toEqual(["A", "B"]);
+});
+
+test("a variable may have the name of a field", () => {
+  expect(read("name: S, streams: [{ name: $name }]").assets).toHaveLength(1);
+});
+
+test("a bucket's mirror and sources become those that the client libraries create", () => {
+  const own = { name: "PLAIN", subject_transforms: [{ src: "a.>", dest: "$KV.all.>" }] };
+  const buckets = [
+    { name: "copy", mirror: { name: "carts" }, ttl: "30s", max_bucket_size: "1KB" },
+    { name: "all", sources: [{ name: "KV_carts" }, own] },
+    { name: "promoted", mirror: null },
+  ];
+  const { assets } = readDefinitionsObject({ buckets }, memoryPorts({}));
+  const transform = { src: "$KV.carts.>", dest: "$KV.all.>" };
+  expect(assets.map(({ initial, given }) => ({ ...initial, ...given }))).toMatchObject([
+    {
+      mirror: { name: "KV_carts" },
+      subjects: undefined,
+      mirror_direct: true,
+      max_msgs_per_subject: 1,
+      max_bytes: 1024,
+      duplicate_window: 30e9,
+    },
+    {
+      subjects: ["$KV.all.>"],
+      sources: [{ name: "KV_carts", subject_transforms: [transform] }, own],
+      duplicate_window: 120e9,
+    },
+    { mirror: null },
+  ]);
+  expect(assets[2]?.given["subjects"]).toEqual(["$KV.promoted.>"]);
+});
+
 test("the manual's example means the same as an object, and as Windows saves it", () => {
   const [, json = ""] =
     /```json\n(.*?)```/s.exec(readFileSync("docs/definitions.md", "utf8")) ?? [];
@@ -69,6 +132,7 @@ test("the manual's example means the same as an object, and as Windows saves it"
   expect(expected.assets.map(({ label }) => label)).toEqual([
     "stream ORDERS",
     "consumer ORDERS > billing",
+    "stream DEAD",
     "bucket carts",
     "object store invoices",
   ]);
