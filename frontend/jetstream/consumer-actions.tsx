@@ -5,7 +5,7 @@ import { useContext } from "preact/hooks";
 import type { ConsumerInfo } from "../api/responses.ts";
 import { api } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
-import { linkTo } from "../ui/route.ts";
+import { linkToConsumers } from "../ui/route.ts";
 import type { Config, ConfigField } from "./config-fields.ts";
 import { ConfigButton } from "./config-form.tsx";
 import { ResetButton } from "./consumer-reset.tsx";
@@ -165,7 +165,7 @@ export function ConsumerActions(props: {
         {...deleteConsumerEffect(settings, name)}
         run={() => api(`CONSUMER.DELETE.${stream}.${name}`)}
         onDone={() => {
-          location.hash = linkTo("stream", account, stream);
+          location.hash = linkToConsumers(account, stream);
         }}
       />
     </div>

@@ -49,7 +49,7 @@ function PositionFields({ policy }: { readonly policy: unknown }): JSX.Element {
           <option value="time" disabled={!isMovable}>
             a time
           </option>
-          <option value="floor">the first unacknowledged message</option>
+          <option value="floor">the ack floor</option>
         </select>
       </label>
       {isMovable ? null : (

@@ -134,9 +134,9 @@ export function editConsumerEffect(config: Settings, name: string): Effect {
     config?.retention === "interest" &&
       "With a narrower filter, the stream may permanently delete the messages that no other consumer is waiting for.",
     config?.retention === "workqueue" &&
-      "If the filter gains subjects, the consumer does not go back for their older messages, and the stream may permanently delete them.",
+      "If the filter gains subjects, the consumer skips their older messages. They stay in the queue, and a reset to sequence 1 delivers them.",
   );
-  return { description, canDestroy: deletesConsumed(config) };
+  return { description, canDestroy: config?.retention === "interest" };
 }
 
 export function pauseEffect(config: Settings, name: string): Effect {
@@ -152,7 +152,10 @@ export function pauseEffect(config: Settings, name: string): Effect {
 export function resetEffect(config: Settings, name: string): Effect {
   const description = sentences(
     `The consumer ${name} delivers every stored message from this position on, even those that were acknowledged. It skips the earlier ones.`,
-    deletesConsumed(config) && "The stream may then delete the skipped messages permanently.",
+    config?.retention === "workqueue" &&
+      "Skipped jobs stay in the queue. A reset to the ack floor also skips the jobs that were given up before the first unfinished one, for example at max_deliver. To deliver such a job again, reset to its sequence.",
+    config?.retention === "interest" &&
+      "The stream permanently deletes the skipped messages that no other consumer is waiting for.",
   );
   return { description, isDestructive: true };
 }

@@ -72,6 +72,10 @@ function filterIn({ query }: Route): MessageQuery {
     : { ...filters, since: time("since"), until: time("until") };
 }
 
+export function hasSearch(route: Route): boolean {
+  return Object.values(filterIn(route)).some(Boolean);
+}
+
 /** Converts a time to the value of a `datetime-local` input. */
 function localTime(time = ""): string {
   const date = new Date(time);
@@ -238,7 +242,7 @@ export function Messages(props: MessagesProps): JSX.Element {
   const onSearch = (next: MessageQuery): void => {
     shown.current.filter = next;
     const { subject, header, text, from, since, until } = { ...noFilter, ...next };
-    setQuery(props.route, { subject, header, text, from, since, until });
+    setQuery(props.route, { tab: "messages", subject, header, text, from, since, until });
   };
   return <MessageList key={shown.current.round} {...props} onSearch={onSearch} />;
 }

@@ -1,5 +1,5 @@
-// Renders the page of one stream, bucket or object store: its state, its consumers and its
-// messages.
+// Renders the page of one stream, bucket or object store: a summary, and tabs for its contents,
+// consumers, graphs and configuration.
 
 import type { JSX } from "preact";
 import { pathOf } from "../api/http.ts";
@@ -12,7 +12,7 @@ import { CreateConsumerButton, filtersOf } from "../jetstream/consumer-actions.t
 import { DeadLetters } from "../jetstream/dead-letters.tsx";
 import { durationText } from "../jetstream/durations.ts";
 import { historyOf, StreamSettings } from "../jetstream/effects.ts";
-import { Messages } from "../jetstream/messages.tsx";
+import { hasSearch, Messages } from "../jetstream/messages.tsx";
 import { Objects } from "../jetstream/objects.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { StreamActions } from "../jetstream/stream-actions.tsx";
@@ -23,7 +23,6 @@ import { useSession } from "../session/session.ts";
 import {
   ago,
   bytes,
-  ConfigJson,
   count,
   countOrBound,
   Details,
@@ -37,6 +36,7 @@ import {
 } from "../ui/format.tsx";
 import { linkTo, type Route, setQuery } from "../ui/route.ts";
 import { type Column, Pager, Table } from "../ui/table.tsx";
+import { type Tab, Tabs } from "../ui/tabs.tsx";
 
 const limit = 50;
 const nanosPerMilli = 1_000_000;
@@ -128,8 +128,15 @@ function bucketDetails({ config }: StreamInfo): Readonly<Record<string, JSX.Elem
 function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
   const { config, state, cluster } = info;
   const stored = state && {
-    Messages: `${count(state.messages)}, ${bytes(state.bytes)}, ${plural(state.num_subjects ?? 0, "subject")}`,
-    Sequences: `${state.first_seq} to ${state.last_seq}${state.num_deleted ? `, ${count(state.num_deleted)} deleted` : ""}`,
+    Messages:
+      state.messages === 0
+        ? "none"
+        : `${count(state.messages)} on ${plural(state.num_subjects ?? 0, "subject")}`,
+    Size: bytes(state.bytes),
+    Sequences:
+      state.messages === 0
+        ? `next is ${state.last_seq + 1}`
+        : `${state.first_seq} to ${state.last_seq}${state.num_deleted ? ` (${count(state.num_deleted)} deleted)` : ""}`,
     "Last message": state.last_seq === 0 ? "never" : ago(state.last_ts),
   };
   return (
@@ -140,7 +147,7 @@ function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
         ...stored,
         Retention: `${config.retention}, in ${config.storage === "file" ? "files" : "memory"}, ${plural(config.num_replicas, "replica")}`,
         Leader: <Leader cluster={cluster} />,
-        Replicas: <Replicas cluster={cluster} />,
+        ...(cluster?.replicas?.length ? { Replicas: <Replicas cluster={cluster} /> } : {}),
       }}
     />
   );
@@ -170,43 +177,101 @@ function Origins({ info }: { readonly info: StreamInfo }): JSX.Element | null {
   );
 }
 
-interface ContentProps {
+interface TabProps {
+  readonly route: Route;
   readonly info: StreamInfo;
-  readonly lastSequence: number;
+  readonly state: NonNullable<StreamInfo["state"]>;
 }
 
-/**
- * Renders the keys of a key-value bucket or the objects of an object store, and nothing for any
- * other stream.
- */
-function BucketContent({ info, lastSequence }: ContentProps): JSX.Element | null {
-  const { config } = info;
-  const props = { stream: config.name, isMirror: config["mirror"] !== undefined };
-  if (config.name.startsWith("KV_")) {
-    return <Bucket info={info} />;
-  }
-  return config.name.startsWith("OBJ_") ? <Objects {...props} lastSequence={lastSequence} /> : null;
+function offsetIn({ query }: Route): number {
+  return Number(query.get("offset") ?? "0") || 0;
 }
 
-function Content({
-  info: { config },
-  lastSequence,
-  route,
-}: ContentProps & { readonly route: Route }): JSX.Element {
-  const props = { stream: config.name, lastSequence };
+function Consumers({ route, info, state }: TabProps): JSX.Element {
+  const [account = "", name = ""] = route.names;
+  const isOwn = useSession()?.account === account;
   return (
-    <>
-      {config.name.startsWith("OBJ_") ? null : <DeadLetters {...props} />}
-      <Subjects account={route.names[0] ?? ""} stream={config.name} />
-      <Messages {...props} route={route} isEditable={config["deny_delete"] !== true} />
-    </>
+    <Panel title="Consumers" note={count(state.consumer_count)}>
+      <Table
+        label="Consumers"
+        columns={[nameColumn(account, name), ...columns]}
+        rows={info.consumers}
+        keyOf={(one) => one.name}
+        empty="No consumers."
+      />
+      <Pager
+        offset={offsetIn(route)}
+        limit={limit}
+        total={state.consumer_count}
+        onMove={(next) => setQuery(route, { tab: "consumers", offset: next })}
+      />
+      <div class="buttons">{isOwn ? <CreateConsumerButton stream={name} /> : null}</div>
+    </Panel>
   );
+}
+
+/** Returns the tabs that show stored data, which only a user of the account may read. */
+function contentTabs({ route, info, state }: TabProps): readonly Tab[] {
+  const { config } = info;
+  const { prefix } = kindOf(config.name);
+  const props = { stream: config.name, lastSequence: state.last_seq };
+  const messages: Tab = {
+    name: "messages",
+    title: "Messages",
+    render: () => (
+      <>
+        {prefix === "OBJ_" ? null : <DeadLetters {...props} />}
+        <Messages {...props} route={route} isEditable={config["deny_delete"] !== true} />
+        <Subjects account={route.names[0] ?? ""} stream={config.name} />
+      </>
+    ),
+  };
+  const keys = (): JSX.Element => <Bucket info={info} />;
+  const objects = (): JSX.Element => (
+    <Objects {...props} isMirror={config["mirror"] !== undefined} />
+  );
+  return [
+    ...(prefix === "KV_" ? [{ name: "keys", title: "Keys", render: keys }] : []),
+    ...(prefix === "OBJ_" ? [{ name: "objects", title: "Objects", render: objects }] : []),
+    messages,
+  ];
+}
+
+function tabsOf(route: Route, info: StreamInfo, isOwn: boolean): readonly Tab[] {
+  const { config, state, history } = info;
+  const tabs: Tab[] = [];
+  if (state !== undefined) {
+    tabs.push(...(isOwn ? contentTabs({ route, info, state }) : []), {
+      name: "consumers",
+      title: "Consumers",
+      note: count(state.consumer_count),
+      render: () => <Consumers route={route} info={info} state={state} />,
+    });
+    if (history !== undefined) {
+      tabs.push({
+        name: "graphs",
+        title: "Graphs",
+        render: () => <AssetGraphs history={history} />,
+      });
+    }
+  }
+  const configuration = (): JSX.Element => (
+    <Panel title="Configuration">
+      <pre>{visible(JSON.stringify(config, null, 2))}</pre>
+    </Panel>
+  );
+  return [...tabs, { name: "configuration", title: "Configuration", render: configuration }];
+}
+
+/** A link that names no tab opens the one that its other parameters belong to. */
+function openTabIn(route: Route): string {
+  const implied = offsetIn(route) > 0 ? "consumers" : "";
+  return route.query.get("tab") ?? (hasSearch(route) ? "messages" : implied);
 }
 
 export function Stream({ route }: { readonly route: Route }): JSX.Element {
   const [account = "", name = ""] = route.names;
-  const offset = Number(route.query.get("offset") ?? "0") || 0;
-  const path = pathOf("dashboard/stream", { account, name, offset, limit });
+  const path = pathOf("dashboard/stream", { account, name, offset: offsetIn(route), limit });
   const { value, error } = usePolled<StreamInfo>(path, 2000);
   const isOwn = useSession()?.account === account;
   const noun = kindOf(name).noun.replace(/^./, (first) => first.toUpperCase());
@@ -220,34 +285,13 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
             <Summary info={value} />
             {value.tiered_storage && <TierDetails status={value.tiered_storage} />}
             <Origins info={value} />
-            <ConfigJson config={value.config} />
             {isOwn ? <StreamActions info={value} /> : <LoginHint account={account} />}
           </>
         )}
       </Panel>
-      {value?.state === undefined ? null : (
+      {value === null ? null : (
         <StreamSettings.Provider value={value.config}>
-          {isOwn ? <BucketContent info={value} lastSequence={value.state.last_seq} /> : null}
-          <Panel title="Consumers" note={count(value.state.consumer_count)}>
-            <Table
-              label="Consumers"
-              columns={[nameColumn(account, name), ...columns]}
-              rows={value.consumers}
-              keyOf={(one) => one.name}
-              empty="No consumers."
-            />
-            <Pager
-              offset={offset}
-              limit={limit}
-              total={value.state.consumer_count}
-              onMove={(next) => setQuery(route, { offset: next })}
-            />
-            <div class="buttons">{isOwn ? <CreateConsumerButton stream={name} /> : null}</div>
-          </Panel>
-          {value.history === undefined ? null : <AssetGraphs history={value.history} />}
-          {isOwn ? (
-            <Content route={route} info={value} lastSequence={value.state.last_seq} />
-          ) : null}
+          <Tabs route={route} tabs={tabsOf(route, value, isOwn)} open={openTabIn(route)} />
         </StreamSettings.Provider>
       )}
     </>

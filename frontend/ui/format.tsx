@@ -7,6 +7,7 @@ const short: Intl.NumberFormat = new Intl.NumberFormat("en", {
   notation: "compact",
   maximumFractionDigits: 1,
 });
+const fraction: Intl.NumberFormat = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });
 const units: readonly string[] = ["B", "kB", "MB", "GB", "TB", "PB"];
 
 export function count(value: number): string {
@@ -52,7 +53,11 @@ export const oneSubject = {
   title: "Enter one subject, not a list. No token may be empty, and > must be the last token.",
 } as const;
 
+/** A rate below 1 keeps two digits, so that neither it nor the ticks of its axis read as zero. */
 export function rate(value: number): string {
+  if (value > 0 && value < 1) {
+    return fraction.format(value);
+  }
   return value > 0 && value < 10 ? value.toFixed(1) : count(value);
 }
 

@@ -30,6 +30,10 @@ export function linkTo(...names: readonly string[]): string {
   return `#/${names.map(encodeURIComponent).join("/")}`;
 }
 
+export function linkToConsumers(account: string, stream: string): string {
+  return `${linkTo("stream", account, stream)}?tab=consumers`;
+}
+
 const loginPage = "login";
 let beforeLogin = "#/";
 
@@ -52,8 +56,10 @@ export function useRoute(): Route {
   return route;
 }
 
-/** Updates the query parameters in the fragment without adding a history entry. */
-export function setQuery(route: Route, changes: Readonly<Record<string, string | number>>): void {
+type QueryChanges = Readonly<Record<string, string | number>>;
+
+/** Returns the route's fragment with other query parameters. "" and 0 remove a parameter. */
+export function linkWith(route: Route, changes: QueryChanges): string {
   const query = new URLSearchParams(route.query);
   for (const [name, value] of Object.entries(changes)) {
     if (value === "" || value === 0) {
@@ -63,7 +69,11 @@ export function setQuery(route: Route, changes: Readonly<Record<string, string |
     }
   }
   const text = query.toString();
-  const hash = linkTo(route.page, ...route.names) + (text === "" ? "" : `?${text}`);
-  history.replaceState(null, "", hash);
+  return linkTo(route.page, ...route.names) + (text === "" ? "" : `?${text}`);
+}
+
+/** Updates the query parameters in the fragment without adding a history entry. */
+export function setQuery(route: Route, changes: QueryChanges): void {
+  history.replaceState(null, "", linkWith(route, changes));
   window.dispatchEvent(new HashChangeEvent("hashchange"));
 }

@@ -54,6 +54,7 @@ function hasConfig(stream: string, expected: object, consumer = ""): Action["isD
 }
 
 const orders = "stream/APP/ORDERS";
+const consumers = `${orders}?tab=consumers`;
 const billing = `${orders}/billing`;
 const settings = "stream/APP/KV_settings";
 
@@ -83,7 +84,7 @@ const configActions: readonly Action[] = [
   },
   {
     title: "Create consumer",
-    path: "stream/APP/NEW",
+    path: "stream/APP/NEW?tab=consumers",
     fields: {
       durable_name: "one",
       filter_subjects: "new.a",
@@ -246,8 +247,8 @@ const invalidInputs: readonly (readonly [
   ["Create stream", "streams", "name", "a.b", "cannot contain"],
   ["Create bucket", "streams", "max_msgs_per_subject", "65", "between 1 and 64"],
   ["Edit stream", orders, "storage", "memory", "storage type"],
-  ["Create consumer", orders, "filter_subjects", "orders.a orders.*", "cannot overlap"],
-  ["Create consumer", orders, "midge.dead_letter.subject", "nowhere", "not covered"],
+  ["Create consumer", consumers, "filter_subjects", "orders.a orders.*", "cannot overlap"],
+  ["Create consumer", consumers, "midge.dead_letter.subject", "nowhere", "not covered"],
 ];
 
 async function checkValidation(checks: BrowserChecks, page: Page): Promise<void> {

@@ -11,6 +11,7 @@ import { checkDefinitions } from "./definitions.ts";
 import { checkDialogs } from "./dialogs.ts";
 import { checkExports } from "./exports.ts";
 import { checkServices } from "./services.ts";
+import { checkStreamPage } from "./stream-page.ts";
 
 const config = `
   jetstream { store_dir: streams }
@@ -81,6 +82,7 @@ export async function checkDevelopment(checks: BrowserChecks): Promise<void> {
   const place = { checks, server, connection, manager, page, pageOf };
   await checks.check("an empty server shows how to begin", () => checkEmptyServer(place));
   await checkServices(place);
+  await checkStreamPage(place);
   await checkDialogs(place);
   await checkDefinitions(place);
   await checkExports(place);

@@ -153,7 +153,7 @@ async function measure({ mesh, url }: TestCluster, page: Page): Promise<boolean>
     ["streams", "S10"],
     ["streams?sort=consumers", "S10"],
     [`streams?sort=bytes&offset=${streams - 50}`, `of ${streams}`],
-    ["stream/APP/S0", "Rate and lag"],
+    ["stream/APP/S0?tab=graphs", "Rate and lag"],
     ["stream/APP/S0/c", "Rate and lag"],
     ["connections", "127.0.0.1"],
     ["accounts", "APP"],

@@ -170,6 +170,7 @@ async function checkSubjectLists(page: Page, connection: NatsConnection): Promis
   await submit("Create stream", { name: "LIST", subjects: 'returns.>, refunds.*,a b ,"c,d",' });
   await page.getByText('returns.>, refunds.*, a, b, "c,d"').waitFor();
   await submit("Edit stream", { description: "edited" });
+  await page.getByRole("link", { name: "Consumers" }).click();
   await submit("Create consumer", { durable_name: "two", filter_subjects: "returns.>, a" });
   const { subjects } = (await manager.streams.info("LIST")).config;
   const { filter_subjects: filters } = (await manager.consumers.info("LIST", "two")).config;

@@ -1,0 +1,89 @@
+// Checks the tabs of a stream's page, the links that open them, and the texts of its summary.
+
+import { jetstream } from "@nats-io/jetstream";
+import { Kvm } from "@nats-io/kv";
+import type { Page } from "playwright-core";
+import { confirm, ensure, goTo, openDialog, panelOf } from "./browser-checks.ts";
+import type { Workplace } from "./development.ts";
+
+const jobs = "#/stream/APP/JOBS";
+
+function openTab(page: Page, title: string): Promise<void> {
+  return page.locator(".tabs a", { hasText: title }).click();
+}
+
+async function ensureTab(page: Page, title: string, panel = title): Promise<void> {
+  await page.locator(".tabs [aria-current]", { hasText: title }).waitFor();
+  await page.locator(".tabs + .panel > h2", { hasText: panel }).waitFor();
+}
+
+async function checkTabs({ checks, connection, manager, page }: Workplace): Promise<void> {
+  await manager.streams.add({ name: "JOBS", subjects: ["jobs.*"], retention: "workqueue" });
+  await manager.consumers.add("JOBS", { durable_name: "workers", ack_policy: "explicit" });
+  await jetstream(connection).publish("jobs.mail", '{"to":"ada"}');
+  await jetstream(connection).publish("jobs.print", '{"pages":2}');
+  await goTo(page, jobs);
+  await ensureTab(page, "Messages");
+  await page.getByText('{"pages":2}').waitFor();
+  await checks.screenshotBothWidths(page, "tab-messages");
+  for (const [title, panel, text] of [
+    ["Consumers", "Consumers", "workers"],
+    ["Graphs", "Rate and lag", "Messages per second"],
+    ["Configuration", "Configuration", '"retention": "workqueue"'],
+  ] as const) {
+    await openTab(page, title);
+    await page.reload();
+    await ensureTab(page, title, panel);
+    await panelOf(page, panel).getByText(text).waitFor();
+    await checks.screenshotBothWidths(page, `tab-${title.toLowerCase()}`);
+  }
+  await page.goBack();
+  await ensureTab(page, "Graphs", "Rate and lag");
+}
+
+async function checkLinks({ checks, connection, page }: Workplace): Promise<void> {
+  const bucket = await new Kvm(connection).create("tabs");
+  await bucket.put("theme", "dark");
+  await goTo(page, "#/stream/APP/KV_tabs");
+  await ensureTab(page, "Keys");
+  await page.getByText("dark").waitFor();
+  await checks.screenshotBothWidths(page, "tab-keys");
+  await goTo(page, `${jobs}?offset=50`);
+  await ensureTab(page, "Consumers");
+  await goTo(page, "#/stream/APP/KV_tabs?text=dark");
+  await ensureTab(page, "Messages");
+  await openTab(page, "Configuration");
+  await ensureTab(page, "Configuration");
+  await openTab(page, "Messages");
+  await page.getByText("1 message searched, 1 found").waitFor();
+  await goTo(page, "#/stream/APP/KV_tabs?text=dark");
+  await page.getByLabel("Payload contains").fill("");
+  await page.keyboard.press("Enter");
+  await page.waitForURL(/KV_tabs\?tab=messages$/);
+  await ensureTab(page, "Messages");
+  await bucket.destroy();
+}
+
+async function checkTexts({ manager, page }: Workplace): Promise<void> {
+  await goTo(page, `${jobs}/workers`);
+  const dialog = await openDialog(page, "Edit consumer");
+  await dialog.getByText("They stay in the queue").waitFor();
+  ensure((await dialog.locator(".destructive").count()) === 0, "the edit is marked destructive");
+  await confirm(dialog, "Cancel");
+  await goTo(page, jobs);
+  const summary = panelOf(page, "Stream JOBS");
+  await summary.getByText(/Messages2 on 2 subjectsSize\d+ BSequences1 to 2/).waitFor();
+  await manager.streams.purge("JOBS");
+  await summary.getByText(/MessagesnoneSize0 BSequencesnext is 3/).waitFor();
+  await manager.streams.delete("JOBS");
+}
+
+export async function checkStreamPage(place: Workplace): Promise<void> {
+  for (const [name, check] of [
+    ["a stream opens on its messages, and each tab has its own link", checkTabs],
+    ["a link without a tab opens the one that its parameters belong to", checkLinks],
+    ["a work queue's summary and its consumer's dialog read plainly", checkTexts],
+  ] as const) {
+    await place.checks.check(name, () => check(place));
+  }
+}
