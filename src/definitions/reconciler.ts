@@ -7,7 +7,12 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
-import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseRelayedObject,
+} from "../formats/json-fields.ts";
 import type { Definition } from "./definition.ts";
 import { type Difference, differencesOf, subjectsDefinedIn, updatedConfig } from "./differences.ts";
 import {
@@ -92,6 +97,16 @@ export class Reconciler {
    * changes must include every missing consumer of their streams.
    */
   async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
+    const outcomes = new Map<Change, Outcome>();
+    for (const round of roundsOf(changes)) {
+      for (const outcome of await this.#performRound(round)) {
+        outcomes.set(outcome.change, outcome);
+      }
+    }
+    return changes.flatMap((change) => outcomes.get(change) ?? []);
+  }
+
+  async #performRound(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const outcomes = new Map<Change, Outcome>();
     const absent = new Map<string, ApiFailure>();
     const newConsumers = Map.groupBy(
@@ -247,6 +262,37 @@ function lastStep(config: JsonObject, completed: JsonObject): Difference {
         risk: null,
       }
     : { field: "retention", current: "limits", defined: "interest", risk: null };
+}
+
+/**
+ * Defers the changes of a stream that copies from a new interest stream until that one is complete.
+ * A mirror or source that connects while its origin has limits retention gets no durable consumer,
+ * so the origin would never keep messages for it.
+ */
+function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
+  for (let remaining = changes; remaining.length > 0; ) {
+    const namesOf = (list: readonly Change[]) => new Set(list.map((one) => one.definition.stream));
+    const incomplete = namesOf(remaining.filter(awaitsInterestRetention));
+    const waiting = namesOf(
+      remaining.filter((change) => originsOf(change).some((name) => incomplete.has(name))),
+    );
+    const isDeferred = (change: Change): boolean => waiting.has(change.definition.stream);
+    const ready = remaining.filter((change) => !isDeferred(change));
+    // Streams that source each other cannot wait for each other.
+    yield ready.length > 0 ? ready : remaining;
+    remaining = ready.length > 0 ? remaining.filter(isDeferred) : [];
+  }
+}
+
+function awaitsInterestRetention(change: Change): boolean {
+  return change.kind === "missing"
+    ? change.definition.given["retention"] === "interest"
+    : change.isInterrupted;
+}
+
+function originsOf({ definition: { given } }: Change): readonly string[] {
+  const origins = [given["mirror"], given["sources"]].flat().filter(isJsonObject);
+  return origins.map(({ name }) => String(name));
 }
 
 /**

@@ -52,6 +52,23 @@ test("a change to interest retention keeps the messages for a consumer of the sa
   expect((await client.streams.info("S")).state.messages).toBe(1);
 });
 
+test("a new interest stream keeps its messages for a mirror of the same file", async () => {
+  await using server = await createServer({
+    definitions: {
+      streams: [
+        { name: "COPY", mirror: { name: "S" }, max_msgs: 1, discard: "new" },
+        { name: "S", retention: "interest", consumers: [{ name: "c", filter_subject: "other" }] },
+      ],
+    },
+  });
+  await using client = await clientOf(server.url);
+  const hasBoth = async () => (await client.consumers.list("S").next()).length === 2;
+  await waitUntil("the consumer of the mirror", hasBoth);
+  await client.publish("S");
+  const seq = await client.publish("S");
+  expect(await client.streams.getMessage("S", { seq })).toMatchObject({ seq });
+});
+
 test("another filter for a consumer of a work queue needs --force", async () => {
   const withFilter = (filter_subject: string) =>
     ({
