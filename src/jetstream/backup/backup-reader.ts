@@ -21,7 +21,7 @@ import type { S2Codec } from "../../ports/compression.ts";
 import { backedUpOriginsKind, restoredOrigins } from "../stream/source/carried-positions.ts";
 import { encodeOrigins } from "../stream/source/origin-journal.ts";
 import { BackupError } from "./backup-error.ts";
-import { readConsumerRecord } from "./consumer-record.ts";
+import { type ConsumerRecord, readConsumerRecord } from "./consumer-record.ts";
 import { FileBackup } from "./file-backup.ts";
 import { keepingPassedMessages } from "./nats-consumers.ts";
 import {
@@ -124,6 +124,16 @@ const stateKind = shape("server.StreamState", {
   midge_origins: maybe(backedUpOriginsKind),
 });
 
+/**
+ * Releases before 1.10 set `midge_passed_acked` for a work queue, to state that the jobs which its
+ * consumers have passed were acknowledged. That cannot hold for a consumer with another start, or
+ * one that has delivered nothing since its reset.
+ */
+function withPassedAcknowledged({ config, state }: ConsumerRecord): ConsumerRecord["state"] {
+  const hasSkipped = config.deliverPolicy !== "all" || state.deliveredConsumer === 0;
+  return { ...state, trackedFrom: hasSkipped ? state.floorStream + 1 : 1 };
+}
+
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
 class ArchiveBackup implements FormatReader {
   hasPositions = false;
@@ -154,7 +164,8 @@ class ArchiveBackup implements FormatReader {
     const { config, store } = this.#restore;
     store.skipTo(this.#lastSequence + 1);
     const stored = this.#consumers;
-    const keepsPassed = config.retention === "workqueue" && !this.#passedAreAcked;
+    const keepsPassed =
+      config.retention === "workqueue" && stored.some(({ state }) => !state.trackedFrom);
     for (const consumer of keepsPassed ? yield* keepingPassedMessages(stored, store) : stored) {
       this.#restore.addConsumer(consumer);
     }
@@ -206,7 +217,8 @@ class ArchiveBackup implements FormatReader {
     }
     const name = path.slice(consumerPrefix.length);
     const record = readConsumerRecord(name, entry.content);
-    this.#consumers.push({ name, createdNanos: null, ...record });
+    const state = this.#passedAreAcked ? withPassedAcknowledged(record) : record.state;
+    this.#consumers.push({ name, createdNanos: null, config: record.config, state });
   }
 
   #takeMessage(entry: ArchiveEntry): void {

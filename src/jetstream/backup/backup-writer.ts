@@ -65,14 +65,9 @@ export class BackupWriter {
       ? [...stream.consumers()].filter(({ offlineReason }) => offlineReason === "")
       : [];
     this.#out.write(archiveMagic);
-    // A job may be backed up between its acknowledgement and its removal. In nats-server's backups,
-    // it may have been skipped instead.
-    const isQueue = stream.access.config.retention === "workqueue";
-    const passed = isQueue ? { midge_passed_acked: true } : {};
     const counted = {
       ...state,
       consumer_count: this.#consumers.length,
-      ...passed,
       midge_origins: stream.access.origins?.backedUp(),
     };
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
@@ -124,7 +119,9 @@ export class BackupWriter {
     const state = consumer.backup(this.#lastSequence);
     // The configuration of an ephemeral consumer may have no name.
     const named = config.name === "" ? { ...config, name } : config;
-    this.#writeText(`consumers/${name}`, consumerRecordJson({ config: named, state }));
+    // A job may be backed up between its acknowledgement and its removal.
+    const isOfQueue = this.#stream.access.config.retention === "workqueue";
+    this.#writeText(`consumers/${name}`, consumerRecordJson({ config: named, state }, isOfQueue));
   }
 
   #writeText(name: string, content: Uint8Array): void {

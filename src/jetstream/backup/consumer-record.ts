@@ -35,10 +35,18 @@ export interface ConsumerRecord {
 
 /**
  * nats-server's format has no backlogged messages. A consumer that has any gets an additional
- * `midge_state` with the exact state, which nats-server ignores.
+ * `midge_state` with the exact state. nats-server ignores that, and also `midge_tracked_from`,
+ * which only the consumer of a work queue has.
  */
-export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Array {
-  const record = { config: consumerConfigJson(config), state: stateJson(withoutBacklogged(state)) };
+export function consumerRecordJson(
+  { config, state }: ConsumerRecord,
+  isOfQueue = false,
+): Uint8Array {
+  const record = {
+    config: consumerConfigJson(config),
+    state: stateJson(withoutBacklogged(state)),
+    midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
+  };
   const { backlogged } = state;
   if (backlogged === undefined || backlogged.size === 0) {
     return utf8Bytes(goJson(record));
@@ -123,6 +131,7 @@ const recordKind = shape("server.SnapshotConsumerState", {
   state: stateKind,
   midge_state: maybe(stateKind),
   midge_held_back: plainText,
+  midge_tracked_from: sequence,
 });
 
 /** Throws BackupError. */
@@ -153,6 +162,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
         timeMillis: Number(pending.timestamp / bigNanosPerMilli),
       })),
       redelivered: new Map(state.redelivered),
+      trackedFrom: decoded.value.midge_tracked_from || undefined,
       ...(exact === null ? {} : { backlogged: readBacklogged(name, backlogged) }),
     },
   };

@@ -38,8 +38,9 @@ export function stateStartingAt(sequence: number): ConsumerBackup {
 
 /**
  * A purge by subject can move a consumer of nats-server past messages that it never delivered. Its
- * work queues keep those, whereas this server would remove them as acknowledged when the stream
- * starts. They are therefore listed as having used up their deliveries, which keeps them too.
+ * work queues keep those, whereas this server would take one above the ack floor for acknowledged,
+ * and a replica of a release before 1.10 any of them. They are therefore listed as having used up
+ * their deliveries, which keeps them too.
  * Interest streams need no correction: both servers remove such messages at the start.
  */
 export function* keepingPassedMessages<T extends ConsumerWithState>(

@@ -4,6 +4,8 @@
 import { assert } from "../../base/assert.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import { MessageView } from "../store/message-view.ts";
+import { attemptRead } from "../store/unreadable.ts";
 import type { UnsentDelivery } from "../stream/receiver-state.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { StreamName } from "../stream/stream-name.ts";
@@ -266,6 +268,22 @@ export class OwnedCore implements RemovalObserver {
     this.owner.touch();
     if ((wasPending || wasExceeded) && this.keepsUntilAcknowledged) {
       this.deps.stream.acknowledged(this.owner, sequence);
+    } else if (!wasPending && sequence < this.ledger.trackedFrom) {
+      this.#acknowledgeSkipped(sequence);
+    }
+  }
+
+  /** A worker may finish a job after a reset has skipped it. Only its removal records that. */
+  #acknowledgeSkipped(sequence: number): void {
+    const { stream } = this.deps;
+    if (stream.config.retention !== "workqueue" || !stream.store.isPresent(sequence)) {
+      return;
+    }
+    const job = new MessageView();
+    const isRead = attemptRead(() => stream.store.describe(sequence, job)) === true;
+    if (isRead && this.owner.filter.matches(job.subject)) {
+      stream.acknowledged(this.owner, sequence);
+      this.removedTicket = stream.store.written;
     }
   }
 

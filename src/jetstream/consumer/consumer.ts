@@ -496,8 +496,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * Restarts delivery at this stream sequence, or after the ack floor if it is 0. `onDone` receives
-   * the new start sequence once the reset is durable, or the reason why it failed.
+   * Restarts delivery at this stream sequence, or at `startOfPlainReset` if it is 0. `onDone`
+   * receives the new start sequence once the reset is durable, or the reason why it failed.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
     const core = this.#core;
@@ -506,9 +506,9 @@ export class Consumer implements StreamListener, CoreOwner {
       onDone(start, 0);
       return;
     }
-    const { firstNeeded } = core.ledger;
+    const { firstNeeded, trackedFrom } = core.ledger;
     this.#noteReset(core.now);
-    core.ledger.startAt(start);
+    core.ledger.startAt(start, (exceeded) => this.deadLetters?.isOwed(exceeded) === true);
     // A migration or a source resets its consumer to continue where it was, and must skip nothing.
     const isContinued =
       sequence > 0n || core.config.sourcing || core.config.ackPolicy === "flow_control";
@@ -523,7 +523,15 @@ export class Consumer implements StreamListener, CoreOwner {
       this.#releaseFrom(firstNeeded);
     }
     this.wantPump();
-    core.stateStore.whenDurable((failure) => onDone(failure, start));
+    const reply = (): void => core.stateStore.whenDurable((failure) => onDone(failure, start));
+    const { store, config } = this.#deps.stream;
+    const losesProof = config.retention === "workqueue" && core.ledger.trackedFrom > trackedFrom;
+    if (losesProof && !core.stateStore.isReplicated && store.failure === null) {
+      // Recovery can no longer repeat the removals of the jobs that were acknowledged so far.
+      store.whenSynced(reply);
+    } else {
+      reply();
+    }
   }
 
   // --- stream events
@@ -581,16 +589,17 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.ledger.needs(sequence, this.#core.awaitsAcks);
   }
 
-  disclaims(message: MessageView): boolean {
-    const { sequence, timeMicros } = message;
-    const { optStartSequence, optStartTimeNanos } = this.config;
-    this.#formerFilters ??= formerFiltersOf(this.config);
+  provesAcknowledged(message: MessageView): boolean {
+    const { ledger, config, awaitsAcks } = this.#core;
+    const { sequence } = message;
+    this.#formerFilters ??= formerFiltersOf(config);
     return (
-      this.#formerFilters.some(
-        ({ upTo, filter }) => sequence <= upTo && filter?.matches(message.subject) !== true,
-      ) ||
-      sequence < optStartSequence ||
-      (optStartTimeNanos !== null && timeMicros < optStartTimeNanos / bigNanosPerMicro)
+      ledger.provesAcknowledged(sequence, awaitsAcks) &&
+      // This policy passes matching messages without delivering them.
+      config.deliverPolicy !== "last_per_subject" &&
+      this.#formerFilters.every(
+        ({ upTo, filter }) => sequence > upTo || filter?.matches(message.subject) === true,
+      )
     );
   }
 
@@ -849,12 +858,22 @@ function sortedPatterns(filter: SubjectFilter): string {
 }
 
 /**
- * Returns the start sequence for a reset, or the reason why the deliver policy forbids it. Sequence
- * 0 means just after the ack floor.
+ * A reset without a sequence continues after the ack floor. On a work queue it also passes the jobs
+ * that were given up before the first pending one, which the floor may not have passed yet. With
+ * ordering per key, it has.
  */
+function startOfPlainReset({ ledger, deps }: OwnedCore): number {
+  const { pending, exceeded, order } = ledger;
+  if (deps.stream.config.retention !== "workqueue" || exceeded.size === 0 || order !== null) {
+    return ledger.floorStream + 1;
+  }
+  return pending.size === 0 ? ledger.nextInStream : pending.sequence(pending.first());
+}
+
+/** Returns the start sequence for a reset, or the reason why the deliver policy forbids it. */
 function startOfReset(core: OwnedCore, sequence: bigint): number | string {
   if (sequence === 0n) {
-    return core.ledger.floorStream + 1;
+    return startOfPlainReset(core);
   }
   const { config } = core;
   const { store } = core.deps.stream;

@@ -298,7 +298,12 @@ async function consumersOf(
       : one,
   );
   const isQueue = stream.description.config.retention === "workqueue";
-  if (writer === null || !isQueue || removesPassed(deps, stream)) {
+  if (removesPassed(deps, stream)) {
+    return stored.map((one) =>
+      encodeConsumer(deps, { ...one, state: one.state && { ...one.state, trackedFrom: 1 } }),
+    );
+  }
+  if (writer === null || !isQueue) {
     return stored.map((one) => encodeConsumer(deps, one));
   }
   const keeping = keepingPassedMessages(stored, writer.store);

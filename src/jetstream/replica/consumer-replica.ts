@@ -194,11 +194,6 @@ export class ConsumerReplica implements StreamListener {
     return !this.isLocalLeader;
   }
 
-  /** Only the running consumer decides that a job was acknowledged. */
-  disclaims(): boolean {
-    return true;
-  }
-
   #beforeChange(): void {
     if (this.#watchers.size > 0) {
       for (const watcher of this.#watchers) {

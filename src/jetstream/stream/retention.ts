@@ -247,7 +247,7 @@ export class Retention {
   /**
    * Appends to `found`, in order and within one turn's limits, the sequences of the range that no
    * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
-   * A work queue keeps messages that match no consumer, or that their consumer disclaims.
+   * On a work queue, a consumer must also prove that the message was acknowledged.
    */
   #unneeded(range: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -274,7 +274,7 @@ export class Retention {
       ) {
         const groups = this.#groups.matching(this.#message.subject);
         if (
-          (!isQueue || isMeantFor(groups, this.#message)) &&
+          (!isQueue || isAcknowledgedIn(groups, this.#message)) &&
           !isNeededBy(groups, present, leaving)
         ) {
           found.push(present);
@@ -352,10 +352,10 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
   return [...apart, apart.length === ranges.length ? added : { from, upTo }];
 }
 
-function isMeantFor(groups: readonly FilterGroup[], message: MessageView): boolean {
+function isAcknowledgedIn(groups: readonly FilterGroup[], message: MessageView): boolean {
   for (const group of groups) {
     for (const listener of group.listeners) {
-      if (listener.disclaims?.(message) !== true) {
+      if (listener.provesAcknowledged?.(message) === true) {
         return true;
       }
     }

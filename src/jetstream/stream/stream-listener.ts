@@ -42,8 +42,8 @@ export interface StreamListener {
    */
   needs(sequence: number): boolean;
   /**
-   * Whether the listener may have passed this matching message without receiving it, because of its
-   * configured start or a former filter. A work queue does not take such a job for acknowledged.
+   * Whether the listener's state proves that this matching message was acknowledged or terminated.
+   * Without that proof, a work queue keeps a job even if no listener needs it.
    */
-  disclaims?(message: MessageView): boolean;
+  provesAcknowledged?(message: MessageView): boolean;
 }

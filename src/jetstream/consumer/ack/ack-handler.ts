@@ -392,7 +392,8 @@ export class AckHandler implements AckConfirmer {
     }
     const index = pending.find(sequence);
     if (index === -1) {
-      return this.acknowledge(sequence, consumerSequence, false);
+      // An acknowledgement would remove a job that a reset has skipped, without a dead letter.
+      return sequence < ledger.trackedFrom || this.acknowledge(sequence, consumerSequence, false);
     }
     core.noteAcknowledged();
     if (core.isFull) {

@@ -30,6 +30,8 @@ export interface ConsumerBackup {
   readonly backlogged?: SequenceSet;
   /** Up to this sequence, only the last message of each subject is delivered. */
   readonly resume?: number;
+  /** See `ConsumerLedger.trackedFrom`. If it is absent, tracking begins after the ack floor. */
+  readonly trackedFrom?: number | undefined;
 }
 
 export interface SavableConsumer extends ConsumerDescription {
@@ -87,6 +89,7 @@ export function backupOf(
     floorStream: Math.min(ledger.floorStream, lastSequence),
     pending: waiting,
     redelivered,
+    trackedFrom: ledger.trackedFrom,
     ...(ledger.order === null ? {} : { backlogged: ledger.order.backlogged }),
   };
 }
@@ -102,6 +105,8 @@ export function snapshotOfBackup(
   ledger.deliveredStream = backup.deliveredStream;
   ledger.floorConsumer = backup.floorConsumer;
   ledger.floorStream = backup.floorStream;
+  const afterFloor = Math.min(backup.floorStream, backup.deliveredStream) + 1;
+  ledger.trackedFrom = Math.min(backup.trackedFrom ?? afterFloor, afterFloor);
   // A backup comes from a client. A message pending beyond the last delivery would be delivered,
   // and become pending, twice.
   const waiting = backup.pending

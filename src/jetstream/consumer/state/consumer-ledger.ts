@@ -52,7 +52,10 @@ export class ConsumerLedger {
   /** The last consumer sequence assigned, and the highest stream sequence delivered. */
   deliveredConsumer = 0;
   deliveredStream = 0;
-  /** The ack floor: all messages up to these sequences are acknowledged. */
+  /**
+   * The ack floor: no message up to these sequences is pending. It also passes messages that were
+   * skipped or given up, so it does not prove an acknowledgement.
+   */
   floorConsumer = 0;
   /**
    * The pending messages below this sequence reflect the reported progress of all purges. It is not
@@ -60,6 +63,12 @@ export class ConsumerLedger {
    */
   purgeCheckedBelow = 0;
   floorStream = 0;
+  /**
+   * From this stream sequence on, every matching message that the consumer has passed was delivered
+   * and is either acknowledged or still listed here. Nothing is known about earlier messages. It is
+   * at most `floorStream + 1`.
+   */
+  trackedFrom = 1;
   readonly #isAudited: boolean;
 
   constructor(isAudited = false) {
@@ -91,11 +100,21 @@ export class ConsumerLedger {
     return Math.max(0, floor);
   }
 
-  /** Resets the state so that delivery starts at `sequence`. */
-  startAt(sequence: number): void {
+  /**
+   * Resets the state so that delivery starts at `sequence`. An earlier message that was given up
+   * stays listed if `keepsExceeded` returns true for it.
+   */
+  startAt(sequence: number, keepsExceeded?: (sequence: number) => boolean): void {
+    let isSkipping = sequence > this.floorStream + 1;
+    for (const exceeded of this.exceeded.keys()) {
+      if (exceeded >= sequence || keepsExceeded?.(exceeded) !== true) {
+        isSkipping ||= exceeded < sequence;
+        this.exceeded.delete(exceeded);
+      }
+    }
+    this.trackedFrom = isSkipping ? sequence : Math.min(this.trackedFrom, sequence);
     this.pending.clear();
     this.redelivery.clear();
-    this.exceeded.clear();
     this.order?.clear();
     this.deliveredConsumer = 0;
     this.deliveredStream = sequence - 1;
@@ -276,7 +295,10 @@ export class ConsumerLedger {
   purgeBelow(first: number): void {
     this.dropBelow(first);
     this.recorder?.jumped();
-    this.deliveredStream = Math.max(this.deliveredStream, first - 1);
+    if (this.deliveredStream < first - 1) {
+      this.deliveredStream = first - 1;
+      this.trackedFrom = first;
+    }
     if (this.order !== null) {
       this.#raiseOrderedFloor(this.order);
     } else if (this.floorStream < first - 1) {
@@ -313,13 +335,13 @@ export class ConsumerLedger {
    */
   cutTo(last: number): void {
     this.order?.cutTo(last);
+    this.trackedFrom = Math.min(this.trackedFrom, last + 1);
     const delivered = Math.min(this.deliveredStream, last);
     if (this.floorStream > last) {
       this.floorStream = last;
       this.floorConsumer = this.deliveredConsumer;
       this.pending.clear();
       this.redelivery.clear();
-      this.exceeded.clear();
     }
     let highest = 0;
     let highestConsumer = 0;
@@ -356,6 +378,14 @@ export class ConsumerLedger {
       return !awaitsAcks || this.pending.find(sequence) !== -1 || this.exceeded.has(sequence);
     }
     return this.exceeded.has(sequence);
+  }
+
+  /**
+   * Whether the ledger proves the acknowledgement of this message, which matched the consumer's
+   * filter when it was passed.
+   */
+  provesAcknowledged(sequence: number, awaitsAcks: boolean): boolean {
+    return sequence >= this.trackedFrom && !this.needs(sequence, awaitsAcks);
   }
 
   /** The lowest sequence that the consumer may still need. */

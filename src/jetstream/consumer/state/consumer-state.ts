@@ -8,6 +8,7 @@
 //              exceeded count, then for each: sequence, deliveries
 //              in version 2, for ordering per key: last backlogged sequence, set of backlogged
 //                sequences, set of blocked ones
+//              last sequence before `trackedFrom`, which releases before 1.10 omit and ignore
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
@@ -137,7 +138,7 @@ function writeHead(
   writer.number(ledger.floorStream);
 }
 
-function writeTail(writer: VarintWriter, { exceeded, order }: ConsumerLedger): void {
+function writeTail(writer: VarintWriter, { exceeded, order, trackedFrom }: ConsumerLedger): void {
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -149,6 +150,7 @@ function writeTail(writer: VarintWriter, { exceeded, order }: ConsumerLedger): v
       writer.range(bytes, 0, bytes.length);
     }
   }
+  writer.number(trackedFrom - 1);
 }
 
 /**
@@ -296,5 +298,7 @@ export function* readSnapshotInSteps(
     }
     ledger.order = new OrderState(backlogged, blocked, lastBacklogged);
   }
+  // In every release, a consumer that skips messages moves its ack floor past them.
+  ledger.trackedFrom = (reader.isAtEnd ? ledger.floorStream : reader.number()) + 1;
   return reader.isBroken ? null : resume;
 }

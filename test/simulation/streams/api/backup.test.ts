@@ -5,56 +5,13 @@ import { expect, spyOn, test } from "bun:test";
 import { Origins } from "../../../../src/jetstream/stream/source/source-origins.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { untilHealthy } from "../support/server-health.ts";
+import { type Backup, backUp, restore } from "../support/stream-backup.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, storage: "file" };
 const durable = { ack_policy: "explicit", durable_name: "D" };
 const success = ({ body }: Received): string | null =>
   body === "" || body.includes('"error"') ? null : body;
-
-interface Backup {
-  readonly request: object;
-  readonly chunks: readonly string[];
-}
-
-async function backUp(cluster: StreamCluster, at: number, name = "S"): Promise<Backup> {
-  const client = cluster.client(at);
-  const chunks: string[] = [];
-  const whole = Promise.withResolvers<void>();
-  using _chunks = client.subscribe("backup", ({ body, reply }) => {
-    if (body === "") {
-      whole.resolve();
-    } else {
-      chunks.push(body);
-      client.publish(reply, "");
-    }
-  });
-  const request = { deliver_subject: "backup", chunk_size: 1024 };
-  const { config, state } = JSON.parse(
-    await cluster.ask(at, `$JS.API.STREAM.SNAPSHOT.${name}`, request, success),
-  );
-  await whole.promise;
-  return { request: { config, state }, chunks };
-}
-
-/** Returns the final response. */
-async function restore(
-  cluster: StreamCluster,
-  at: number,
-  backup: Backup,
-  name = "S",
-): Promise<string> {
-  const client = cluster.client(at);
-  const answer = await cluster.ask(at, `$JS.API.STREAM.RESTORE.${name}`, backup.request, success);
-  const { deliver_subject: to } = JSON.parse(answer);
-  for (const chunk of backup.chunks) {
-    const reply = await client.request(to, chunk);
-    if (reply?.body !== "") {
-      return reply?.body ?? "";
-    }
-  }
-  return (await client.request(to, "", "", 10_000))?.body ?? "";
-}
 
 test("a stream is restored with its replicas and consumers, and survives the loss of the server that received the backup", async () => {
   const cluster = new StreamCluster(1);

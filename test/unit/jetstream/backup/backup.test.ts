@@ -147,12 +147,13 @@ function streamOf(
   store: MemoryStore,
   consumers: readonly string[] = [],
   config = plainConfig,
+  backedUp: ConsumerBackup = state,
 ): ApiStream {
   const made = consumers.map((name) => ({
     name,
     config: { ...askedConfig, name, durable: name },
     offlineReason: "",
-    backup: () => state,
+    backup: () => backedUp,
   }));
   const stream: Pick<ApiStream, "consumers"> & {
     access: Pick<ApiStream["access"], "store" | "config">;
@@ -204,7 +205,8 @@ describe("a backup", () => {
     const restored = new Restored();
     Object.assign(restored.config, { retention: "workqueue" });
     // Only the backup of a work queue differs from nats-server's.
-    read(restored, written(streamOf(store, ["C"], { ...plainConfig, retention })));
+    const tracked = { ...state, trackedFrom: 1 };
+    read(restored, written(streamOf(store, ["C"], { ...plainConfig, retention }, tracked)));
     expect(new Set(restored.consumers[0]?.state.redelivered.keys())).toEqual(new Set(kept));
   });
 
