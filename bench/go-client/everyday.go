@@ -136,6 +136,24 @@ var rows = []row{
 		body := randomBytes(1024)
 		return func(js jetstream.JetStream, c, n int) { must(js.Conn().Request("svc", body, time.Minute)) }
 	}},
+	{"fan-out", 1, func() func(jetstream.JetStream, int, int) { // a burst, until every subscriber has it
+		const subscribers, burst = 20, 50
+		var pending sync.WaitGroup
+		for i := range subscribers {
+			nc := client(i).Conn()
+			must(nc.Subscribe("feed", func(*nats.Msg) { pending.Done() }))
+			must(0, nc.Flush())
+		}
+		time.Sleep(200 * time.Millisecond)
+		body := randomBytes(1024)
+		return func(js jetstream.JetStream, c, n int) {
+			pending.Add(subscribers * burst)
+			for range burst {
+				check(js.Conn().Publish("feed", body))
+			}
+			pending.Wait()
+		}
+	}},
 }
 
 // everyday runs each row on the same servers: `seconds` to warm up, then `seconds` measured.

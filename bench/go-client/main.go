@@ -1,6 +1,6 @@
 // This program starts one or three servers and runs a workload against them with the official Go
 // client. bench/workloads/everyday.ts builds and runs it. CPU time, memory and disk space are the
-// totals of all servers. bench/launcher lists the environment variables.
+// totals of all servers. bench/launcher and transport.go list the environment variables.
 package main
 
 import (
@@ -26,9 +26,10 @@ import (
 type server = launcher.Server
 
 var (
-	servers  launcher.Cluster
-	replicas int
-	ctx      = context.Background()
+	servers   launcher.Cluster
+	endpoints []endpoint
+	replicas  int
+	ctx       = context.Background()
 )
 
 // failing is never unlocked, so that clients which fail while the servers stop do not interrupt the
@@ -78,7 +79,9 @@ func diskMiB() string {
 func boot(binary string) {
 	servers = must(launcher.New(binary, replicas))
 	for _, s := range servers {
-		check(servers.Launch(s, "", ""))
+		opened, settings := openEndpoint(s)
+		endpoints = append(endpoints, opened)
+		check(servers.Launch(s, "", settings))
 	}
 	for _, s := range servers {
 		until("the start", time.Minute, s.IsHealthy)
@@ -101,7 +104,9 @@ func awaitRoutes() {
 	}
 }
 func client(i int) jetstream.JetStream {
-	nc := must(nats.Connect(servers[i%replicas].Address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ReconnectWait(50*time.Millisecond)))
+	to := endpoints[i%replicas]
+	options := []nats.Option{nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.ReconnectWait(50 * time.Millisecond)}
+	nc := must(nats.Connect(to.url, append(options, to.options...)...))
 	return must(jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(1024), jetstream.WithDefaultTimeout(time.Minute)))
 }
 func stream(js jetstream.JetStream, config jetstream.StreamConfig) (s jetstream.Stream) {

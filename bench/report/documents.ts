@@ -172,7 +172,7 @@ function floorCells(results: Results, { floor, row }: (typeof floors)[number]): 
   const line = rateLine(results, lineOf(results, row, "publish-1 "), bothSynced);
   const servers = [...bothSynced, defaults[1]];
   return [
-    cellOf(lineOf(results, floor), floorServer, rate, middle),
+    cellOf(lineOf(results, floor, "publish-1 "), floorServer, rate, middle),
     ...servers.map((server) => cellOf(line, server, rate, middle)),
   ];
 }

@@ -3,7 +3,7 @@
 import { freePorts } from "../../test/support/held-ports.ts";
 import { ServerProcess } from "../../test/support/server-process.ts";
 import { besideSlowSubscriber } from "../features/slow-subscriber.ts";
-import { costsRow, goClient, natsload } from "../support/generators.ts";
+import { costsRow, type GoWorkload, goClient, natsload } from "../support/generators.ts";
 import type { Contestant, Figures, Row } from "../support/harness.ts";
 import { measureBurst } from "../workloads/bursts.ts";
 import { deviceRows } from "../workloads/device.ts";
@@ -27,6 +27,7 @@ export const kinds = {
   "cloud pipelined": "Batched writes on a cloud volume",
   "cloud waiting": "Waiting writes on a cloud volume",
   payloads: "Compressed or encrypted JSON",
+  websocket: "Requests, fan-out and batches over WebSocket",
 } as const;
 
 export type Kind = keyof typeof kinds;
@@ -65,6 +66,7 @@ const workloads = {
   "batches-of-100": ["Batches of 100 × 1 KiB, 4 publishers", "pipelined"],
   "batches-16KiB": ["Batches of 32 × 16 KiB, 2 publishers", "pipelined"],
   "request-32": ["Core request-reply, 32 clients", "routing"],
+  "fan-out": ["Bursts of 50 × 1 KiB to 20 subscribers", "routing"],
   "kv-get": ["Key-value get, 1 client", "gets"],
   "kv-watch": ["Open a watch and read 100 keys, 4 clients", "reading"],
   "object-8MiB": ["Put and get an object of 8 MiB", "objects"],
@@ -127,6 +129,19 @@ const cloudWrites = [
   ...linesOf("R3 cloud", ...publishes, "batches-16KiB"),
 ];
 
+/** The rows whose clients do not use plain TCP, with the Go client's name of each transport. */
+const transports: Readonly<Record<string, string>> = {
+  TLS: "tls",
+  WebSocket: "ws",
+  Browser: "browser",
+};
+
+const transportLines = Object.keys(transports).flatMap((row) =>
+  linesOf(row, "request-32", "fan-out", "batches-of-100", "batches-16KiB").map(
+    (line): Line => ({ ...line, kind: row === "TLS" ? undefined : "websocket" }),
+  ),
+);
+
 /** Each floor is shown beside the lone publisher of `row`, which uses the same kind of disk. */
 export const floors: readonly { title: string; floor: string; row: string; volume?: string }[] = [
   { title: "Local disk", floor: "local floor", row: "R1 writes" },
@@ -175,6 +190,12 @@ export const comparisons: readonly Comparison[] = [
     title: "Compressed or encrypted JSON, default settings: only Midge syncs",
     pair: defaults,
     lines: payloads.map(([row, title]) => ({ title, row, prefix: "", kind: "payloads" })),
+  },
+  {
+    region: "transports",
+    title: "TLS and WebSocket, default settings: only Midge syncs",
+    pair: defaults,
+    lines: transportLines,
   },
   everyday,
   {
@@ -238,6 +259,10 @@ function workloadsOf(row: string, contestant: string): string[] {
   );
 }
 
+function timing(scale: number): Pick<GoWorkload, "size" | "warmUp"> {
+  return { size: Math.round(runSeconds * scale), warmUp: `${(warmUpSeconds * scale).toFixed(3)}s` };
+}
+
 function everydayRow(name: string, servers: readonly Contestant[], scale: number): PlannedRow {
   const changed = servers.map(withOtherDurability);
   return {
@@ -250,8 +275,8 @@ function everydayRow(name: string, servers: readonly Contestant[], scale: number
         workload: "everyday",
         replicas: name.startsWith("R3") ? 3 : 1,
         rows: workloadsOf(name, server.name),
-        size: Math.round(runSeconds * scale),
-        warmUp: `${(warmUpSeconds * scale).toFixed(3)}s`,
+        ...timing(scale),
+        transport: transports[name] ?? "tcp",
         maxSeconds: 30 + 15 * scale,
         ...(name.endsWith("cloud") && { volume: "cloud" }),
       }),
@@ -282,11 +307,16 @@ export function plannedRows(contestants: readonly Contestant[], scale: number): 
   });
   const restMillis = 1000 * restSeconds * scale;
   return [
-    ...["R1 cloud", "R3 cloud", "R1 reads", "R1 writes", "R3 writes"].map((name) =>
-      everydayRow(name, contestants, scale),
-    ),
+    ...[
+      "R1 cloud",
+      "R3 cloud",
+      "R1 reads",
+      "R1 writes",
+      "R3 writes",
+      ...Object.keys(transports),
+    ].map((name) => everydayRow(name, contestants, scale)),
     ...floors.map(({ floor, volume }) => ({
-      ...plan(floor, () => measureFloor(volume)),
+      ...plan(floor, () => measureFloor({ ...timing(scale), ...(volume && { volume }) })),
       contestants: [{ name: floorServer, command: [] }],
     })),
     ...bursts.map((burst) => burstRow(burst, contestants, scale)),

@@ -108,6 +108,8 @@ export interface GoWorkload {
   /** A duration such as "3s". The default is as long as the measurement. */
   readonly warmUp?: string;
   readonly maxSeconds?: number;
+  /** How the clients connect; see bench/go-client/transport.go. The default is TCP. */
+  readonly transport?: string;
 }
 
 /**
@@ -122,7 +124,12 @@ export function goClient(server: Contestant, load: GoWorkload): Figures {
       ...["timeout", "--foreground", `${maxSeconds}`, generator("go-client")],
       ...[executableOf(server), workload, `${replicas}`, `${size}`],
     ],
-    { WARM_UP: load.warmUp, ROWS: rows.join(","), JETSTREAM: server.jetstream ?? "" },
+    {
+      WARM_UP: load.warmUp,
+      ...(load.transport && { TRANSPORT: load.transport }),
+      ROWS: rows.join(","),
+      JETSTREAM: server.jetstream ?? "",
+    },
   );
   const figures: Record<string, number> = {};
   for (const [, row, line = ""] of text.matchAll(/^([a-z]\S*): (.*)/gm)) {

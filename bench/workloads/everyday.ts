@@ -10,7 +10,7 @@ import { measureFloor } from "./durable-floor.ts";
 
 const publishes = ["publish-1", "publish-16", "publish-256", "batches-of-100", "batches-16KiB"];
 const writes = [...publishes, "job", "kv-update"];
-const all = [...writes, "kv-get", "kv-watch", "object-8MiB", "request-32"];
+const all = [...writes, "kv-get", "kv-watch", "object-8MiB", "request-32", "fan-out"];
 
 /** Gives Midge the default durability of nats-server, or nats-server that of Midge. */
 export function withOtherDurability({ name, command }: Contestant): Contestant {
@@ -52,6 +52,10 @@ if (import.meta.main) {
   );
   if (isSelected("R1 publish-1")) {
     const nativeFloor = { name: "C floor", command: [] };
-    await compare([{ name: "R1 publish-1", measure: () => measureFloor() }], [nativeFloor], runs);
+    await compare(
+      [{ name: "R1", measure: () => measureFloor({ size: Math.round(3 * scale) }) }],
+      [nativeFloor],
+      runs,
+    );
   }
 }

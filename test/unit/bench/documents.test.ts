@@ -106,7 +106,7 @@ test("the README's table spans all rows of a kind, with the defaults and with bo
       "nats-server synced": ratesOf("nats-server synced", 200),
     });
   }
-  rows["local floor"] = [{ [floorServer]: { "rate, /s": 700 } }];
+  rows["local floor"] = [{ [floorServer]: { "publish-1 rate, /s": 700 } }];
   const [readme, tables] = written(rows);
   expect(readme).toContain("each acknowledgement | 0.13–0.75x | 0.50–3.00x |");
   expect(readme).toMatch(
