@@ -25,6 +25,7 @@ const modules: readonly (readonly [string, string, readonly string[]])[] = [
   ["checksum", "assembly/checksum.ts", ["--initialMemory", "32"]],
   ["compression", "assembly/compression.ts", ["--initialMemory", "132"]],
   ["cipher", "assembly/cipher.ts", ["--initialMemory", "1"]],
+  ["masking", "assembly/masking.ts", ["--initialMemory", "1"]],
 ];
 
 /** A file of a build, and the compiler's arguments for it. */

@@ -11,6 +11,8 @@ import compressionScalar from "../../wasm/compression.scalar.wasm" with { type: 
 import compression from "../../wasm/compression.wasm" with { type: "file" };
 import fabricScalar from "../../wasm/fabric.scalar.wasm" with { type: "file" };
 import fabric from "../../wasm/fabric.wasm" with { type: "file" };
+import maskingScalar from "../../wasm/masking.scalar.wasm" with { type: "file" };
+import masking from "../../wasm/masking.wasm" with { type: "file" };
 import { isAheadOfTime } from "./build-kind.ts";
 
 const modules: Map<string, WebAssembly.Module> = new Map();
@@ -20,6 +22,7 @@ export const checksumModule = (): WebAssembly.Module => compiled(checksum, check
 export const compressionModule = (): WebAssembly.Module =>
   compiledWithSparseSimd(compression, compressionScalar);
 export const cipherModule = (): WebAssembly.Module => compiled(cipher, cipherScalar);
+export const maskingModule = (): WebAssembly.Module => compiled(masking, maskingScalar);
 
 /**
  * For a module whose large functions contain a few SIMD instructions. The ahead-of-time compiler

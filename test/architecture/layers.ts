@@ -325,7 +325,7 @@ export const layers: readonly Layer[] = [
 /** Files outside src/ that a module may import. */
 export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
   dashboard: ["frontend-bundle/dashboard.txt"],
-  host: ["checksum", "cipher", "compression", "fabric"].flatMap((name) => [
+  host: ["checksum", "cipher", "compression", "fabric", "masking"].flatMap((name) => [
     `wasm/${name}.wasm`,
     `wasm/${name}.scalar.wasm`,
   ]),

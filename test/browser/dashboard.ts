@@ -1,4 +1,4 @@
-// Runs the checks of the dashboard, OIDC logins and the HTTP gateway in a real browser:
+// Runs the checks of the dashboard, OIDC logins, the HTTP gateway and WebSocket in a real browser:
 // `bun run test:browser`. They are separate from the other tests because not every machine has a
 // browser. A directory given as the argument receives screenshots.
 
@@ -14,6 +14,7 @@ import { checkReading } from "./reading.ts";
 import { checkSearching } from "./searching.ts";
 import { checkTenants } from "./tenants.ts";
 import { checkUnusualContent } from "./unusual-content.ts";
+import { checkWebsocket } from "./websocket.ts";
 
 async function countFailures(): Promise<number> {
   await using browser = await launchBrowser();
@@ -31,6 +32,7 @@ async function countFailures(): Promise<number> {
   await checkUnusualContent(checks);
   await checkCluster(checks);
   await checkHttpGateway(checks, browser);
+  await checkWebsocket(checks);
   return checks.failed;
 }
 

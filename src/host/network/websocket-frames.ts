@@ -2,6 +2,8 @@
 // it arrives, without waiting for the end of its frame.
 
 import { concatBytes } from "../../base/bytes.ts";
+import { applyMask } from "./websocket-mask.ts";
+
 export const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 export const closeCode = { protocol: 1002, wrongType: 1003, notText: 1007, tooLong: 1009 } as const;
 
@@ -18,13 +20,6 @@ const longLength = 127;
 const longestHead = 14;
 const maskBytes = 4;
 export const maxControlPayloadBytes = 125;
-/**
- * Payloads up to this size are moved together, so that many small frames need one handler call.
- * Longer ones stay in place.
- */
-const maxCoalescedBytes = 1024;
-/** Payloads of at least this many bytes are masked a word at a time. */
-const wordsFrom = 64;
 
 export interface FrameHandlers {
   /** Delivers the next payload bytes. The receiver may keep them. */
@@ -156,7 +151,8 @@ export class FrameReader {
    * otherwise null.
    */
   #begin(): string | null {
-    const [first = 0, second = 0] = this.#head;
+    const first = this.#head[0] ?? 0;
+    const second = this.#head[1] ?? 0;
     const kind = first & opcodeBits;
     const isFinal = (first & finalBit) !== 0;
     const isCompressed = (first & compressedBit) !== 0;
@@ -236,9 +232,9 @@ export class FrameReader {
     }
   }
 
+  /** Moves the payloads of a chunk together, so that all its frames need one handler call. */
   #gather(chunk: Uint8Array, at: number, length: number): void {
-    if (length > maxCoalescedBytes || this.#from === this.#to) {
-      this.#emitPayload(chunk);
+    if (this.#from === this.#to) {
       this.#from = at;
       this.#to = at;
     }
@@ -318,41 +314,6 @@ export class FrameReader {
       this.#handlers.error(code, reason);
     }
   }
-}
-
-/**
- * Masks or unmasks `length` bytes at offset `at` and stores them at offset `to`, which must not be
- * greater than `at`. The key's lowest byte applies first. Returns the key for the bytes that
- * follow.
- */
-export function applyMask(
-  bytes: Uint8Array,
-  at: number,
-  length: number,
-  to: number,
-  key: number,
-): number {
-  const end = at + length;
-  let from = at;
-  let into = to;
-  let mask = key;
-  if (length >= wordsFrom && at === to) {
-    for (; ((bytes.byteOffset + from) & 3) !== 0; from++) {
-      bytes[from] = (bytes[from] ?? 0) ^ mask;
-      mask = (mask >>> 8) | (mask << 24);
-    }
-    const words = new Int32Array(bytes.buffer, bytes.byteOffset + from, (end - from) >> 2);
-    for (let index = 0; index < words.length; index++) {
-      words[index] = (words[index] ?? 0) ^ mask;
-    }
-    from += words.length * 4;
-    into = from;
-  }
-  for (; from < end; from++) {
-    bytes[into++] = (bytes[from] ?? 0) ^ mask;
-    mask = (mask >>> 8) | (mask << 24);
-  }
-  return mask;
 }
 
 /**

@@ -75,6 +75,14 @@ test("short messages in one chunk are delivered together", () => {
   );
 });
 
+test("long messages in one chunk are delivered together", () => {
+  const gathered = new Gathered();
+  const bodies = [20_000, 5, 70_000].map((length, at) => Buffer.alloc(length, `body ${at}`));
+  const frames = bodies.map((body) => frame(opcode.binary, body));
+  new FrameReader(gathered, null).take(new Uint8Array(Buffer.concat(frames)));
+  expect(gathered.parts).toEqual([new Uint8Array(Buffer.concat(bodies))]);
+});
+
 test("everything before a close frame or an error is read, and nothing after it", () => {
   for (const [last, told] of [
     [frame(opcode.close, Buffer.from([3, 232])), "leave 03e8"],

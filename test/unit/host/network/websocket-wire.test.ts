@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { FrameReader } from "../../../../src/host/network/websocket-frames.ts";
 import { WebsocketWire } from "../../../../src/host/network/websocket-wire.ts";
 import { FakeSocket } from "../../broker/broker-rig.ts";
 
@@ -37,4 +38,40 @@ test("a paused wire inflates no further message, and delivers the rest before it
     await next.promise;
   }
   expect(events).toEqual([1, 2, 3, "close"]);
+});
+
+test.each([false, true])("the frames of one send share a socket write (masked: %p)", (masks) => {
+  for (const [length, maxFrame] of [
+    [0, 4096],
+    [125, 4096],
+    [65_536, 4096],
+    [10_000, 126],
+    [200_000, 65_536],
+  ] as const) {
+    const writes: Uint8Array[] = [];
+    const socket = new FakeSocket();
+    socket.write = (bytes, offset, count): number => {
+      writes.push(bytes.slice(offset, offset + count));
+      return count;
+    };
+    const payload = Uint8Array.from({ length }, (_, at) => at * 7);
+    new WebsocketWire(socket, null, { masks, wantsMasks: false }).send(payload, false, maxFrame);
+    expect(writes).toHaveLength(1);
+    const written = writes[0] ?? new Uint8Array(0);
+    const received: Uint8Array[] = [];
+    const fail = (): never => expect.unreachable();
+    const handlers = {
+      message: received.push.bind(received),
+      ping: fail,
+      leave: fail,
+      error: fail,
+    };
+    const headBytes = (size: number): number =>
+      (size < 126 ? 2 : size < 65_536 ? 4 : 10) + (masks ? 4 : 0);
+    const [whole, rest] = [Math.floor(length / maxFrame), length % maxFrame];
+    const lastHead = rest > 0 || whole === 0 ? headBytes(rest) : 0;
+    expect(written.length).toBe(length + whole * headBytes(maxFrame) + lastHead);
+    new FrameReader(handlers, null, masks).take(written);
+    expect(Buffer.concat(received).equals(payload)).toBe(true);
+  }
 });
