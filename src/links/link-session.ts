@@ -104,6 +104,8 @@ export abstract class LinkSession implements Link {
   account: Account | null = null;
   /** The other server's name, or "" until it is known. */
   remoteName = "";
+  /** The ID in the other server's first INFO, or "" if it has sent none. */
+  remoteId = "";
   /** The protocol version that the peer advertised. */
   protected remoteProtocol = 0;
   /** Null if this link is never compressed. */

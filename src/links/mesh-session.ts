@@ -54,6 +54,7 @@ export abstract class MeshSession extends LinkSession {
   protected identify(info: LinkInfo): void {
     this.info = info;
     this.remoteName = info.serverName;
+    this.remoteId = info.serverId;
     this.remoteProtocol = info.protocol;
   }
 

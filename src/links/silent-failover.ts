@@ -1,6 +1,6 @@
 // Moves an outbound gateway or a leaf node's link to another server when its present one has
-// stopped answering. The old link is closed only after the other server has accepted a connection.
-// If none does, the network is at fault, and the link is kept with its buffered messages.
+// stopped answering. An address does not identify a server, so the old link is closed only after a
+// new connection has brought an INFO. Until then it is kept with its buffered messages.
 
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
 import type { SilenceChange, SilentPeers } from "../broker/connection/silent-peers.ts";
@@ -8,9 +8,11 @@ import { goQuote } from "../formats/go-quote.ts";
 import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
+import type { LinkInfo } from "../protocol/server-info.ts";
 import { isAddress } from "../tls/dial-security.ts";
 import type { DialOrder } from "./dial-order.ts";
 import type { DiallerDeps, DialUrl } from "./dialler.ts";
+import { FirstInfoReader } from "./first-info.ts";
 import { isIpv6 } from "./host-name.ts";
 import type { LinkSession } from "./link-session.ts";
 import type { NameDialler, SelectAddresses } from "./name-dialler.ts";
@@ -20,13 +22,21 @@ import type { NameDialler, SelectAddresses } from "./name-dialler.ts";
  * in it. With more, gets would time out.
  */
 const graceMillis = 2200;
-/** The round-trip time of the old link is added, up to `maxRoundTripMillis`. */
+/**
+ * A server that greets on new connections for this long while its link stays silent has not just
+ * resumed from a pause. The link's path has failed, for example one address of a load balancer.
+ */
+const deadPathMillis = 5000;
+/**
+ * The time allowed for a connection, and again for its INFO. The round-trip time of the old link is
+ * added, up to `maxRoundTripMillis`.
+ */
 const dialTimeoutMillis = 1000;
 const maxRoundTripMillis = 2000;
-/** How often the host name of a silent link is resolved. */
-const resolveAgainMillis = 1000;
+/** The wait before the addresses are tried again, or the link's host name is resolved again. */
+const retryMillis = 1000;
 
-export interface SilentFailoverDeps extends Pick<DiallerDeps, "timers"> {
+export interface SilentFailoverDeps extends Pick<DiallerDeps, "clock" | "timers"> {
   readonly network: Pick<NameDialler, "dial">;
   readonly silentPeers: SilentPeers;
   readonly log: Log;
@@ -42,6 +52,13 @@ export class SilentFailover implements Disposable {
   readonly #deps: SilentFailoverDeps;
   /** The timer or the connection attempt in progress. */
   #pending: Disposable | null = null;
+  /**
+   * An address has accepted a connection in this round. The next connection to a load balancer or a
+   * host name may reach another server, so the round is repeated.
+   */
+  #isWorthRepeating = false;
+  /** When the silent server first greeted on a new connection, or null. */
+  #greetedMillis: number | null = null;
 
   constructor(deps: SilentFailoverDeps) {
     this.#deps = deps;
@@ -52,18 +69,29 @@ export class SilentFailover implements Disposable {
     const link = this.#deps.link();
     if (link !== null && links.includes(link.connection)) {
       this.#pending?.[Symbol.dispose]();
-      this.#pending = isSilent
-        ? this.#deps.timers.after(graceMillis, () => this.#try(link, 0))
-        : null;
+      this.#pending = null;
+      this.#greetedMillis = null;
+      if (isSilent) {
+        this.#beginRound(link, graceMillis);
+      }
     }
   };
+
+  #beginRound(link: LinkSession, afterMillis: number): void {
+    this.#isWorthRepeating = false;
+    this.#pending = this.#deps.timers.after(afterMillis, () => this.#try(link, 0));
+  }
 
   #try(link: LinkSession, attempt: number): void {
     const { urls } = this.#deps.order;
     const to = urls[attempt];
     const { host, port } = link.connection;
     if (to === undefined) {
-      this.#awaitNewAddress(link);
+      if (this.#isWorthRepeating) {
+        this.#beginRound(link, retryMillis);
+      } else {
+        this.#awaitNewAddress(link);
+      }
       return;
     }
     const next = (): void => this.#try(link, attempt + 1);
@@ -88,7 +116,7 @@ export class SilentFailover implements Disposable {
     this.#pending =
       to === null || isAddress(to.host) || isProxied
         ? null
-        : timers.after(resolveAgainMillis, () =>
+        : timers.after(retryMillis, () =>
             this.#dial(link, to, again, (addresses) =>
               addresses.includes(link.connection.host) ? [] : addresses,
             ),
@@ -96,12 +124,14 @@ export class SilentFailover implements Disposable {
   }
 
   #dial(link: LinkSession, to: DialUrl, again: () => void, select: SelectAddresses): void {
-    const { network, log, open } = this.#deps;
+    const { network, timers } = this.#deps;
     const { connection } = link;
     this.#pending = null;
     if (connection.isClosed) {
       return;
     }
+    const timeoutMillis =
+      dialTimeoutMillis + Math.min(Math.round(connection.roundTripMillis), maxRoundTripMillis);
     const opened = (socket: Socket): SocketHandlers => {
       // The operating system of a frozen server still accepts connections.
       const isPresent =
@@ -111,20 +141,41 @@ export class SilentFailover implements Disposable {
         again();
         return ignoringHandlers;
       }
-      this.#pending = null;
-      log.notice(
-        `${connection.label} - Replacing the link to silent server ${goQuote(link.remoteName)}`,
-      );
-      connection.closeFor(closedReason.staleConnection);
-      // A reset discards what is still unsent, which would otherwise arrive after the messages of
-      // the new link.
-      connection.socket.terminate();
-      return open(socket, to);
+      this.#isWorthRepeating = true;
+      const decide = (info: LinkInfo | null): SocketHandlers | null => {
+        if (info !== null && !connection.isClosed && this.#isBetter(link, info)) {
+          return this.#replace(link, socket, to);
+        }
+        again();
+        return null;
+      };
+      const reader = new FirstInfoReader(socket, { timers, timeoutMillis, decide });
+      this.#pending = reader;
+      return reader;
     };
-    const timeoutMillis =
-      dialTimeoutMillis + Math.min(Math.round(connection.roundTripMillis), maxRoundTripMillis);
     const address = { host: to.host, port: to.port, timeoutMillis };
     this.#pending = network.dial(address, opened, again, select);
+  }
+
+  /** Whether a connection that has brought this INFO should replace the link. */
+  #isBetter(link: LinkSession, { serverId }: LinkInfo): boolean {
+    if (serverId !== link.remoteId) {
+      return true;
+    }
+    const now = this.#deps.clock.monotonicMillis();
+    this.#greetedMillis ??= now;
+    return now - this.#greetedMillis >= deadPathMillis;
+  }
+
+  #replace({ connection, remoteName }: LinkSession, socket: Socket, to: DialUrl): SocketHandlers {
+    const { log, open } = this.#deps;
+    this.#pending = null;
+    log.notice(`${connection.label} - Replacing the link to silent server ${goQuote(remoteName)}`);
+    connection.closeFor(closedReason.staleConnection);
+    // A reset discards what is still unsent, which would otherwise arrive after the messages of the
+    // new link.
+    connection.socket.terminate();
+    return open(socket, to);
   }
 
   [Symbol.dispose](): void {

@@ -62,7 +62,7 @@ export function connectedSlotOptions(
 }
 
 /** Control lines between servers can list many queue groups and addresses. */
-const maxLinkLineBytes = 262_016;
+export const maxLinkLineBytes = 262_016;
 /** A message from another server has already passed that server's own limit. */
 const maxLinkPayloadBytes = 1024 * 1024 * 1024;
 

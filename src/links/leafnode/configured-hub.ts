@@ -147,6 +147,7 @@ export class ConfiguredHub implements Disposable {
     );
     this.#move = new LinkMove(deps.sessions.broker, deps.timers);
     this.#failover = new SilentFailover({
+      clock: deps.clock,
       timers: deps.timers,
       network,
       silentPeers: deps.sessions.broker.silentPeers,

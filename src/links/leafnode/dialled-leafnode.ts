@@ -219,6 +219,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     }
     this.#hub = info;
     this.remoteName = info.serverName === "" ? info.serverId : info.serverName;
+    this.remoteId = info.serverId;
     this.remoteCluster = info.cluster;
     this.remoteDomain = info.domain;
     this.peerNegotiatesImports = info.negotiatesImports;
