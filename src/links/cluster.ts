@@ -66,7 +66,7 @@ export interface ClusterDeps {
   readonly onServerLost: (serverId: string) => void;
   /** Whether this server runs JetStream with other servers. */
   readonly isJetStreamMember: () => boolean;
-  readonly onImportGroupRenamed: (isNew: boolean) => void;
+  readonly onImportGroupRenamed: () => void;
   readonly identities: PeerIdentities;
   readonly gateways: GatewayGossip;
   readonly stores: () => JetStreamInfo;
@@ -249,6 +249,9 @@ export class Cluster {
       this.mesh.renew();
     } else if (added.length > 0) {
       this.mesh.dedicateRoutes(added);
+    }
+    if (isRenamed) {
+      this.importGroup.leave();
     }
     if (hasOtherPermissions) {
       this.#permissionSets.release(former);

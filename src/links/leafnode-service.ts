@@ -269,10 +269,9 @@ export class LeafnodeService {
     }
   }
 
-  /** `isNew`: the group has no other member that a hub could serve meanwhile. */
-  onImportGroupRenamed(isNew: boolean): void {
+  onImportGroupRenamed(): void {
     for (const session of this.leafnodes.toHubs) {
-      session.followImportGroup(isNew);
+      session.followImportGroup();
     }
   }
 

@@ -131,7 +131,7 @@ function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentit
     },
     onServerLost: (serverId) => deps.system?.onServerLost(serverId),
     isJetStreamMember: () => isJetStreamMember(deps),
-    onImportGroupRenamed: (isNew) => deps.leafnodes.onImportGroupRenamed(isNew),
+    onImportGroupRenamed: () => deps.leafnodes.onImportGroupRenamed(),
     onChanged: () => clientInfo.broadcast(),
     gateways,
     identities,

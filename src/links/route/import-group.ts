@@ -4,19 +4,17 @@
 //
 // Each server starts with a token of its own, and adopts the lowest token of its peers. Tokens
 // begin with their creation time, so a restart does not rename the group of the running servers.
+// A server that loses its routes keeps the token: it cannot know whether its peers still serve.
 
-import { Timer } from "../../base/timer.ts";
 import type { Host } from "../../ports/host.ts";
 import { importGroupPrefix } from "../../wasm/fabric-links.ts";
 
-/** A server that has lost all of its routes stays in the group for this long, while it redials. */
-const leaveAfterMillis = 3000;
 const timeDigits = 9;
 const idCharacters = 8;
 /** Stands for the group that is named after the cluster. Releases before 1.9 know no other. */
 const clusterToken = "";
 
-export interface ImportGroupDeps extends Pick<Host, "clock" | "timers"> {
+export interface ImportGroupDeps extends Pick<Host, "clock"> {
   readonly serverId: string;
   readonly clusterName: () => string;
   /**
@@ -24,16 +22,12 @@ export interface ImportGroupDeps extends Pick<Host, "clock" | "timers"> {
    * would get a second copy of each request to its domain, and execute that once it has routes.
    */
   readonly isJetStreamMember: () => boolean;
-  /** `isNew`: the group has no other member that the hub could serve meanwhile. */
-  readonly onRenamed: (isNew: boolean) => void;
+  readonly onRenamed: () => void;
 }
 
-export class ImportGroup implements Disposable {
+export class ImportGroup {
   readonly #deps: ImportGroupDeps;
-  readonly #leaveTimer = new Timer();
   #token: string;
-  /** Another server may have the same token. */
-  #isShared = false;
 
   constructor(deps: ImportGroupDeps) {
     this.#deps = deps;
@@ -52,23 +46,19 @@ export class ImportGroup implements Disposable {
 
   /** Call this after every change of the mesh, with the tokens of all routed Midge servers. */
   update(tokens: readonly string[]): void {
-    if (tokens.length > 0) {
-      this.#isShared = true;
-      this.#leaveTimer.stop();
-      const valid = tokens.filter((token) => /^[0-9A-Za-z]{0,64}$/.test(token));
-      this.#rename([this.#token, ...valid].sort()[0] ?? this.#token, false);
-    } else if (this.#isShared) {
-      this.#leaveTimer.ensure(this.#deps.timers, leaveAfterMillis, () => {
-        this.#isShared = false;
-        this.#rename(this.#newToken(), true);
-      });
-    }
+    const valid = tokens.filter((token) => /^[0-9A-Za-z]{0,64}$/.test(token));
+    this.#rename([this.#token, ...valid].sort()[0] ?? this.#token);
   }
 
-  #rename(token: string, isNew: boolean): void {
+  /** Call this when a reload has moved the server to another cluster, and closed its routes. */
+  leave(): void {
+    this.#rename(this.#newToken());
+  }
+
+  #rename(token: string): void {
     if (token !== this.#token) {
       this.#token = token;
-      this.#deps.onRenamed(isNew);
+      this.#deps.onRenamed();
     }
   }
 
@@ -76,9 +66,5 @@ export class ImportGroup implements Disposable {
     const { clock, serverId } = this.#deps;
     const time = Math.floor(clock.wallMillis()).toString(36).padStart(timeDigits, "0");
     return `${time}${serverId.slice(-idCharacters)}`;
-  }
-
-  [Symbol.dispose](): void {
-    this.#leaveTimer.close();
   }
 }
