@@ -253,9 +253,9 @@ export class LeafnodeService {
   }
 
   /**
-   * Each end of a link learns the other's cluster name once, and relies on it to keep messages from
-   * returning to their cluster. All links therefore reconnect when the name changes. A server
-   * without a cluster name is known by its own name.
+   * A hub learns a leaf node's cluster name once, and relies on it to keep messages from returning
+   * to their cluster. A link therefore reconnects if this server is its spoke, or has sent its name
+   * in CONNECT. A server without a cluster name is known by its own name.
    */
   onClusterRenamed(former: string): void {
     const { name, clusterName, broker } = this.#server;
@@ -263,7 +263,7 @@ export class LeafnodeService {
       return;
     }
     for (const { session, connection } of [...broker.connections.links]) {
-      if (session instanceof LeafnodeSession) {
+      if (session instanceof LeafnodeSession && (session.isDialled || session.isSpoke)) {
         connection.closeFor(closedReason.clusterNameConflict);
       }
     }
