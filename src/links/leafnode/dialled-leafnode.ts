@@ -84,6 +84,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
    */
   #hubGroup = "";
   #extendedGroup = "";
+  /** The hub's cluster name according to its latest INFO. `remoteCluster` is fixed at the join. */
+  #hubCluster = "";
   #isSecured: boolean;
   #hasReadInfo = false;
   /** CONNECT has not been sent yet, because its ML-DSA signature is being computed. */
@@ -148,7 +150,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
     if (!this.isRegistered && !this.#isSigning && info.connectInfo) {
       this.#join(info);
-    } else if (this.isRegistered) {
+    } else if (this.isRegistered && !this.connection.isClosed) {
       this.endIfOutdated();
     }
   }
@@ -156,6 +158,30 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #onInfo(info: LinkInfo): void {
     this.#hubGroup = info.streamGroup;
     this.#context.onHubInfo(info);
+    if (info.cluster !== "" && info.cluster !== this.#hubCluster && isClusterName(info.cluster)) {
+      this.#hubCluster = info.cluster;
+      this.#reconnectMisnamed();
+    }
+  }
+
+  /** The joined links that lead to the same cluster as this one, the oldest first. */
+  get #linksToCluster(): readonly DialledLeafnode[] {
+    return [...this.own.leafnodes.dialled].flatMap((link) =>
+      link instanceof DialledLeafnode && link.#hubCluster === this.#hubCluster ? [link] : [],
+    );
+  }
+
+  /**
+   * All links to one cluster must know it by one name, or an import that both ends define would
+   * apply twice. A new link takes the name from the oldest one, even if the hub has been renamed
+   * since. Links that joined before the hub's servers had agreed on a name reconnect to do that.
+   */
+  #reconnectMisnamed(): void {
+    const [oldest, ...others] = this.#linksToCluster;
+    for (const link of others.filter((one) => one.remoteCluster !== oldest?.remoteCluster)) {
+      link.#isOutdated = true;
+      link.connection.closeFor(closedReason.clusterNameConflict);
+    }
   }
 
   get hasRivalGroup(): boolean {
@@ -302,6 +328,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     if (this.endIfOutdated()) {
       return;
     }
+    this.remoteCluster = this.#linksToCluster[0]?.remoteCluster ?? this.#hubCluster;
     this.join(account, {
       permissions,
       headers: this.#hub?.headers ?? false,
