@@ -1,6 +1,7 @@
 // Tests how routes, gateways and leaf nodes resolve host names and choose among a peer's addresses.
 
 import { describe, expect, test } from "bun:test";
+import type { Connection } from "../../../src/broker/connection/connection.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const far = [0, 1, 2] as const;
@@ -88,6 +89,58 @@ describe.each(kinds)("%s", (kind, farConfig, nearConfig) => {
     servers.simulation.machine(ip(0)).freeze();
     await servers.run(10_000);
     expect(links.map(({ connection }) => connection.isClosed)).not.toContain(true);
+  });
+
+  /** Starts one server whose name has two addresses of a load balancer. */
+  async function behindBalancer(): Promise<ConfiguredServers> {
+    const servers = started(farConfig, [0]);
+    const { names, aliases } = servers.simulation.network;
+    aliases.set("10.0.9.1", ip(0)).set("10.0.9.2", ip(0));
+    names.set("far.test", [...aliases.keys()]);
+    servers.start(near, nearConfig);
+    await servers.run(3000);
+    return servers;
+  }
+
+  test("keeps its link to a paused server whose name has two addresses", async () => {
+    const servers = await behindBalancer();
+    const links = [...servers.at(near).broker.connections.links];
+    const machine = servers.simulation.machine(ip(0));
+    machine.freeze();
+    await servers.run(12_000);
+    machine.thaw();
+    await servers.run(8000);
+    expect(links.map(({ connection }) => connection.isClosed)).toEqual(links.map(() => false));
+  });
+
+  test("leaves a dead address for another one of the same server", async () => {
+    const servers = await behindBalancer();
+    const { leafnodes, gateways } = servers.at(near);
+    const dialled = (): readonly Connection[] =>
+      [...leafnodes.leafnodes.dialled, ...gateways.mesh.outbound].map((one) => one.connection);
+    const [dead] = dialled();
+    const { network } = servers.simulation;
+    for (const socket of network.station(ip(0)).sockets) {
+      socket.write = (_bytes, _offset, length): number => length;
+    }
+    network.aliases.set(dead?.host ?? "", "10.0.9.9");
+    const isMoved = (): boolean => dialled().some(({ host }) => host !== dead?.host);
+    const millis = await servers.millisUntil(isMoved, 30_000);
+    expect(millis).toBeGreaterThan(8000);
+    expect(millis).toBeLessThan(12_000);
+  });
+
+  test("leaves a silent server although another one is frozen too", async () => {
+    for (const offset of [1, 2]) {
+      const servers = started(farConfig);
+      servers.start(near, nearConfig);
+      await servers.run(3000);
+      const first = Number(peersOf(servers)[0]?.slice(1));
+      for (const index of [first, (first + offset) % 3]) {
+        servers.simulation.machine(ip(index)).freeze();
+      }
+      expect(await millisUntilLinked(servers, (first + 3 - offset) % 3)).toBeLessThan(8000);
+    }
   });
 
   test("uses the previous addresses while lookups hang", async () => {

@@ -67,6 +67,11 @@ export class SimulatedNetwork {
    * Virtual addresses of load balancers. The function picks the machine for each new connection.
    */
   readonly balancers: Map<string, () => string> = new Map();
+  /**
+   * Further addresses that lead to one machine. A socket reports the one that was dialled as its
+   * remote address.
+   */
+  readonly aliases: Map<string, string> = new Map();
   readonly time: SimulatedTime;
   readonly #random: SimulatedRandom;
   readonly #stations: Map<string, Station> = new Map();
@@ -181,7 +186,7 @@ export class SimulatedNetwork {
 
   find(host: string, from: Station): Station | null {
     const named = this.names.get(host)?.[0] ?? host;
-    const address = this.balancers.get(named)?.() ?? named;
+    const address = this.balancers.get(named)?.() ?? this.aliases.get(named) ?? named;
     return ownNames.has(address) ? from : (this.#stations.get(address) ?? null);
   }
 }
@@ -267,7 +272,8 @@ export class ProcessNetwork implements Network {
       once(() => fail(error));
     });
     if (target !== null) {
-      abandon = this.#connect(target, port, (socket) => {
+      const address = this.#network.aliases.has(ip ?? host) ? (ip ?? host) : target.address;
+      abandon = this.#connect(target, { address, port }, (socket) => {
         if (socket === null) {
           once(() => fail(dialFailure(host, port, systemError("ECONNREFUSED"))));
         } else if (isOver) {
@@ -290,7 +296,7 @@ export class ProcessNetwork implements Network {
    */
   #connect(
     target: Station,
-    port: number,
+    { address: dialled, port }: SocketAddress,
     tell: (socket: SimulatedSocket | null) => void,
   ): () => void {
     const { address, scheduler } = this.#station;
@@ -299,7 +305,7 @@ export class ProcessNetwork implements Network {
     // Within one machine, both ends use the loopback address.
     const isLocal = target === this.#station;
     const local = { address: isLocal ? "127.0.0.1" : address, port: this.#station.freePort() };
-    const remote = { address: isLocal ? "127.0.0.1" : target.address, port };
+    const remote = { address: isLocal ? "127.0.0.1" : dialled, port };
     const client = this.#socket(there, local, remote);
     there.send(() => {
       if (!target.hasPower) {

@@ -85,17 +85,29 @@ test("a server that is added by a reload joins the group without a loss or a dup
   await fleet.expectAll([1, 2, 3], 50);
 });
 
-test("a server that is cut off from its cluster gets its own copy until the routes return", async () => {
-  const fleet = new Fleet([[], [1], [1]]);
-  const { network } = fleet.servers.simulation;
-  await fleet.servers.run(1000);
-  for (const other of [2, 3]) {
-    network.breakConnections(ip(1), ip(other));
-    network.cut(ip(1), ip(other));
+test("a split cluster runs each imported queue job once", async () => {
+  const fleet = new Fleet([[2], [1]]);
+  const { servers } = fleet;
+  const { network } = servers.simulation;
+  let jobs = 0;
+  for (const index of [1, 2]) {
+    servers.client(index, "APP").subscribe("ask workers", () => jobs++);
   }
-  await fleet.servers.run(3500);
-  await fleet.expectAll([1, 2, 3], 50);
+  await servers.run(1000);
+  network.breakConnections(ip(1), ip(2));
+  network.cut(ip(1), ip(2));
+  await servers.run(100);
+  await fleet.expectAll([], 5000);
+  expect(jobs).toBe(500);
   network.healAll();
+  await servers.run(3000);
+  await fleet.expectAll([1, 2], 50);
+});
+
+test("a server that a reload moves to another cluster gets its own copy", async () => {
+  const fleet = new Fleet([[], [1], [1]]);
+  await fleet.servers.run(1000);
+  fleet.servers.reload(3, edge([]).replace("fleet", "other"));
   await fleet.servers.run(3000);
   await fleet.expectAll([1, 2, 3], 50);
 });
@@ -139,3 +151,32 @@ test.each([0, 1])(
     expect(names).toEqual(["$IMPORT.c", "$IMPORT.c"]);
   },
 );
+
+test("a leaf node keeps its links to a hub that is renamed, and applies a shared import once", async () => {
+  const servers = new ConfiguredServers();
+  const unnamed = `${accounts}cluster { port: 6222 }\nleafnodes { port: 7422, no_advertise: true }`;
+  const remotes = ["UP", "APP"].map(
+    (name) => `{ url: "nats://${name}:${name}@${ip(hub)}:7422", account: ${name} }`,
+  );
+  servers.delay(3, 1);
+  servers.start(hub, unnamed);
+  const leaf = servers.start(1, `${accounts}leafnodes { remotes: [${remotes}] }`);
+  let received = 0;
+  servers.client(hub, "APP").subscribe("ask", () => received++);
+  servers.client(1, "APP").subscribe("ask", () => received++);
+  const publisher = servers.client(1, "UP");
+  await servers.run(2000);
+  const links = [...leaf.leafnodes.leafnodes.dialled].map(({ connection }) => connection);
+
+  servers.start(2, unnamed.replace("6222", `6222, name: named, routes: [nats://${ip(hub)}:6222]`));
+  await servers.run(2000);
+  expect(servers.at(hub).clusterName.text).toBe("named");
+  expect(links.map(({ isClosed }) => isClosed)).toEqual([false, false]);
+
+  links[0]?.socket.terminate();
+  await servers.run(2000);
+  expect(links.map(({ isClosed }) => isClosed)).toEqual([true, false]);
+  publisher.publish("ask", "");
+  await servers.run(100);
+  expect(received).toBe(2);
+});
