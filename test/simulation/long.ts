@@ -16,6 +16,7 @@ import { ReplicatedRun } from "./replication/replicated-run.ts";
 import { runOf, runWithHistory } from "./streams/runs/stories.ts";
 import { VolumeRun } from "./streams/runs/volume-run.ts";
 import { TierRun } from "./tier/tier-run.ts";
+import { FlowRun } from "./topology/flow-run.ts";
 import { TopologyRun } from "./topology/topology-run.ts";
 
 function play(run: { readonly history: readonly string[]; play(): unknown }): Promise<void> {
@@ -45,6 +46,7 @@ export const simulations: readonly Kind[] = [
   { name: "tier", share: 5, run: (seed) => runWithHistory(new TierRun(seed)) },
   { name: "mqtt", share: 5, run: (seed) => play(new MqttRun(seed)) },
   { name: "topology", share: 3, run: (seed) => play(new TopologyRun(seed)) },
+  { name: "flow", share: 3, run: (seed) => play(new FlowRun(seed)) },
   { name: "drain", share: 2, run: (seed) => runWithHistory(new DrainRun(seed)) },
   { name: "cluster", share: 1, run: (seed) => runCluster(seed, new ClusterWorld(seed)) },
   { name: "supercluster", share: 1, run: (seed) => runCluster(seed, new SuperclusterWorld(seed)) },

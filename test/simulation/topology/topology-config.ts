@@ -22,6 +22,10 @@ export function userOf(account: string, isRestricted: boolean): string {
   return `${account}${isRestricted ? "-restricted" : ""}`;
 }
 
+export function hubName(index: number): string {
+  return `hub${index}.test`;
+}
+
 export function oracleConfig(plan: Plan): string {
   return accountsBlock(plan, null);
 }
@@ -41,14 +45,14 @@ function clusterName(site: Site, index: number): string {
   return `site${site.number}-${site.clusters.findIndex((servers) => servers.includes(index))}`;
 }
 
-function clusterBlock({ routeOptions }: Plan, site: Site, index: number): string {
+function clusterBlock({ routeOptions, hasUnnamedRoot }: Plan, site: Site, index: number): string {
   if (serversOf(site).length === 1) {
     return "";
   }
   const servers = site.clusters.find((cluster) => cluster.includes(index)) ?? [];
   const routes = servers.map((other) => `"nats://${ip(other)}:6222"`);
-  const name = clusterName(site, index);
-  return `cluster { name: ${name}, listen: "${ip(index)}:6222", routes: [${routes}], ${routeOptions} }`;
+  const name = hasUnnamedRoot && site.parent === null ? "" : `name: ${clusterName(site, index)}, `;
+  return `cluster { ${name}listen: "${ip(index)}:6222", routes: [${routes}], ${routeOptions} }`;
 }
 
 function gatewayBlock(site: Site, index: number): string {
@@ -68,7 +72,8 @@ function leafnodesBlock(plan: Plan, site: Site, index: number): string {
     // Odd sites deny by the user's permissions on the hub.
     const denied = site.number % 2 === 0 ? deniedSubjects(plan, site) : [];
     const lists = `deny_exports: [${denied}], deny_imports: [${denied}]`;
-    return `{ url: "nats://${user}:${user}@${ip(hub)}:7422", account: ${account}, ${lists} }`;
+    const host = plan.hasHubNames ? hubName(hub) : ip(hub);
+    return `{ url: "nats://${user}:${user}@${host}:7422", account: ${account}, ${lists} }`;
   });
   const listen = `listen: "${ip(index)}:7422", no_advertise: ${!plan.failsOver}`;
   return `leafnodes { ${listen}, compression: off, remotes: [${remotes}] }`;

@@ -52,6 +52,10 @@ export interface Plan {
   readonly serverCount: number;
   /** Whether hubs advertise each other's addresses to leaf nodes. */
   readonly failsOver: boolean;
+  /** Whether the root cluster has no configured name. */
+  readonly hasUnnamedRoot: boolean;
+  /** Whether leaf nodes dial each hub server by a host name, instead of its address. */
+  readonly hasHubNames: boolean;
   /** The route settings of every cluster. */
   readonly routeOptions: string;
   /** Whether the servers of the root run JetStream for account A. */
@@ -81,6 +85,13 @@ export function outerSubject(
   return `${naming === "prefixed" ? "in." : ""}${innerSubject(topic, key)}`;
 }
 
+/** The subject under which subscribers in the account currently receive the topic. */
+export function subjectIn(topic: Topic, account: string, key: string): string {
+  const isFirst = account === topic.accounts[0];
+  const isOuter = { plain: false, mapping: true, stream: !isFirst, service: isFirst }[topic.kind];
+  return isOuter ? outerSubject(topic, key, topic.naming ?? "prefixed") : innerSubject(topic, key);
+}
+
 export function pickNaming(random: SimulatedRandom, kind: Topic["kind"]): Naming | null {
   if (kind === "plain" || random.isOne(5)) {
     return null;
@@ -103,7 +114,12 @@ export function makePlan(random: SimulatedRandom): Plan {
     routeOptions: random.pick(["pool_size: 1", "pool_size: -1", "pool_size: 2, accounts: [B]"]),
     puller: hasSingleRoot && random.isOne(3) ? "B" : null,
   };
-  return { ...drawn, hasJetStream: drawn.puller !== null };
+  return {
+    ...drawn,
+    hasJetStream: drawn.puller !== null,
+    hasUnnamedRoot: false,
+    hasHubNames: false,
+  };
 }
 
 function makeSites(random: SimulatedRandom): readonly Site[] {

@@ -15,16 +15,18 @@ export interface Endpoint {
  */
 export type Reach = "as-oracle" | "blocked" | "unmapped";
 
+/** The links that a message of the topic may cross, each named by its lower site. */
+export function linksCrossed(topic: Topic, from: Endpoint, to: Endpoint): readonly Site[] {
+  const [top = from.site] = topic.sites;
+  return from.account === to.account
+    ? linksBetween(from.site, to.site)
+    : [...linksBetween(from.site, top), ...linksBetween(top, to.site)];
+}
+
 export function reachOf(topic: Topic, key: string, from: Endpoint, to: Endpoint): Reach {
   const [top = from.site] = topic.sites;
   const isImported = from.account !== to.account;
-  const legs = isImported
-    ? [
-        [from.site, top],
-        [top, to.site],
-      ]
-    : [[from.site, to.site]];
-  const crossed = legs.flatMap(([start = top, end = top]) => linksBetween(start, end));
+  const crossed = linksCrossed(topic, from, to);
   if (key === secretKey && topic.deniedAt !== null && crossed.includes(topic.deniedAt)) {
     return "blocked";
   }

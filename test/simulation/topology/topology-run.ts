@@ -36,6 +36,7 @@ import {
   pickNaming,
   type Site,
   serversOf,
+  subjectIn,
   type Topic,
 } from "./topology-plan.ts";
 import { relaysBetween } from "./topology-rules.ts";
@@ -160,7 +161,7 @@ export class TopologyRun {
       const isWide = random.isOne(6);
       const pattern = isWide
         ? random.pick([">", "*.*", "*.*.*"])
-        : this.#subjectIn(topic, account, random.pick(["*", "*", ...keys]));
+        : subjectIn(topic, account, random.pick(["*", "*", ...keys]));
       // Across a stream import, queue groups of one name are one group; across a service import
       // they are not.
       const isCommon = topic.kind === "stream" && !isWide && random.isOne(2);
@@ -171,15 +172,6 @@ export class TopologyRun {
       const client = this.#clientIn(account, isPlain && random.isOne(5));
       this.#subscribe(client, pattern, isPlain ? "" : queue);
     }
-  }
-
-  /** The subject under which subscribers in the account currently receive the topic. */
-  #subjectIn(topic: Topic, account: string, key: string): string {
-    const isFirst = account === topic.accounts[0];
-    const isOuter = { plain: false, mapping: true, stream: !isFirst, service: isFirst }[topic.kind];
-    return isOuter
-      ? outerSubject(topic, key, topic.naming ?? "prefixed")
-      : innerSubject(topic, key);
   }
 
   #subscribe(client: Client, pattern: string, queue: string): Subscriber {
@@ -261,7 +253,7 @@ export class TopologyRun {
   async #burst(): Promise<void> {
     const topic = this.#random.pick(this.#plan.topics);
     const account = topic.accounts.at(-1) ?? "";
-    const pattern = this.#subjectIn(topic, account, "a");
+    const pattern = subjectIn(topic, account, "a");
     const members = Array.from({ length: 2 + this.#random.below(2) }, () =>
       this.#subscribe(this.#clientIn(account), pattern, "workers"),
     );
