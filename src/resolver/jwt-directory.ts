@@ -227,21 +227,34 @@ export class JwtDirectory implements AccountResolver {
 
   /**
    * Stores the request that deleted an account, unless a later one is stored or the resolver does
-   * not keep deleted files.
+   * not record deletions.
    */
   keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
     return this.#inTurn(async () => {
       const path = `${this.#pathOf(publicKey)}${requestEnding}`;
-      if (this.keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
+      if (this.recordsDeletions && !this.hasAppliedDeletion(publicKey, issuedAt)) {
         await this.#replace(path, request);
         await this.#syncDirectory();
       }
     });
   }
 
-  /** Whether deleted JWTs and the requests that deleted them are kept. */
-  get keepsDeleted(): boolean {
-    return this.#options.kind === "full" && this.#options.deletion === "renames";
+  /**
+   * Whether a delete request with this issue time or a later one is stored. It stays when the
+   * account is restored. Throws DiskError.
+   */
+  hasAppliedDeletion(publicKey: string, issuedAt: number): boolean {
+    return this.#issueTimeIn(`${this.#pathOf(publicKey)}${requestEnding}`) >= issuedAt;
+  }
+
+  /** Whether the requests that deleted accounts are kept. */
+  get recordsDeletions(): boolean {
+    return this.#options.kind === "full" && this.#options.deletion !== "refused";
+  }
+
+  /** Whether `hard_delete` is set, so that the JWT of a deleted account is not kept. */
+  get isHardDelete(): boolean {
+    return this.#options.kind === "full" && this.#options.deletion === "removes";
   }
 
   /** Removes the JWT from this directory without marking the account as recently deleted. */
@@ -251,7 +264,7 @@ export class JwtDirectory implements AccountResolver {
       if (!this.#disk.exists(path)) {
         return;
       }
-      if (this.keepsDeleted) {
+      if (this.recordsDeletions && !this.isHardDelete) {
         this.#disk.rename(path, `${path}${deletedEnding}`);
       } else {
         this.#disk.remove(path);

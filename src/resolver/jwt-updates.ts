@@ -1,7 +1,7 @@
 // Validates and applies account JWT updates and deletions received through the system account, and
 // produces the responses.
 
-import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt, previewJwt } from "../auth/jwt/jwt.ts";
+import { decodeJwt, decodeJwtOf, type Jwt, previewJwt } from "../auth/jwt/jwt.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import { Fields } from "../formats/json-fields.ts";
@@ -9,6 +9,14 @@ import { isNkeyId, nkeyIdOf } from "../formats/ml-dsa-nkey.ts";
 import type { Host } from "../ports/host.ts";
 import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
+import { compareJwts } from "./jwt-precedence.ts";
+
+/** The checks of an account JWT that are skipped. */
+export interface Tolerance {
+  readonly mayBeExpired?: boolean;
+  /** It may have been issued before the JWT that is in effect. */
+  readonly mayBeOlder?: boolean;
+}
 
 /** The JWT-defined accounts to which updates are applied. */
 export interface PushTarget {
@@ -21,9 +29,9 @@ export interface PushTarget {
   /** Whether the account is in use, or an account in use is waiting to import from it. */
   isKnown(publicKey: string): boolean;
   /** Returns the reason why an account cannot be loaded from this JWT, or null. */
-  errorOf(publicKey: string, text: string): string | null;
+  errorOf(publicKey: string, text: string, tolerance?: Tolerance): string | null;
   /** Like `errorOf`, with the further checks for a JWT that is pushed or replaces a stored one. */
-  updateErrorOf(publicKey: string, text: string): string | null;
+  updateErrorOf(publicKey: string, text: string, tolerance?: Tolerance): string | null;
   exchange(publicKey: string, text: string, keep: () => Promise<void>): Promise<string | null>;
   drop(publicKey: string): Promise<void>;
 }
@@ -136,7 +144,7 @@ export class JwtUpdates implements ClaimsStore {
       return;
     }
     const isStored = this.lookup(account) !== null;
-    if (!isStored && (!directory.keepsDeleted || this.deletionOf(account) === request)) {
+    if (!isStored && (!directory.recordsDeletions || this.deletionOf(account) === request)) {
       return;
     }
     const wanted = this.#readRemoval(request);
@@ -144,6 +152,10 @@ export class JwtUpdates implements ClaimsStore {
       return;
     }
     const { issuedAt } = wanted.value;
+    if (this.#tolerating(false, () => directory.hasAppliedDeletion(account, issuedAt))) {
+      // If the account is stored, it was pushed again, and the other server has missed that.
+      return;
+    }
     const error = isStored
       ? await this.#removeAccount(account, request, issuedAt)
       : await directory.keepDeletion(account, request, issuedAt).then(() => null, messageOf);
@@ -164,27 +176,25 @@ export class JwtUpdates implements ClaimsStore {
     ) {
       return;
     }
-    const unfit = this.#target.errorOf(account, text);
+    // An expired JWT replaces an older one, which would otherwise keep the account open.
+    const tolerance = { mayBeExpired: there !== null };
+    const unfit = this.#target.errorOf(account, text, tolerance);
     if (unfit !== null) {
       this.#host.log.debug(`Ignoring a JWT from another server: ${unfit}`);
       return;
     }
     const error =
-      (there === null ? null : this.#target.updateErrorOf(account, text)) ??
+      (there === null ? null : this.#target.updateErrorOf(account, text, tolerance)) ??
       (await this.#target.exchange(account, text, () => directory.save(account, text)));
     if (error !== null) {
       this.#host.log.error(`Cannot store a JWT from another server: ${error} - ${account}`);
     }
   }
 
-  /**
-   * If two JWTs were issued in the same second, their text breaks the tie, so that all servers keep
-   * the same one.
-   */
+  /** The text breaks a tie, so that all servers keep the same JWT. */
   #isNewer(text: string, there: string | null): boolean {
-    const { crypto } = this.#host;
-    const later = there === null ? 1 : issueTimeOf(text, crypto) - issueTimeOf(there, crypto);
-    return later > 0 || (later === 0 && text > (there ?? ""));
+    const order = there === null ? 1 : compareJwts(text, there, this.#host.crypto);
+    return order > 0 || (order === 0 && text > (there ?? ""));
   }
 
   #isDeleted(account: string, text: string): boolean {
@@ -204,7 +214,9 @@ export class JwtUpdates implements ClaimsStore {
     if (this.#keepsLater(subject, issuedAt)) {
       return olderJwtError;
     }
-    return this.#isDeleted(subject, text) ? deletedJwtError : null;
+    // After a hard delete, a push restores the account even with the JWT that it had.
+    const isRestorable = this.#target.directory?.isHardDelete === true;
+    return !isRestorable && this.#isDeleted(subject, text) ? deletedJwtError : null;
   }
 
   /** Serializes updates, so that the last JWT accepted is both in effect and on disk. */

@@ -6,7 +6,11 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import { mappingError } from "../accounts/mappings.ts";
 import { usableDefinition } from "../accounts/usable-definition.ts";
 import { type ServiceResult, unanswered } from "../auth/auth-result.ts";
-import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
+import {
+  type AccountClaims,
+  claimsWithoutJwt,
+  readAccountClaims,
+} from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
 import {
   type AccountJwtStatus,
@@ -37,7 +41,7 @@ import { systemExports } from "../system/system-imports.ts";
 import { AwaitedAccounts } from "./awaited-accounts.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
-import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
+import { olderJwtError, type PushTarget, type Tolerance } from "./jwt-updates.ts";
 import { LoadFailures } from "./load-failures.ts";
 import { Resolvers } from "./resolvers.ts";
 
@@ -244,7 +248,26 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const known = this.#known.get(publicKey);
     return known !== undefined && !this.#hasExpired(known)
       ? accepted(known)
-      : this.#load(publicKey);
+      : this.#load(publicKey).then((found) => {
+          const isMissing = !found.ok && found.refusal === accountMissing;
+          const standIn = isMissing ? this.standInFor(publicKey) : null;
+          return standIn === null ? found : accepted(standIn);
+        });
+  }
+
+  /**
+   * A full resolver receives its JWTs from a user of the system account, so that account needs a
+   * stand-in until its own JWT arrives. A JWT that was found but is not acceptable rules that out.
+   */
+  standInFor(publicKey: string): TrustedAccount | null {
+    const isAwaited =
+      publicKey === this.systemAccount &&
+      this.directory?.isComplete === true &&
+      !this.#known.has(publicKey) &&
+      !this.failures.has(publicKey);
+    return isAwaited && this.expiryError() === null
+      ? { claims: claimsWithoutJwt(publicKey), isStrict: this.#trust.hasStrictOperator }
+      : null;
   }
 
   allows(algorithm: string): boolean {
@@ -293,7 +316,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (!isAwaited) {
       return `error resolving system account: ${system.refusal}`;
     }
-    // The account stays empty, and admits no user, until its JWT arrives.
+    // The account stays empty until its JWT arrives. `standInFor` decides on its logins meanwhile.
     this.#host.log.notice("Using bootstrapping system account");
     this.#awaited.add(name);
     return null;
@@ -378,8 +401,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
     // A preloaded JWT that the operator has replaced applies even if it is older, as it would after
     // a restart. An unchanged one does not undo a push.
-    const isEdited = former instanceof MemoryResolver && former.fetch(name) !== text;
-    const taken = text === known.text ? null : await this.#take(name, text, isEdited);
+    const mayBeOlder = former instanceof MemoryResolver && former.fetch(name) !== text;
+    const taken = text === known.text ? null : await this.#take(name, text, { mayBeOlder });
     return taken?.ok === false ? taken.refusal : null;
   }
 
@@ -406,8 +429,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /** Returns the reason why an account JWT is unacceptable, or null. */
-  errorOf(publicKey: string, text: string): string | null {
-    const claims = this.#read(publicKey, text);
+  errorOf(publicKey: string, text: string, tolerance?: Tolerance): string | null {
+    const claims = this.#read(publicKey, text, tolerance);
     return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
   }
 
@@ -415,8 +438,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
    * Also rejects an invalid mapping, as nats-server does at a push. The result does not depend on
    * whether this server has loaded the account, so that all servers keep the same JWT.
    */
-  updateErrorOf(publicKey: string, text: string): string | null {
-    const claims = this.#read(publicKey, text);
+  updateErrorOf(publicKey: string, text: string, tolerance?: Tolerance): string | null {
+    const claims = this.#read(publicKey, text, tolerance);
     if (!claims.ok) {
       return claims.refusal;
     }
@@ -428,8 +451,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /**
-   * Replaces the JWT in effect, and rolls back if `keep` fails to store the new one. Returns an
-   * error or null.
+   * Replaces the JWT in effect, and rolls back if `keep` fails to store the new one. An expired
+   * JWT closes the account's connections. Returns an error or null.
    */
   async exchange(
     publicKey: string,
@@ -438,7 +461,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   ): Promise<string | null> {
     const former = this.#known.get(publicKey);
     const isInUse = former !== undefined || publicKey === this.systemAccount;
-    const taken = isInUse ? await this.#take(publicKey, text) : null;
+    const taken = isInUse ? await this.#take(publicKey, text, { mayBeExpired: true }) : null;
     if (taken?.ok === false) {
       return taken.refusal;
     }
@@ -448,7 +471,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       if (!isInUse && (hadFailed || this.isKnown(publicKey))) {
         // An importer may be waiting for the account, or a login has loaded it while the new JWT
         // was being stored, possibly from the former one.
-        await this.#take(publicKey, text);
+        await this.#take(publicKey, text, { mayBeExpired: this.#known.has(publicKey) });
       }
       return null;
     } catch (failure) {
@@ -499,20 +522,24 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return taken;
   }
 
-  async #take(publicKey: string, text: string, mayBeOlder = false): Promise<Lookup> {
-    const claims = this.#read(publicKey, text);
+  async #take(publicKey: string, text: string, tolerance: Tolerance = {}): Promise<Lookup> {
+    const claims = this.#read(publicKey, text, tolerance);
     if (!claims.ok) {
       return claims;
     }
     const { crypto } = this.#host;
     const former = this.#known.get(publicKey)?.text ?? "";
     const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
-    return isOlder && !mayBeOlder
+    return isOlder && !tolerance.mayBeOlder
       ? refused(olderJwtError)
       : await this.#install(claims.value, text);
   }
 
-  #read(publicKey: string, text: string): Result<AccountClaims, string> {
+  #read(
+    publicKey: string,
+    text: string,
+    { mayBeExpired }: Tolerance = {},
+  ): Result<AccountClaims, string> {
     const { crypto } = this.#host;
     const jwt = decodeJwtOf("account", text, crypto, (issuer) => this.keyOf(issuer));
     if (!jwt.ok) {
@@ -524,7 +551,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (!this.#trust.trusts(jwt.value.issuer)) {
       return refused("Account JWT not signed by trusted operator");
     }
-    const error = timeError(jwt.value, this.#nowSeconds);
+    const error = timeError(
+      mayBeExpired ? { ...jwt.value, expires: 0 } : jwt.value,
+      this.#nowSeconds,
+    );
     const claims = error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
     const activations = claims.ok ? claims.value.imports.flatMap(({ token }) => token ?? []) : [];
     const barred = [jwt.value, ...activations].find(({ algorithm }) => !this.allows(algorithm));

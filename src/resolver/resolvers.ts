@@ -7,7 +7,7 @@ import {
   MemoryResolver,
   ResolverUnavailable,
 } from "../auth/jwt/account-resolver.ts";
-import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
+import { maxJwtBytes } from "../auth/jwt/jwt.ts";
 import { messageOf } from "../base/server-error.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
 import type {
@@ -20,6 +20,7 @@ import type { Host } from "../ports/host.ts";
 import type { HttpClient } from "../ports/http-client.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { JwtDirectory } from "./jwt-directory.ts";
+import { compareJwts } from "./jwt-precedence.ts";
 
 export interface ResolverDeps extends JwtLookup {
   readonly resolver: ResolverOptions;
@@ -63,8 +64,8 @@ export class Resolvers {
   }
 
   /**
-   * Creates the resolver. With a directory, preloaded JWTs are saved to it unless a newer one is
-   * stored or the account was deleted since.
+   * Creates the resolver. With a directory, preloaded JWTs are saved to it unless the stored one
+   * takes precedence or the account was deleted since.
    */
   jwtsWith({ preload, resolver: reloaded }: OperatorModeOptions): AccountResolver {
     const resolver = reloaded?.kind === "url" ? reloaded : this.#deps.resolver;
@@ -84,7 +85,7 @@ export class Resolvers {
       const isWanted =
         there === null
           ? !directory.isDeleted(name, text)
-          : there !== text && issueTimeOf(text, crypto) >= issueTimeOf(there, crypto);
+          : there !== text && compareJwts(text, there, crypto) >= 0;
       if (isWanted) {
         directory.saveNow(name, text);
       }

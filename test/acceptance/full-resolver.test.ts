@@ -5,10 +5,10 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createUser } from "@nats-io/nkeys";
+import { createAccount, createUser } from "@nats-io/nkeys";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
-import { signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
+import { credentialsOf, signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 interface Answer {
@@ -188,7 +188,10 @@ test("pushed JWTs survive a crash, and damaged files do not affect other account
   }
   expect(existsSync(join(directory, `${a.id}.jwt`))).toBe(true);
   writeFileSync(join(directory, `${b.id}.jwt`), "eyJ not a token");
-  writeFileSync(join(directory, "notes.jwt"), "no account");
+  for (const stray of ["notes.jwt", ".DS_Store", "Thumbs.db", `._${a.id}.jwt`]) {
+    writeFileSync(join(directory, stray), "no account");
+  }
+  mkdirSync(join(directory, "lost+found"), { mode: 0 });
   await using server = await ServerProcess.start({ config });
   const client = await login(server, a.credentials());
   await client.close();
@@ -238,16 +241,119 @@ test("startup fails with an error if the directory cannot be created", async () 
   await expect(ServerProcess.start({ config })).rejects.toThrow(/mkdir .*file\/jwt/);
 });
 
+function emptyResolver(
+  operatorToken: string,
+  type = "full",
+): { config: string; directory: string } {
+  const directory = mkdtempSync(join(home, "empty-"));
+  const config = `operator: ${operatorToken}\nresolver { type: ${type}, dir: "${directory}" }`;
+  return { config, directory };
+}
+
+/** The credentials of a user that `signer` has signed on behalf of the account. */
+function signedBy(signer: TestAccount["keys"], { id }: TestAccount): Uint8Array {
+  const user = createUser();
+  const nats = { subs: -1, data: -1, payload: -1, issuer_account: id };
+  const token = signToken(signer, { kind: "user", subject: user.getPublicKey(), nats });
+  return credentialsOf(token, user);
+}
+
 test("a server starts without the system account's JWT, and uses it once it is in the directory", async () => {
   const operator = new TestOperator();
-  const directory = join(home, "empty");
-  const config = `operator: ${operator.token()}\nresolver { type: full, dir: "${directory}" }`;
+  const { config, directory } = emptyResolver(operator.token());
   await using server = await ServerProcess.start({ config });
-  await expect(login(server, operator.system.credentials())).rejects.toThrow(/authorization/i);
-  writeFileSync(join(directory, `${operator.system.id}.jwt`), operator.system.token());
-  const system = await login(server, operator.system.credentials());
+  const role = createAccount();
+  const credentials = signedBy(role, operator.system);
+  await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
+  const token = operator.system.token({ signing_keys: [role.getPublicKey()] });
+  writeFileSync(join(directory, `${operator.system.id}.jwt`), token);
+  await using system = await login(server, credentials);
   expect((await push(system, operator.account("A").token())).data?.code).toBe(200);
-  await system.close();
+});
+
+test("an empty full resolver admits only users signed by the system account's own key, until its JWT arrives", async () => {
+  const operator = new TestOperator();
+  const { system: sys } = operator;
+  const account = operator.account("A");
+  await using server = await ServerProcess.start(emptyResolver(operator.token()));
+  const user = createUser();
+  const ofUser = signToken(sys.keys, { kind: "user", subject: user.getPublicKey() });
+  for (const invalid of [
+    signedBy(account.keys, sys),
+    signedBy(sys.keys, account),
+    account.credentials(),
+    credentialsOf(ofUser, createUser()),
+    sys.credentials({}, { exp: 1 }),
+  ]) {
+    await expect(login(server, invalid)).rejects.toThrow(/authorization/i);
+  }
+  const credentials = sys.credentials({}, {}, user);
+  const revoked = await login(server, credentials);
+  await using system = await login(server, sys.credentials());
+  expect((await push(system, account.token())).data?.code).toBe(200);
+  await (await login(server, account.credentials())).close();
+  const revocations = { [user.getPublicKey()]: secondsAgo(0).iat };
+  expect((await push(system, sys.token({ revocations }))).data?.code).toBe(200);
+  expect(String(await revoked.closed())).toMatch(/revoked/i);
+  await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
+});
+
+test.each(["a strict operator", "a cache", "an expired JWT"])(
+  "the system account's own key admits no user with %s",
+  async (what) => {
+    const operator = new TestOperator();
+    const { system } = operator;
+    const token = operator.token({ strict_signing_key_usage: what === "a strict operator" });
+    const { config, directory } = emptyResolver(token, what === "a cache" ? "cache" : "full");
+    await using server = await ServerProcess.start({ config });
+    if (what === "an expired JWT") {
+      writeFileSync(join(directory, `${system.id}.jwt`), system.token({}, { exp: 1 }));
+    }
+    await expect(login(server, system.credentials())).rejects.toThrow(/authorization/i);
+  },
+);
+
+test("a sync replaces a stored JWT with a newer one that has expired, unless that is invalid", async () => {
+  const operator = new TestOperator();
+  const [used, idle, kept] = [operator.account("U"), operator.account("I"), operator.account("K")];
+  const stored = [used, idle, kept].map((one) => [one.id, one.token({}, secondsAgo(100))]);
+  const resolver = `{ type: full, dir: "${join(home, "expired")}", interval: "100ms" }`;
+  const config = operator.config(Object.fromEntries(stored), resolver);
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  const client = await login(server, used.credentials());
+  const expired = { ...secondsAgo(50), exp: secondsAgo(40).iat };
+  const lines = [
+    `${kept.id}|${signToken(new TestOperator().keys, { kind: "account", subject: kept.id, more: expired })}`,
+    `${kept.id}|${kept.token({}, { ...expired, ...secondsAgo(200) })}`,
+    `${idle.id}|${idle.token({}, expired)}`,
+    `${used.id}|${used.token({}, expired)}`,
+  ];
+  system.subscribe("$SYS.REQ.CLAIMS.PACK", {
+    callback: (_, message) => void message.respond(lines.join("\n")),
+  });
+  expect(String(await client.closed())).toMatch(/expired/i);
+  for (const account of [used, idle]) {
+    await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
+  }
+  await (await login(server, kept.credentials())).close();
+  expect((await push(system, kept.token({}, expired))).error?.description).toMatch(/expired/);
+  expect((await push(system, used.token())).data?.code).toBe(200);
+  await (await login(server, used.credentials())).close();
+});
+
+test("a preloaded JWT does not undo a stored revocation of the same second", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const issued = secondsAgo(10);
+  const directory = mkdtempSync(join(home, "tied-"));
+  const revoking = account.token({ revocations: { "*": issued.iat } }, issued);
+  writeFileSync(join(directory, `${account.id}.jwt`), revoking);
+  const preload = { [account.id]: account.token({}, issued) };
+  const config = operator.config(preload, `{ type: full, dir: "${directory}" }`);
+  await using server = await ServerProcess.start({ config });
+  await expect(login(server, account.credentials({}, issued))).rejects.toThrow(/authorization/i);
+  await (await login(server, account.credentials())).close();
 });
 
 test("an account can import its own system requests under another name, but not those of another account", async () => {

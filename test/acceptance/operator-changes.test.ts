@@ -6,7 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { createAccount, createUser } from "@nats-io/nkeys";
-import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
+import {
+  connect,
+  credsAuthenticator,
+  jwtAuthenticator,
+  type NatsConnection,
+} from "@nats-io/transport-node";
 import { ServerProcess } from "../support/server-process.ts";
 import { credentialsOf, signToken, TestOperator } from "../support/tokens.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -94,6 +99,36 @@ test("a changed role applies to the users that have it", async () => {
   await push(system, tokenWith({ subs: 0 }));
   expect(String(await client.closed())).toMatch(/subscriptions/i);
   await system.close();
+});
+
+test("a role that stops allowing bearer tokens closes the connections that signed no nonce", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const resolver = `{ type: full, dir: "${join(home, "bearers")}" }`;
+  await using server = await ServerProcess.start({ config: operator.config({}, resolver) });
+  await using system = await login(server, operator.system.credentials());
+  const role = createAccount();
+  const tokenWith = (template: Record<string, unknown>): string => {
+    const scope = { kind: "user_scope", key: role.getPublicKey(), role: "r", template };
+    return account.token({ signing_keys: [scope] });
+  };
+  await push(system, tokenWith({ bearer_token: true }));
+  const keys = createUser();
+  const nats = { issuer_account: account.id };
+  const token = signToken(role, { kind: "user", subject: keys.getPublicKey(), nats });
+  const authenticator = jwtAuthenticator(token);
+  const unsigned = [
+    await connect({ servers: server.url, reconnect: false, authenticator }),
+    await login(server, credentialsOf(token, createUser())),
+  ];
+  await using signed = await login(server, credentialsOf(token, keys));
+  await push(system, tokenWith({ bearer_token: true, pub: { deny: ["a"] } }));
+  await Promise.all(unsigned.map((client) => client.flush()));
+  await push(system, tokenWith({}));
+  for (const client of unsigned) {
+    expect(String(await client.closed())).toMatch(/authorization/i);
+  }
+  await signed.flush();
 });
 
 test("an account's connections are closed when it expires", async () => {

@@ -3,12 +3,13 @@
 
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type {
-  AccountJetStreamOptions,
-  AccountOptions,
-  JetStreamLimitOptions,
-  MappingOptions,
-  MessageTraceOptions,
+import {
+  type AccountJetStreamOptions,
+  type AccountOptions,
+  emptyAccount,
+  type JetStreamLimitOptions,
+  type MappingOptions,
+  type MessageTraceOptions,
 } from "../../config/options/options.ts";
 import { Fields, type JsonObject } from "../../formats/json-fields.ts";
 import { isNkeyId, isSigningNkey, isXkey, keysById, nkeyIdOf } from "../../formats/ml-dsa-nkey.ts";
@@ -88,6 +89,31 @@ const noUntieredLimits: JetStreamLimitOptions = {
   storeMaxStreamBytes: 0,
   maxBytesRequired: false,
 };
+
+/** The claims of an account of which only the public key is known. No other key signs for it. */
+export function claimsWithoutJwt(publicKey: string): AccountClaims {
+  return {
+    subject: publicKey,
+    identityKey: publicKey,
+    publicKeys: new Map(),
+    issuer: "",
+    id: "",
+    name: "",
+    tags: [],
+    issuedAt: 0,
+    expires: 0,
+    signingKeys: new Map(),
+    requiresSigningKeys: false,
+    revocations: new Map(),
+    refusesBearers: false,
+    authorization: null,
+    exports: [],
+    imports: [],
+    fixed: emptyAccount(publicKey),
+    unknown: [],
+    warnings: [],
+  };
+}
 
 /** On failure, returns all validation errors in one message. */
 export function readAccountClaims(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string> {

@@ -44,6 +44,8 @@ export interface TrustedAccounts {
   ): ServiceResult<TrustedAccount> | Promise<ServiceResult<TrustedAccount>>;
   /** The account if it is in use, even if it has expired. Fetches nothing. */
   loaded(publicKey: string): TrustedAccount | null;
+  /** What `find` resolves to for an account that admits users before its JWT arrives, or null. */
+  standInFor(publicKey: string): TrustedAccount | null;
   /**
    * Returns an error if the operator that owns this key has expired, which blocks new logins to its
    * accounts. Otherwise null.
@@ -175,10 +177,11 @@ export class JwtUsers {
         return denied(`User JWT not valid: ${verified.refusal}`);
       }
       const template = found.value.claims.signingKeys.get(user.issuer);
+      const reliesOnBearerScope = template?.isBearer === true && nonceError() !== null;
       return prove(
         this.#validateInAccount(
           found.value,
-          user,
+          reliesOnBearerScope ? { ...user, reliesOnBearerScope } : user,
           { claim: loggedClaim, proof: proofs.own },
           client,
         ),
@@ -269,7 +272,8 @@ export class JwtUsers {
 
   /** Revalidates an established connection after its account may have been updated or deleted. */
   renewed(identity: Identity, user: UserClaims, client: TransportInfo): JwtAuthResult {
-    const account = this.#deps.accounts.find(user.account);
+    const standIn = this.#deps.accounts.standInFor(user.account);
+    const account = standIn === null ? this.#deps.accounts.find(user.account) : accepted(standIn);
     if (account instanceof Promise || !account.ok) {
       return refused({
         violation: violation.accountExpired,
@@ -345,6 +349,9 @@ export class JwtUsers {
     }
     if (grants.isBearer && claims.refusesBearers) {
       return denied("Account does not allow bearer tokens");
+    }
+    if (user.reliesOnBearerScope && !grants.isBearer) {
+      return denied("Signing key no longer allows bearer tokens");
     }
     this.#warnOf(user, grants);
     const granted = {

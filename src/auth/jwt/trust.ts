@@ -147,6 +147,10 @@ export class Trust {
     return this.#strictKeys.has(issuer);
   }
 
+  get hasStrictOperator(): boolean {
+    return this.#operators.some(({ isStrict }) => isStrict);
+  }
+
   /** The system accounts named in the operator JWTs, in operator order. */
   get systemAccounts(): readonly string[] {
     return this.#operators.map(({ systemAccount }) => systemAccount).filter((name) => name !== "");

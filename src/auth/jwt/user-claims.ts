@@ -22,6 +22,10 @@ export interface UserClaims
   readonly grants: UserGrants;
   /** The encoded JWT, if the client sent it. It is a secret if it is a bearer token. */
   readonly presentedJwt?: string;
+  /**
+   * The client did not sign the nonce, which the JWT's scoped signing key permitted at the login.
+   */
+  readonly reliesOnBearerScope?: boolean;
   /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
   /** Describes the entries that are ignored or replaced. */

@@ -90,7 +90,28 @@ describe("JWTs received from other servers", () => {
     expect(kept).toBe([one, two].sort()[1] ?? "");
   });
 
-  test("do not immediately restore a deleted account", async () => {
+  const exportRevoking = (revocations: object): object[] => [
+    { subject: "a", type: "stream", token_req: true, revocations },
+  ];
+  test.each([
+    ["a first user", {}, { revocations: { U1: 5 } }],
+    ["another user", { revocations: { U1: 9 } }, { revocations: { U1: 9, U2: 5 } }],
+    ["a later time", { revocations: { U1: 5 } }, { revocations: { U1: 6 } }],
+    ["all users", { revocations: { U1: 5, U2: 5 } }, { revocations: { "*": 5 } }],
+    ["an activation", { exports: exportRevoking({}) }, { exports: exportRevoking({ A1: 5 }) }],
+  ])(
+    "issued in the same second resolve to the one that revokes more: %s",
+    async (_, less, more) => {
+      const lax = account.token(less, { iat: issuedAt, jti: "B" });
+      // The text alone would decide against the revocation.
+      const strict = account.token(more, { iat: issuedAt, jti: "A" });
+      expect(lax > strict).toBeTrue();
+      await merge(lax, strict, lax);
+      expect(inForce).toEqual([lax, strict]);
+    },
+  );
+
+  test("do not restore a deleted account, at once or later", async () => {
     const text = tokenOf(0);
     await merge(text);
     const subject = operator.keys.getPublicKey();
@@ -106,43 +127,74 @@ describe("JWTs received from other servers", () => {
     time.advance(10_000);
     const found = full.fetch(account.id);
     await settle();
-    expect([await found, directory.fetch(account.id)]).toEqual([text, text]);
+    expect([await found, directory.fetch(account.id)]).toEqual([null, null]);
   });
 
-  test("never restore a deleted account if deletions are kept", async () => {
-    directory = openDirectory("renames");
-    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
-    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
-    const more = { iat: issuedAt - 5 };
-    const removal = tokens.remove(signToken(operator.keys, { kind: "generic", ...parts, more }));
-    await settle();
-    expect((await removal).isDone).toBe(true);
-    time.advance(10_000);
-    const ask = (): Promise<string> => Promise.resolve(tokenOf(10));
-    const found = new FullResolver(directory, 1000, { ask, isGood: () => true }).fetch(account.id);
-    await merge(tokenOf(10), tokenOf(0));
-    expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
-  });
-
-  test("do not restore an account that was deleted before this server joined", async () => {
-    directory = openDirectory("renames");
-    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
-    const requestOf = ({ keys }: TestOperator, iat: number): string =>
-      signToken(keys, {
+  test("do not repeat a hard delete that a push of the same JWT has undone", async () => {
+    const text = tokenOf(20);
+    const requestOf = (age: number): string =>
+      signToken(operator.keys, {
         kind: "generic",
-        subject: keys.getPublicKey(),
+        subject: operator.keys.getPublicKey(),
         nats: { accounts: [account.id] },
-        more: { iat },
+        more: { iat: issuedAt - age },
       });
-    const request = requestOf(operator, issuedAt - 5);
-    tokens.mergeDeletion(account.id, request);
-    tokens.mergeDeletion(account.id, requestOf(new TestOperator(), issuedAt + 5));
-    await merge(tokenOf(10));
-    expect([inForce, tokens.deletionOf(account.id)]).toEqual([[], request]);
-    const reissued = tokenOf(0);
-    await merge(reissued);
-    expect(inForce).toEqual([reissued]);
+    await merge(text);
+    const answers = Promise.all([tokens.remove(requestOf(10)), tokens.update(null, text)]);
+    tokens.mergeDeletion(account.id, requestOf(10));
+    await settle();
+    expect((await answers).map(({ isDone }) => isDone)).toEqual([true, true]);
+    expect([directory.fetch(account.id), tokens.deletionOf(account.id)]).toEqual([text, null]);
+    tokens.mergeDeletion(account.id, requestOf(5));
+    await settle();
+    expect([directory.fetch(account.id), tokens.deletionOf(account.id)]).toEqual([
+      null,
+      requestOf(5),
+    ]);
   });
+
+  test.each(["renames", "removes"] as const)(
+    "never restore a deleted account: %s",
+    async (kind) => {
+      directory = openDirectory(kind);
+      tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
+      const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+      const more = { iat: issuedAt - 5 };
+      const removal = tokens.remove(signToken(operator.keys, { kind: "generic", ...parts, more }));
+      await settle();
+      expect((await removal).isDone).toBe(true);
+      time.advance(10_000);
+      const ask = (): Promise<string> => Promise.resolve(tokenOf(10));
+      const found = new FullResolver(directory, 1000, { ask, isGood: () => true }).fetch(
+        account.id,
+      );
+      await merge(tokenOf(10), tokenOf(0));
+      expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
+    },
+  );
+
+  test.each(["renames", "removes"] as const)(
+    "do not restore an account that was deleted before this server joined: %s",
+    async (kind) => {
+      directory = openDirectory(kind);
+      tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
+      const requestOf = ({ keys }: TestOperator, iat: number): string =>
+        signToken(keys, {
+          kind: "generic",
+          subject: keys.getPublicKey(),
+          nats: { accounts: [account.id] },
+          more: { iat },
+        });
+      const request = requestOf(operator, issuedAt - 5);
+      tokens.mergeDeletion(account.id, request);
+      tokens.mergeDeletion(account.id, requestOf(new TestOperator(), issuedAt + 5));
+      await merge(tokenOf(10));
+      expect([inForce, tokens.deletionOf(account.id)]).toEqual([[], request]);
+      const reissued = tokenOf(0);
+      await merge(reissued);
+      expect(inForce).toEqual([reissued]);
+    },
+  );
 
   test("need no exchange between equal directories, which have equal digests", async () => {
     const other = openDirectory();

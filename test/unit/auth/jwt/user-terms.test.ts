@@ -42,6 +42,7 @@ async function renewal(before: TrustedAccount, after: TrustedAccount): Promise<u
       find: () => accepted(current),
       loaded: () => current,
       expiryError: () => null,
+      standInFor: () => null,
       allows: () => true,
     },
     crypto,
