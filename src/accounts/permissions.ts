@@ -204,7 +204,7 @@ function denying(lists: SubjectLists, subjects: readonly string[]): SubjectLists
 }
 
 /** A user with response permissions and no publish allow list may publish only responses. */
-function publishAllow(options: PermissionOptions): readonly string[] | null {
+export function publishAllow(options: PermissionOptions): readonly string[] | null {
   const allow = options.publish.allow;
   if (allow === null) {
     return options.responses === null ? null : [];

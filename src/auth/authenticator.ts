@@ -2,8 +2,10 @@
 // new Authenticator is created when a reload changes users or accounts. Its texts for the log
 // contain no secrets.
 
+import { commonPermissions } from "../accounts/common-permissions.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { hasSameTags } from "../config/diff/changes.ts";
+import { sameValue } from "../config/diff/same-value.ts";
 import { authTimeoutMillis, maxLoginQueueMillis } from "../config/options/auth-timeout.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
@@ -378,6 +380,27 @@ export class Authenticator {
     return andThen(this.#byConfiguration(request, transport, signal), (result) =>
       requiringSecret(result, request, transport),
     );
+  }
+
+  /**
+   * The identity of a connection while `recheck` waits for bcrypt. Withdrawn permissions end at
+   * once, and new ones wait for the result. Null if the user has moved to another account.
+   */
+  duringRecheck(
+    identity: Identity,
+    kept: KeptCredentials,
+    transport: TransportInfo,
+  ): Identity | null {
+    const claimed = this.#withoutCalloutAccess(
+      this.#loginFor(transport).claimedUser(kept.user, transport) ??
+        globalIdentity(identity.claim, "none"),
+    );
+    if (claimed.account !== identity.account) {
+      return null;
+    }
+    return sameValue(claimed.permissions, identity.permissions)
+      ? identity
+      : { ...identity, permissions: commonPermissions(identity.permissions, claimed.permissions) };
   }
 
   /** Identities that come from a JWT already have these denials. */

@@ -81,6 +81,16 @@ export class ConfiguredLogin {
     return proof === "certificate" ? null : this.#renewedBySecret(identity, former, transport);
   }
 
+  /**
+   * The identity of the listed user whose password would be checked for these credentials, or null.
+   * Nothing is verified, so the result must never grant anything.
+   */
+  claimedUser(name: string, transport: TransportInfo): Identity | null {
+    const { mappedUsers, users } = this.realm;
+    const user = mappedUsers === null ? users.byName(name) : this.#userOfCertificate(transport);
+    return user && identityOf(user, "user", "none");
+  }
+
   #renewedByCertificate(former: Realm, transport: TransportInfo): Identity | null {
     const user = this.#userOfCertificate(transport);
     if (user === null) {

@@ -18,7 +18,7 @@ import {
 import { claimText } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import type { TransportInfo } from "../../auth/transport-info.ts";
-import { type Result, refused } from "../../base/result.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { AccountLimits } from "../../config/options/options.ts";
 import { setsLimit } from "../../config/options/rate-limit-options.ts";
@@ -458,7 +458,10 @@ export class Admission {
     }
   }
 
-  /** The connection keeps working, with its former identity, while it waits for bcrypt. */
+  /**
+   * The connection keeps working while it waits for bcrypt, with the permissions that it has both
+   * before and after the reload.
+   */
   #recheck(identity: Identity, credentials: KeptCredentials): void {
     const waiting = new AbortController();
     const conclude = (result: AuthResult | null): void => {
@@ -467,16 +470,20 @@ export class Admission {
         const isBusy =
           result?.ok === false && result.refusal.violation === violation.loginUnavailable;
         const error = isBusy ? violation.loginUnavailable : violation.authorization;
-        this.#conclude(identity, result?.ok ? result : refused(error));
+        this.#conclude(this.#identity ?? identity, result?.ok ? result : refused(error));
       }
     };
-    const outcome = this.#deps
-      .authenticator()
-      .recheck(credentials, this.#transport, waiting.signal);
+    const authenticator = this.#deps.authenticator();
+    const outcome = authenticator.recheck(credentials, this.#transport, waiting.signal);
     if (outcome instanceof Promise) {
       const done = outcome.then(conclude, () => conclude(null));
       this.#deps.rechecks.set(this, { done, waiting });
-      this.renew(false);
+      const meanwhile = authenticator.duringRecheck(identity, credentials, this.#transport);
+      if (meanwhile === null) {
+        this.#closeMoved();
+      } else {
+        this.#conclude(identity, accepted(meanwhile));
+      }
     } else {
       conclude(outcome);
     }
@@ -489,21 +496,24 @@ export class Admission {
   }
 
   #conclude(identity: Identity, now: Result<Identity, ClosingViolation>): void {
-    const { session } = this;
     if (!now.ok) {
       const { claim } = identity;
       const userSuffix = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
       this.#log("error", `authentication error${userSuffix}`);
       this.#refuse(now.refusal, null);
     } else if (now.value.account !== identity.account) {
-      // Subscriptions cannot move to another account, so the peer has to reconnect.
-      session.connection.closeFor(closedReason.clientClosed);
+      this.#closeMoved();
     } else if (sameValue(now.value, identity)) {
       this.renew(false);
     } else {
       this.#adopt(now.value);
       this.renew(true);
     }
+  }
+
+  /** Subscriptions cannot move to another account, so the peer has to reconnect. */
+  #closeMoved(): void {
+    this.session.connection.closeFor(closedReason.clientClosed);
   }
 
   #refuse(error: ClosingViolation, request: ConnectOptions | null, refusal?: AuthRefusal): void {

@@ -1,6 +1,6 @@
 // The admission contract: every rule applies to every kind of session that it can apply to.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { createPublicKey } from "node:crypto";
 import { createAccount, createUser, type KeyPair } from "@nats-io/nkeys";
 import { signToken, TestOperator } from "../../support/tokens.ts";
@@ -533,6 +533,36 @@ describe.each([...allKinds])("$name", (kind) => {
       to.reload(withUser('permissions { publish { deny: "data.>" } }'));
       await peer.publish("data.b");
       expect(seen).toEqual(["data.a 0"]);
+    });
+
+    test("while bcrypt checks a password, withdrawn permissions have ended and new ones wait", async () => {
+      const allowing = (subjects: string): string =>
+        withUser(`permissions { publish { allow: [${subjects}] } }`);
+      await using to = await AdmissionServer.start(allowing("data.old, data.kept"));
+      const peer = await connected(kind.connect(to, userA));
+      const seen = observe(to, "A");
+      const check = Promise.withResolvers<boolean>();
+      using _held = spyOn(to.server.host.crypto, "verifyBcrypt").mockReturnValue(check.promise);
+      to.reload(allowing("data.kept, data.new").replace("s3cret", () => `"${bcrypt}"`));
+      for (const subject of ["data.old", "data.new", "data.kept"]) {
+        await peer.publish(subject);
+      }
+      // A leaf node has to reconnect for other permissions.
+      const isLeaf = kind.type.startsWith("LEAFNODE");
+      expect(seen).toEqual(isLeaf ? [] : ["data.kept 0"]);
+      check.resolve(true);
+      await to.server.broker.admissions.whenRechecked();
+      await peer.publish("data.new");
+      expect(seen).toEqual(isLeaf ? [] : ["data.kept 0", "data.new 0"]);
+    });
+
+    test("a session whose user moves to another account does not wait for bcrypt", async () => {
+      await using to = await AdmissionServer.start(withUser());
+      const peer = await connected(kind.connect(to, userA));
+      const never = new Promise<boolean>(() => undefined);
+      using _held = spyOn(to.server.host.crypto, "verifyBcrypt").mockReturnValue(never);
+      to.reload(`accounts { A {}, B { users: [{ user: a, password: "${bcrypt}" }] } }`);
+      expect(await peer.isOpen()).toBeFalse();
     });
   });
 
