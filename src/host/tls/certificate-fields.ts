@@ -21,8 +21,16 @@ export interface CertificateFields {
   readonly extendedKeyUsages: readonly string[] | null;
   readonly alternativeNames: readonly GeneralName[];
   readonly nameConstraints: NameConstraints | null;
-  /** It requires an explicit policy, or maps the policy "any". */
-  readonly restrictsPolicies: boolean;
+  readonly policies: PolicyFields;
+}
+
+export interface PolicyFields {
+  readonly asserted: readonly string[];
+  readonly mappings: readonly (readonly [issuerPolicy: string, subjectPolicy: string])[];
+  /** How many certificates may follow before each restriction applies; Infinity without it. */
+  readonly requireExplicitAfter: number;
+  readonly inhibitMappingAfter: number;
+  readonly inhibitAnyAfter: number;
 }
 
 export interface NameConstraints {
@@ -43,14 +51,17 @@ export const extensionId = {
   inhibitAnyPolicy: "2.5.29.54",
 } as const;
 
-const anyPolicy = "2.5.29.32.0";
 /** Parsing costs more than a handshake, so the fields of trusted CAs are read only once. */
 const known: WeakMap<X509Certificate, CertificateFields> = new WeakMap();
 
 /** Returns null if an extension is malformed or repeated. */
 export function fieldsOf(certificate: X509Certificate): CertificateFields | null {
+  return unlessMalformed(() => known.getOrInsertComputed(certificate, readFields));
+}
+
+function unlessMalformed<Value>(parse: () => Value): Value | null {
   try {
-    return known.getOrInsertComputed(certificate, readFields);
+    return parse();
   } catch {
     return null;
   }
@@ -85,6 +96,9 @@ function readFields({ raw }: X509Certificate): CertificateFields {
     }
   }
   const policies = read(extensionId.policyConstraints, x509.PolicyConstraints);
+  // nats-server does not parse qualifiers, so malformed ones matter only if a policy is required.
+  const asserted =
+    unlessMalformed(() => read(extensionId.certificatePolicies, x509.CertificatePolicies)) ?? [];
   const mappings = read(extensionId.policyMappings, x509.PolicyMappings) ?? [];
   return {
     isVersion3: signed.version === x509.Version.v3,
@@ -101,8 +115,21 @@ function readFields({ raw }: X509Certificate): CertificateFields {
       permitted: Array.from(names.permittedSubtrees ?? [], ({ base }) => base),
       excluded: Array.from(names.excludedSubtrees ?? [], ({ base }) => base),
     },
-    restrictsPolicies:
-      policies?.requireExplicitPolicy !== undefined ||
-      mappings.some((one) => [one.issuerDomainPolicy, one.subjectDomainPolicy].includes(anyPolicy)),
+    policies: {
+      asserted: Array.from(asserted, (one) => one.policyIdentifier),
+      mappings: Array.from(mappings, (one) => [one.issuerDomainPolicy, one.subjectDomainPolicy]),
+      requireExplicitAfter: countOf(policies?.requireExplicitPolicy),
+      inhibitMappingAfter: countOf(policies?.inhibitPolicyMapping),
+      inhibitAnyAfter: countOf(read(extensionId.inhibitAnyPolicy, x509.InhibitAnyPolicy)?.value),
+    },
   };
+}
+
+/** Decodes the content of an INTEGER. As in nats-server, a negative one restricts nothing. */
+function countOf(content: ArrayBuffer | undefined): number {
+  const bytes = new Uint8Array(content ?? new ArrayBuffer(0));
+  const isRestriction = (bytes[0] ?? 0x80) < 0x80;
+  return isRestriction
+    ? bytes.reduce((count, byte) => count * 256 + byte, 0)
+    : Number.POSITIVE_INFINITY;
 }

@@ -4,6 +4,7 @@
 
 import type { X509Certificate } from "node:crypto";
 import { type CertificateFields, extensionId, fieldsOf } from "./certificate-fields.ts";
+import { satisfiesPolicies } from "./certificate-policies.ts";
 import { isKnownKind, satisfiesConstraints } from "./name-constraints.ts";
 
 export interface ChainRules {
@@ -50,7 +51,7 @@ export function isValidChain(chain: readonly X509Certificate[], rules: ChainRule
     return false;
   }
   const links = chain.map(fieldsOf);
-  if (!links.every((link) => link !== null)) {
+  if (!links.every((link) => link !== null) || !satisfiesPolicies(links.slice(0, -1))) {
     return false;
   }
   const allowsSha1 =
@@ -65,9 +66,8 @@ export function isValidChain(chain: readonly X509Certificate[], rules: ChainRule
     return (
       isUsableFor(link, rules.usage) &&
       (depth === 0 || mayIssue(link, links.slice(0, depth), issuer === undefined)) &&
-      // The signature and the policies of the trusted certificate do not count.
-      (issuer === undefined ||
-        (isSignedWell && link.encodedIssuer === issuer.encodedSubject && !link.restrictsPolicies))
+      // The signature of the trusted certificate does not count.
+      (issuer === undefined || (isSignedWell && link.encodedIssuer === issuer.encodedSubject))
     );
   });
 }

@@ -9,7 +9,11 @@ const kinds = ["dNSName", "rfc822Name", "uniformResourceIdentifier", "iPAddress"
 type Kind = (typeof kinds)[number];
 
 const domainLabel = /^[!-~]+$/;
-const plainMailbox = /^[\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*@([^@]+)$/;
+const plainMailbox = /^((?:[\w!#$%&'*+/=?^`{|}~.-]|\\[ -~])+)@([^@]+)$/;
+const quotedMailbox = /^"((?:[ !#-[\]-~]|\\[ -~])*)"@([^@]+)$/;
+/** An address or a range in `::ffff:0:0/96`, as the certificate parser writes it. */
+const mappedAddress = /^::ffff:([0-9a-f]{1,4}):([0-9a-f]{1,4})(?:\/(\d+))?$/;
+const mappedPrefixBits = 96;
 const invalidInUri = /[^ -~]|%(?![0-9a-f]{2})/i;
 /** Captures the host of a URI that has neither a user nor an IPv6 address. */
 const plainUri = /^[a-z][a-z0-9+.-]*:\/\/([\w.-]+)(?::\d*)?(?:[/?#]|$)/i;
@@ -41,6 +45,9 @@ function isValidConstraint(name: GeneralName): boolean {
   if (name.iPAddress !== undefined) {
     return name.iPAddress.includes("/");
   }
+  if (name.rfc822Name?.includes("@")) {
+    return isDomain(mailboxOf(name.rfc822Name)?.domain ?? "");
+  }
   const text = name.dNSName ?? name.rfc822Name ?? name.uniformResourceIdentifier;
   return text === "" || (text !== undefined && isDomain(text.replace(/^\./, "")));
 }
@@ -54,7 +61,12 @@ function isAllowed(
   const passes = (permits: (constraint: string) => boolean, excludes = permits): boolean =>
     (permitted.length === 0 || permitted.some(permits)) && !excluded.some(excludes);
   if (kind === "iPAddress") {
-    return passes((range) => isInRange(name, range));
+    const isInside = (range: string): boolean => isInRange(name, range);
+    const isInsideAsIpv4 = (range: string): boolean => isInRange(unmapped(name), unmapped(range));
+    return (
+      loadNodeNet().isIP(name) !== 0 &&
+      passes(isInside, (range) => isInside(range) || isInsideAsIpv4(range))
+    );
   }
   const domain = domainOf(kind, name)?.toLowerCase();
   if (domain === undefined || !isDomain(domain)) {
@@ -75,7 +87,7 @@ function domainOf(kind: Kind, name: string): string | undefined {
     const host = plainUri.exec(name)?.[1] ?? "";
     return loadNodeNet().isIP(host) === 0 && !invalidInUri.test(name) ? host : undefined;
   }
-  return kind === "rfc822Name" ? plainMailbox.exec(name)?.[1] : name;
+  return kind === "rfc822Name" ? mailboxOf(name)?.domain : name;
 }
 
 function isDomain(text: string): boolean {
@@ -92,10 +104,29 @@ function parentOf(domain: string): string {
   return domain.slice(domain.indexOf(".") + 1);
 }
 
+/** Splits an email address, and removes quotes and escapes. Null if it is malformed. */
+function mailboxOf(text: string): { readonly localPart: string; readonly domain: string } | null {
+  const isQuoted = text.startsWith('"');
+  const [, written = "", domain] = (isQuoted ? quotedMailbox : plainMailbox).exec(text) ?? [];
+  const localPart = written.replace(/\\([ -~])/g, "$1");
+  const hasStrayDot = !isQuoted && localPart.split(".").includes("");
+  return domain === undefined || hasStrayDot ? null : { localPart, domain: domain.toLowerCase() };
+}
+
 /** Only the domain is case-insensitive. */
 function isSameMailbox(one: string, other: string): boolean {
-  const localPart = one.slice(0, one.indexOf("@") + 1);
-  return other.startsWith(localPart) && one.toLowerCase() === other.toLowerCase();
+  const [first, second] = [mailboxOf(one), mailboxOf(other)];
+  return first?.localPart === second?.localPart && first?.domain === second?.domain;
+}
+
+/** Converts an IPv4-mapped IPv6 address or range to IPv4, and returns any other unchanged. */
+function unmapped(text: string): string {
+  const [, high, low = "", prefix] = mappedAddress.exec(text) ?? [];
+  if (high === undefined || Number(prefix ?? 128) < mappedPrefixBits) {
+    return text;
+  }
+  const address = Uint8Array.fromHex(high.padStart(4, "0") + low.padStart(4, "0")).join(".");
+  return prefix === undefined ? address : `${address}/${Number(prefix) - mappedPrefixBits}`;
 }
 
 function isInRange(address: string, range: string): boolean {

@@ -24,6 +24,7 @@ import {
   type Issued,
   issueCertificate,
   localNames,
+  objectId,
   sequence,
 } from "../../../support/certificate-authority.ts";
 import { lacks } from "../../../support/system-features.ts";
@@ -162,6 +163,23 @@ const damaged = {
   ...root,
   alone: "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
 };
+/** 0 is the policy "any". */
+const policy = (number: number): Uint8Array => objectId(number === 0 ? "551d2000" : `2a0${number}`);
+const asserting = (...numbers: number[]): Uint8Array =>
+  extension("551d20", sequence(...numbers.map((number) => sequence(policy(number)))));
+const mapping = (from: number, to: number): Uint8Array =>
+  extension("551d21", sequence(sequence(policy(from), policy(to))));
+/** Requires a policy after `count` certificates, and perhaps inhibits mappings at once. */
+const requiring = (count: number, inhibitsMapping = false): Uint8Array =>
+  extension(
+    "551d24",
+    sequence(
+      der(0x80, Uint8Array.of(count)),
+      ...(inhibitsMapping ? [der(0x81, Uint8Array.of(0))] : []),
+    ),
+  );
+const inhibitingAny = extension("551d36", der(0x02, Uint8Array.of(0)));
+const caWith = (...extensions: Uint8Array[]): Issued => ca({ extensions });
 const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>> = {
   "an empty subject": [peer({ subject: null }), root],
   "only its intermediate CA trusted": [peer({ issuer: issuing }), issuing],
@@ -188,6 +206,10 @@ const valid: Readonly<Record<string, readonly [shown: Issued, trusted: Issued]>>
   'the usage "any" within name constraints': [peer({ ...any, issuer: onlyLocalhost }), root],
   'the usage "any" and SHA-1': [peer({ ...any, isSignedWithSha1: true }), root],
   "an address within the CA's constraints": [peer({ issuer: onlyLoopback }), root],
+  'the usage "any" and a required policy': [
+    peer({ ...any, extensions: [asserting(1)], issuer: caWith(requiring(0), asserting(1)) }),
+    root,
+  ],
 };
 const invalid: Readonly<Record<string, readonly [shown: Issued, alert: string, text: string]>> = {
   expired: [peer({ validForMillis: -60_000 }), "CERTIFICATE_EXPIRED", "has expired"],
@@ -266,18 +288,90 @@ const invalidDuringRotation: Readonly<Record<string, Issued>> = {
   }),
 };
 
+function isValid({ certificate }: Issued): boolean {
+  const presented = certificate.split(/^(?=-----BEGIN)/m).map((pem) => new X509Certificate(pem));
+  return hasValidChain(presented, trusting(rotating), { usage: "clientAuth" });
+}
+
 test.each(Object.entries(invalidDuringRotation))(
   "the second validation does not excuse %s",
   (_, shown) => {
-    const isValid = ({ certificate }: Issued): boolean => {
-      const presented = certificate
-        .split(/^(?=-----BEGIN)/m)
-        .map((pem) => new X509Certificate(pem));
-      return hasValidChain(presented, trusting(rotating), { usage: "clientAuth" });
-    };
     expect([isValid(own), isValid(shown)]).toEqual([true, false]);
   },
 );
+
+/** Each list has the extensions of one certificate, from the root's successor to the peer. */
+function chainOf(...levels: readonly Uint8Array[][]): Issued {
+  return levels.reduce(
+    (issuer, extensions, at) =>
+      (at < levels.length - 1 ? ca : peer)({ subject: `level ${at}`, issuer, extensions }),
+    root,
+  );
+}
+
+const strict = [requiring(0), asserting(1)];
+const strictForAny = [requiring(0), asserting(0)];
+const withAddress = (issuer: Issued, hex: string): Issued =>
+  peer({
+    issuer,
+    names: [],
+    extensions: [extension("551d11", sequence(der(0x87, Uint8Array.fromHex(hex))))],
+  });
+const excludingNetwork = (hex: string): Issued => constrained(0xa1, 0x87, Uint8Array.fromHex(hex));
+const mapped = "00000000000000000000ffff";
+const notTen = excludingNetwork("0a000000ff000000");
+const notMappedTen = excludingNetwork(`${mapped}0a000000${"ff".repeat(13)}000000`);
+const withMailbox = (list: number, constraint: string, name: string): Issued =>
+  withName(constrained(list, 0x81, constraint), `email:${name}`);
+const nearestPairs: Readonly<Record<string, readonly [valid: Issued, invalid: Issued]>> = {
+  "a required policy": [chainOf(strict, [asserting(2, 1)]), chainOf(strict, [asserting(2)])],
+  "a policy that is required later": [chainOf([requiring(2)], []), chainOf([requiring(1)], [])],
+  "a policy that the peer requires": [chainOf([asserting(1)], strict), chainOf([], strict)],
+  "a mapped policy": [
+    chainOf([...strict, mapping(1, 2)], [asserting(2)]),
+    chainOf([...strict, mapping(1, 2)], [asserting(1)]),
+  ],
+  "an inhibited mapping": [
+    chainOf(strict, [asserting(1), mapping(1, 2)], [asserting(2)]),
+    chainOf([requiring(0, true), asserting(1)], [asserting(1), mapping(1, 2)], [asserting(2)]),
+  ],
+  'the policy "any"': [
+    chainOf(strictForAny, [asserting(0)]),
+    chainOf([...strictForAny, inhibitingAny], [asserting(0)]),
+  ],
+  'a mapping of the policy "any"': [
+    chainOf([asserting(1), mapping(1, 2)], []),
+    chainOf([asserting(1), mapping(1, 0)], []),
+  ],
+  "an address in IPv6 form": [
+    withAddress(notTen, `${mapped}0b000001`),
+    withAddress(notTen, `${mapped}0a000001`),
+  ],
+  "an exclusion in IPv6 form": [
+    withAddress(notMappedTen, "0b000001"),
+    withAddress(notMappedTen, "0a000001"),
+  ],
+  "an address with a mask": [
+    withAddress(notTen, "0b000000"),
+    withAddress(notTen, "0a000000ff000000"),
+  ],
+  "an excluded mailbox in quotes": [
+    withMailbox(0xa1, '"u"@a.test', "v@a.test"),
+    withMailbox(0xa1, '"u"@a.test', "u@a.test"),
+  ],
+  "an excluded mailbox with an escape": [
+    withMailbox(0xa1, "\\u@a.test", "U@a.test"),
+    withMailbox(0xa1, "\\u@a.test", "u@A.test"),
+  ],
+  "a permitted mailbox in quotes": [
+    withMailbox(0xa0, "u@a.test", '"u"@a.test'),
+    withMailbox(0xa0, "u@a.test", '"u@a.test"@b.test'),
+  ],
+};
+
+test.each(Object.entries(nearestPairs))("the second validation understands %s", (_, pair) => {
+  expect(pair.map(isValid)).toEqual([true, false]);
+});
 
 test("DNS name constraints do not apply to a client's common name", async () => {
   const { certificate: cert, key } = peer({ issuer: onlyLocalhost, subject: "ann.lee", names: [] });
