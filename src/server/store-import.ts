@@ -9,7 +9,7 @@ import type { JetStreamOptions, Options } from "../config/options/options.ts";
 import { friendlyBytes } from "../config/syntax/quantity.ts";
 import { isNatsServerStore } from "../jetstream/public/engine.ts";
 import {
-  changesBetween,
+  changesSince,
   decode,
   describePeer,
   emptyInventory,
@@ -160,7 +160,7 @@ export class StoreImport {
    */
   requireUnchanged(): void {
     const before = readFingerprint(this.#deps.host, this.imported);
-    const changes = changesBetween(before ?? {}, fingerprintOf(this.#store.deps, this.original));
+    const changes = changesSince(before ?? {}, this.#store.deps, this.original);
     if (changes.length === 0) {
       return;
     }
@@ -241,7 +241,7 @@ export class StoreImport {
       { ...reading, target, onProgress: this.#progress(found) },
       found.streams,
     ).finally(() => writer.stores.close());
-    if (changesBetween(fingerprint, fingerprintOf(this.#store.deps, this.original)).length > 0) {
+    if (changesSince(fingerprint, this.#store.deps, this.original).length > 0) {
       throw new ServerError(
         "import",
         "the store changed during the import: stop nats-server first",

@@ -6,7 +6,9 @@ import {
   appendFileSync,
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -171,6 +173,45 @@ test("an import that is killed starts over, and a changed original stops a later
   // One message was published after the import.
   expect((await session.require("STREAM.INFO.ORIGIN")).state.messages).toBe(6);
 });
+
+/** Adds what file managers, file systems and people leave behind to every directory below `root`. */
+function scatterStrays(root: string, note: string): void {
+  const entries = readdirSync(root, { recursive: true, withFileTypes: true });
+  const directories = entries
+    .filter((entry) => entry.isDirectory())
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .filter((path) => !/lost\+found|@eaDir/.test(path));
+  for (const directory of [root, ...directories]) {
+    const attributes = readdirSync(directory).map((name) => `._${name}`);
+    for (const name of [".DS_Store", "Thumbs.db", ...attributes]) {
+      writeFileSync(join(directory, name), note);
+    }
+    mkdirSync(join(directory, "lost+found"), { recursive: true });
+    mkdirSync(join(directory, "@eaDir"), { recursive: true });
+    writeFileSync(join(directory, "@eaDir/SYNOINDEX"), note);
+  }
+}
+
+test(
+  "stray files in either store change nothing, before or after the import",
+  async () => {
+    await using old = unpacked("2.15");
+    const { deployment, store } = old;
+    scatterStrays(store, "before");
+    writeFileSync(join(store, "jetstream/notes.txt"), "");
+    const { stdout } = await runProgram(["import", "--check", store], old.root, limitMillis);
+    expect(stdout).toContain("0 errors, 1 warning\n");
+    await deployment.start();
+    await deployment.stop("SIGTERM");
+    scatterStrays(store, "after the import");
+    writeFileSync(join(store, "jetstream/A/streams/README"), "");
+    const server = await deployment.startOne(0);
+    await deployment.healthy();
+    expect(await viewOf(deployment.url)).toEqual(old.kept.view);
+    expect(server.log()).not.toMatch(/\[ERR\]|lost\+found|@eaDir/);
+  },
+  limitMillis,
+);
 
 test("a cluster waits for all its servers, and restores the replica counts", async () => {
   await using old = unpacked("2.15-cluster");

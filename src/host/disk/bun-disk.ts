@@ -158,8 +158,16 @@ export class BunDisk implements Disk {
   }
 
   isDirectory(path: string): boolean {
-    const found = attempt("stat", path, () => statSync(path, { throwIfNoEntry: false }));
-    return found?.isDirectory() ?? false;
+    try {
+      return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
+    } catch (cause) {
+      const failure = failureOf("stat", path, cause);
+      // A path that leads through a file does not exist either.
+      if (failure.code === "ENOTDIR") {
+        return false;
+      }
+      throw failure;
+    }
   }
 
   size(path: string): number {

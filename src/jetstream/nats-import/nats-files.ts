@@ -3,6 +3,7 @@
 // nats-server may have been stopped while changing them.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { isStrayName } from "../../base/stray-names.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import type { S2Codec } from "../../ports/compression.ts";
 import type { Ciphers } from "../../ports/crypto.ts";
@@ -177,7 +178,15 @@ export function brokenLinksIn(disk: ReadOnlyDisk, directory: string): readonly s
   return namesIn(disk, directory).filter((name) => !disk.exists(`${directory}/${name}`));
 }
 
-/** The sorted entries of a directory; none if it is missing or not a directory. */
+/** Like `entriesIn`, without those that file systems and file managers leave behind. */
 export function namesIn(disk: ReadOnlyDisk, directory: string): readonly string[] {
+  // An account, a stream or a consumer may have such a name too.
+  const isAsset = (name: string): boolean =>
+    ["streams", "meta.inf"].some((entry) => disk.exists(`${directory}/${name}/${entry}`));
+  return entriesIn(disk, directory).filter((name) => !isStrayName(name) || isAsset(name));
+}
+
+/** The sorted entries of a directory; none if it is missing or not a directory. */
+export function entriesIn(disk: ReadOnlyDisk, directory: string): readonly string[] {
   return disk.isDirectory(directory) ? disk.list(directory).toSorted() : [];
 }

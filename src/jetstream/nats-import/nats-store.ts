@@ -19,11 +19,8 @@ import { NatsMessages } from "./nats-messages.ts";
 export const groupsDirectory = "_js_";
 const streamEntry =
   /^(?:meta\.(?:inf|sum|key)|sources\.db|msgs|obs|batches|__msgs__|__new_msgs__|\.snap-staging)$|\.tmp$/;
-/**
- * Entries of the store directory that contain no data: a file system's own, and nats-server's
- * staging area for restores.
- */
-const ignoredEntries: readonly string[] = ["lost+found", ".snap-staging"];
+/** nats-server's staging area for restores, which contains no data. */
+const stagingDirectory = ".snap-staging";
 
 /** Names are as in the file system. */
 export interface NatsStreamName {
@@ -74,12 +71,12 @@ export class NatsStore {
         : reportOn(path, onProblem)("error", "this is a broken symbolic link");
     const found: NatsStreamName[] = [];
     for (const account of namesIn(disk, this.directory).filter(
-      (name) => !ignoredEntries.includes(name),
+      (name) => name !== stagingDirectory,
     )) {
       const path = `${this.directory}/${account}`;
       const entries = disk.isDirectory(path) ? namesIn(disk, path) : [""];
       for (const entry of entries.filter(
-        (name) => !["streams", groupsDirectory, ...ignoredEntries].includes(name),
+        (name) => !["streams", groupsDirectory, stagingDirectory].includes(name),
       )) {
         unknown(entry === "" ? path : `${path}/${entry}`);
       }

@@ -4,7 +4,7 @@
 
 import { concatBytes } from "../../base/bytes.ts";
 import { utf8Bytes } from "../../base/text.ts";
-import { type NatsStoreDeps, namesIn } from "./nats-files.ts";
+import { entriesIn, type NatsStoreDeps, namesIn } from "./nats-files.ts";
 import { groupsDirectory } from "./nats-store.ts";
 
 const endBytes = 256;
@@ -14,31 +14,50 @@ const maxDepth = 6;
 /** A hash for each stream and each Raft group, by its path within the store. */
 export type Fingerprint = Readonly<Record<string, string>>;
 
-/** Throws DiskError. */
+/** Stray files do not count, because looking at the store may create them. Throws DiskError. */
 export function fingerprintOf(deps: NatsStoreDeps, directory: string): Fingerprint {
   const { disk } = deps;
   const paths = namesIn(disk, directory)
-    .filter((account) => account !== "lost+found")
     .flatMap((account) => [`${account}/streams`, `${account}/${groupsDirectory}`])
     .flatMap((parent) =>
       namesIn(disk, `${directory}/${parent}`).map((name) => `${parent}/${name}`),
     );
   return Object.fromEntries(
-    paths.map((path) => [path, hashOf(deps, `${directory}/${path}`, maxDepth)]),
+    paths.map((path) => [path, hashOf(deps, `${directory}/${path}`, namesIn)]),
   );
 }
 
-/** The paths that were added, removed or changed. */
-export function changesBetween(before: Fingerprint, after: Fingerprint): readonly string[] {
-  return Object.keys({ ...before, ...after }).filter((path) => before[path] !== after[path]);
+/**
+ * The streams and Raft groups that were added, removed or changed since `before` was taken. Throws
+ * DiskError.
+ */
+export function changesSince(
+  before: Fingerprint,
+  deps: NatsStoreDeps,
+  directory: string,
+): readonly string[] {
+  const now = fingerprintOf(deps, directory);
+  return Object.keys({ ...before, ...now }).filter((path) => {
+    const whole = `${directory}/${path}`;
+    // The name of a stream or Raft group has no dot, except while nats-server deletes it.
+    const name = path.slice(path.lastIndexOf("/") + 1);
+    if (before[path] === now[path] || name.includes(".")) {
+      return false;
+    }
+    if (before[path] === undefined) {
+      return deps.disk.isDirectory(whole);
+    }
+    // A fingerprint from before version 1.10 includes stray files.
+    return before[path] !== hashOf(deps, whole, entriesIn);
+  });
 }
 
-function hashOf(deps: NatsStoreDeps, path: string, depth: number): string {
+function hashOf(deps: NatsStoreDeps, path: string, list: typeof namesIn, depth = maxDepth): string {
   const { disk, natsHashOf } = deps;
   const entryOf = (name: string): string =>
-    `${name} ${hashOf(deps, `${path}/${name}`, depth - 1)}\n`;
+    `${name} ${hashOf(deps, `${path}/${name}`, list, depth - 1)}\n`;
   const content = disk.isDirectory(path)
-    ? utf8Bytes(depth === 0 ? "" : namesIn(disk, path).map(entryOf).join(""))
+    ? utf8Bytes(depth === 0 ? "" : list(disk, path).map(entryOf).join(""))
     : endsOf(deps, path);
   return natsHashOf("").of(content).toString(16);
 }

@@ -12,7 +12,7 @@ export {
 export { NatsCluster } from "../nats-import/nats-cluster.ts";
 export { NatsStore, reportOn } from "../nats-import/nats-store.ts";
 export {
-  changesBetween,
+  changesSince,
   type Fingerprint,
   fingerprintOf,
 } from "../nats-import/store-fingerprint.ts";

@@ -301,6 +301,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(disk.isDirectory(at("inner"))).toBe(true);
       expect(disk.isDirectory(at("inner/a"))).toBe(false);
       expect(disk.isDirectory(at("nowhere"))).toBe(false);
+      expect(disk.isDirectory(at("inner/a/below"))).toBe(false);
     });
 
     test("a relative path is resolved against the directory of another file, and an absolute one is kept", () => {

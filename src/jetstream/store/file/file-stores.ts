@@ -5,6 +5,7 @@ import { utf8Text } from "../../../base/bytes.ts";
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
+import { isStrayName } from "../../../base/stray-names.ts";
 import { utf8Bytes } from "../../../base/text.ts";
 import type { Memory } from "../../../ports/memory.ts";
 import { AssetDirectories, directoryProblem } from "../../../storage/asset-directories.ts";
@@ -683,10 +684,19 @@ class FileStores implements Stores {
     });
   }
 
-  /** Most assets have a configuration file. Accounts do not, so any directory counts too. */
+  /**
+   * Most assets have a configuration file. Accounts do not, so any directory counts too, except one
+   * such as `lost+found` that contains nothing of an asset.
+   */
   #isAsset(path: string): boolean {
     const { disk } = this.#options;
-    return disk.exists(`${path}/${descriptionName}`) || disk.isDirectory(path);
+    const has = (entry: string): boolean => disk.exists(`${path}/${entry}`);
+    return (
+      has(descriptionName) ||
+      (isStrayName(path.slice(path.lastIndexOf("/") + 1))
+        ? [streamsDirectory, messagesDirectory, firstStateName, keyName, replicaName].some(has)
+        : disk.isDirectory(path))
+    );
   }
 
   #isUnfinished(directory: string): boolean {
