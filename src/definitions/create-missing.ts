@@ -19,9 +19,14 @@ export interface Unfinished {
   readonly message: string;
   /** In a cluster, a later attempt may succeed. */
   readonly isTemporary: boolean;
+  /** Another member of the cluster has probably created it since the comparison. */
+  readonly isRace: boolean;
 }
 
-/** A name is in use if another member of the cluster has created it since the comparison. */
+const raceCodes: readonly (number | null)[] = [
+  apiErrorCode.streamNameInUse,
+  apiErrorCode.consumerExists,
+];
 const temporaryCodes: readonly (number | null)[] = [
   null,
   apiErrorCode.unavailable,
@@ -31,8 +36,7 @@ const temporaryCodes: readonly (number | null)[] = [
   apiErrorCode.streamOffline,
   apiErrorCode.consumerOffline,
   apiErrorCode.noStream,
-  apiErrorCode.streamNameInUse,
-  apiErrorCode.consumerExists,
+  ...raceCodes,
 ];
 
 /** Makes one attempt. Returns the definitions that may still be missing. */
@@ -45,7 +49,12 @@ export async function createMissing(
   const unfinished: Unfinished[] = [];
   const fail = (definition: Definition, verb: string, { code, description }: ApiFailure): void => {
     const message = `cannot ${verb} ${definition.label}: ${description}`;
-    unfinished.push({ definition, message, isTemporary: temporaryCodes.includes(code) });
+    unfinished.push({
+      definition,
+      message,
+      isTemporary: temporaryCodes.includes(code),
+      isRace: raceCodes.includes(code),
+    });
   };
   const warn = (
     { label }: Definition,

@@ -78,11 +78,11 @@ export async function whenDefined({ definitions, host }: Server): Promise<void> 
   const late = Promise.withResolvers<boolean>();
   using _timer = host.timers.after(maxDefineMillis, () => late.resolve(true));
   const isLate = await Promise.race([definitions.whenDone, late.promise]);
-  const errors = [...definitions.errors, ...definitions.retried];
+  const errors = [...definitions.errors, ...definitions.delays.map(({ problem }) => problem)];
   if (isLate || errors.length > 0) {
     throw new ServerError(
       "definitions",
-      errors.join("\n") || "cannot create the definitions: there is no meta leader",
+      errors.join("\n") || "cannot create the definitions in time",
     );
   }
 }

@@ -5,7 +5,7 @@
 /**
  * JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0.
  */
-export const protocolLevel = 15;
+export const protocolLevel = 16;
 
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
@@ -63,6 +63,8 @@ export const featureLevels = {
   zoneAliases: 14,
   /** Keeps the details of the source positions that an `origins` entry marks as unchanged. */
   changedPositions: 15,
+  /** Responds to a request for the names of its local streams. */
+  streamSurveys: 16,
 } as const;
 
 export type PeerFeature = keyof typeof featureLevels;

@@ -117,6 +117,8 @@ export class Engine {
    */
   #unapplied: Map<string, Tenant> = new Map();
   #settings: EngineSettings;
+  /** On a standalone server: the replicas of a cluster in its store, by account and stream name. */
+  #dormantReplicas: ReadonlySet<string> = new Set();
   /** The recovery at startup, or of an account that was enabled later, while it is in progress. */
   #recovery: Gradual<void> | null = null;
   #isRecovered = false;
@@ -267,10 +269,19 @@ export class Engine {
     if (this.#cluster === null && found.length < all.length) {
       const what = `${all.length - found.length} streams have replicas on other servers`;
       this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
+      const replicas = all.filter(({ replica }) => replica?.isShared === true);
+      this.#dormantReplicas = new Set(
+        replicas.map(({ location }) => `${location.account} ${location.stream}`),
+      );
     }
     this.#reportUnknown(found);
     this.#recovery = this.#recoverAtStart(found);
     this.#recover(onReady);
+  }
+
+  /** Whether this standalone server's store has the stream as a replica, which it cannot open. */
+  hasDormantReplica(account: string, stream: string): boolean {
+    return this.#dormantReplicas.has(`${account} ${stream}`);
   }
 
   /** Leaves out replicated streams, whose files are valid only together with their Raft log. */

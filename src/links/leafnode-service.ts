@@ -44,6 +44,7 @@ import {
   allowsExtension,
   haveSameHub,
   isWaitedFor,
+  mayJoin,
   systemRemotes,
 } from "./leafnode/hub-extension.ts";
 import type { StreamsLinked } from "./leafnode/jetstream-subjects.ts";
@@ -156,6 +157,21 @@ export class LeafnodeService {
       .filter((remote) => {
         const extension = this.#hubs.get(remoteIdentity(remote))?.extension ?? "unknown";
         return !remote.isDisabled && isWaitedFor(extension, options(), sinceMillis);
+      })
+      .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
+  }
+
+  /**
+   * One address for each hub whose meta group this server has not joined, but may join as long as
+   * its own has no streams.
+   */
+  get undecidedHubs(): readonly string[] {
+    const { options, accounts } = this.#server;
+    return systemRemotes(options(), accounts)
+      .filter((remote) => {
+        const hub = this.#hubs.get(remoteIdentity(remote));
+        const prospect = hub?.extensionWith("") ?? "unknown";
+        return !remote.isDisabled && hub?.extension !== "extended" && mayJoin(prospect, options());
       })
       .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
   }

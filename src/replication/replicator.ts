@@ -432,6 +432,10 @@ export class Replicator {
     return this.#peers.levelOf(peerOf(id));
   }
 
+  levelOfPeer(peer: PeerId): number | null {
+    return this.#peers.levelOf(peer);
+  }
+
   currentLevelOf(id: MemberId): number | null {
     return this.#peers.currentLevelOf(this.#peerOf(id));
   }

@@ -10,37 +10,52 @@ import { utf8Bytes } from "../base/text.ts";
 import { createMissing, type Unfinished } from "../definitions/create-missing.ts";
 import type { AccountDefinitions, Definition } from "../definitions/definition.ts";
 import type { Requester } from "../definitions/reconciler.ts";
-import type { Engine } from "../jetstream/public/engine.ts";
-import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
+import type { WantedStreams } from "../jetstream/public/status.ts";
+import { type DefinitionsDelay, type DelayDeps, delayOf } from "./definitions-delay.ts";
+import type { Pending, ServerParts, Service } from "./service.ts";
 
 const firstRetryMillis = 100;
 const maxRetryMillis = 30_000;
-const quorumPollMillis = 100;
+const pollMillis = 100;
+/** The short delays of every start are not reported. */
+const pollsPerReport = 20;
+const createPrefix = "$JS.API.STREAM.CREATE.";
+const notEnabled = "JetStream not enabled for account";
 
-export interface DefinitionsDeps extends ServerParts {
-  readonly jetStream: { readonly engine: Engine | null; status(): ServiceStatus };
-}
+export interface DefinitionsDeps extends ServerParts, DelayDeps {}
 
 export class DefinitionsService implements Service {
   /** Why definitions are missing. It is complete when `whenDone` has resolved. */
   readonly errors: string[] = [];
-  /** Why the last attempt must be repeated; empty if there was none. */
-  retried: readonly string[] = [];
   whenDone: Promise<void> = Promise.resolve();
   readonly #deps: DefinitionsDeps;
   readonly #definitions: AccountDefinitions;
+  readonly #wanted: WantedStreams;
   /** Ends the pending requests and pauses. */
   readonly #cancellations: Set<() => void> = new Set();
+  /** Why the last attempt must be repeated; empty if there was none. */
+  #retried: readonly string[] = [];
+  /** The delay that was logged last, until it ends. */
+  #delay: DefinitionsDelay | null = null;
+  #isStandalone = false;
   #isStopped = false;
 
   /** Throws StartError if this server cannot use definitions. */
   constructor(deps: DefinitionsDeps, definitions: AccountDefinitions) {
     this.#deps = deps;
     this.#definitions = definitions;
+    this.#wanted = { account: this.#accountName, names: streamNamesOf(definitions.assets) };
     const obstacle = this.#obstacle();
     if (obstacle !== null) {
       throw new StartError("definitions", obstacle);
     }
+  }
+
+  /** Why the creation is still in progress, with the current reason first. */
+  get delays(): readonly DefinitionsDelay[] {
+    const advice = "the server keeps trying; its log lists every definition that is missing";
+    const retried = this.#retried.map((problem) => ({ problem, advice }));
+    return this.#delay === null ? retried : [this.#delay, ...retried];
   }
 
   get #accountName(): string {
@@ -61,9 +76,9 @@ export class DefinitionsService implements Service {
   }
 
   start(): Pending {
-    const isStandalone = this.#deps.jetStream.engine?.cluster === null;
-    this.whenDone = this.#create(isStandalone);
-    return isStandalone ? this.whenDone : null;
+    this.#isStandalone = this.#deps.jetStream.engine?.cluster === null;
+    this.whenDone = this.#create();
+    return this.#isStandalone ? this.whenDone : null;
   }
 
   drain(): void {
@@ -82,51 +97,87 @@ export class DefinitionsService implements Service {
   }
 
   /** Only unfinished definitions are repeated, so that a retry does not undo a user's deletion. */
-  async #create(isStandalone: boolean): Promise<void> {
+  async #create(): Promise<void> {
     const { log } = this.#deps.host;
     const client: Requester = { request: (request) => this.#request(request) };
-    let remaining: readonly Definition[] = this.#definitions.assets;
+    let remaining = this.#withoutReplicas();
     for (let attempt = 0; remaining.length > 0; attempt++) {
-      while (!isStandalone && !this.#hasQuorum && !this.#isStopped) {
-        await this.#pause(quorumPollMillis);
-      }
+      await this.#waitUntilKnown(streamNamesOf(remaining));
       const unfinished = await createMissing(client, remaining, log);
       if (this.#isStopped) {
         return;
       }
-      const isRetried = ({ isTemporary }: Unfinished): boolean => isTemporary && !isStandalone;
-      for (const { message } of unfinished.filter((one) => !isRetried(one))) {
-        this.errors.push(`${message}${this.#advice(message)}`);
-        log.error(`Definitions: ${this.errors.at(-1)}`);
+      const retried = unfinished.filter((one) => this.#isRetried(one));
+      for (const { message } of unfinished.filter((one) => !this.#isRetried(one))) {
+        this.#fail(`${message}${this.#advice(message)}`);
       }
-      remaining = unfinished.filter(isRetried).map(({ definition }) => definition);
-      this.#noteRetried(unfinished.filter(isRetried).map(({ message }) => message));
+      remaining = retried.map(({ definition }) => definition);
+      this.#noteRetried(retried.filter(({ isRace }) => attempt > 0 || !isRace));
       if (remaining.length > 0) {
         await this.#pause(backoffMillis(firstRetryMillis, maxRetryMillis, attempt));
       }
     }
   }
 
-  #noteRetried(messages: readonly string[]): void {
-    const logged = new Set(this.retried);
-    for (const message of messages.filter((one) => !logged.has(one))) {
+  /**
+   * A server that is started without its cluster block does not open its replicas. A new stream of
+   * the same name would write into their files.
+   */
+  #withoutReplicas(): readonly Definition[] {
+    const { engine } = this.#deps.jetStream;
+    const isReplica = ({ stream }: Definition): boolean =>
+      engine?.hasDormantReplica(this.#accountName, stream) === true;
+    const { assets } = this.#definitions;
+    for (const { label } of assets.filter((one) => one.consumer === null && isReplica(one))) {
+      this.#fail(
+        `cannot create ${label}: this store has a replica of it from a cluster (start the server with its cluster block)`,
+      );
+    }
+    return assets.filter((one) => !isReplica(one));
+  }
+
+  #fail(message: string): void {
+    this.errors.push(message);
+    this.#deps.host.log.error(`Definitions: ${message}`);
+  }
+
+  /**
+   * Across a leaf node link, another server may yet serve an account that has no JetStream here.
+   */
+  #isRetried({ isTemporary, message }: Unfinished): boolean {
+    const lacksAccount = this.#advice(message) !== "" && this.#deps.options.leafnodes === null;
+    return isTemporary && !this.#isStandalone && !lacksAccount;
+  }
+
+  #noteRetried(retried: readonly Unfinished[]): void {
+    const logged = new Set(this.#retried);
+    this.#retried = retried.map(({ message }) => `${message}${this.#advice(message)}`);
+    for (const message of this.#retried.filter((one) => !logged.has(one))) {
       this.#deps.host.log.warn(`Definitions: ${message} (retrying)`);
     }
-    this.retried = messages;
   }
 
   /** With accounts in the configuration, the global account has no JetStream. */
   #advice(message: string): string {
-    return this.#definitions.account === null && message.endsWith("not enabled for account")
+    return this.#definitions.account === null && message.endsWith(notEnabled)
       ? ' (set "account" in the definitions)'
       : "";
   }
 
-  /** A pending import of nats-server's streams must also finish first. */
-  get #hasQuorum(): boolean {
-    const { jetStream } = this.#deps;
-    const status = jetStream.engine?.context.cluster?.status;
-    return jetStream.status().notReady === null && status?.problem() === null;
+  /** Resolves when it is known whether these streams exist, or when the server stops. */
+  async #waitUntilKnown(names: readonly string[]): Promise<void> {
+    for (let polls = 0; !this.#isStandalone && !this.#isStopped; polls++) {
+      const delay = delayOf(this.#deps, this.#wanted, names);
+      if (delay === null) {
+        break;
+      }
+      if (polls > 0 && polls % pollsPerReport === 0 && delay.problem !== this.#delay?.problem) {
+        this.#delay = delay;
+        this.#deps.host.log.notice(`Definitions: ${delay.problem} (${delay.advice})`);
+      }
+      await this.#pause(pollMillis);
+    }
+    this.#delay = null;
   }
 
   #pause(millis: number): Promise<unknown> {
@@ -138,7 +189,11 @@ export class DefinitionsService implements Service {
     payload,
     timeoutMillis,
   }: Parameters<Requester["request"]>[0]): ReturnType<Requester["request"]> {
-    const { broker, accounts } = this.#deps;
+    const { broker, accounts, jetStream } = this.#deps;
+    if (subject.startsWith(createPrefix)) {
+      // A server that has the stream may have connected since the attempt began.
+      await this.#waitUntilKnown([subject.slice(createPrefix.length)]);
+    }
     const account = accounts.find(this.#accountName);
     const text =
       account &&
@@ -147,9 +202,12 @@ export class DefinitionsService implements Service {
           .internalClient(account)
           .request(subject, payload, timeoutMillis, (reply) => done(reply?.bodyText() ?? null)),
       ));
-    return text
-      ? accepted([{ status: 0, headers: [], payload: utf8Bytes(text) }])
-      : refused("JetStream did not respond");
+    if (text) {
+      return accepted([{ status: 0, headers: [], payload: utf8Bytes(text) }]);
+    }
+    // In a cluster, no server subscribes to the API in an account without JetStream.
+    const isDisabled = jetStream.engine?.account(this.#accountName)?.isEnabled === false;
+    return refused(isDisabled ? notEnabled : "JetStream did not respond");
   }
 
   /** Resolves with null if the server stops first. */
@@ -165,4 +223,8 @@ export class DefinitionsService implements Service {
     this.#cancellations.add(cancel);
     return await promise.finally(() => this.#cancellations.delete(cancel));
   }
+}
+
+function streamNamesOf(definitions: readonly Definition[]): readonly string[] {
+  return definitions.filter(({ consumer }) => consumer === null).map(({ stream }) => stream);
 }

@@ -310,6 +310,7 @@ export const parts: readonly Part[] = [
       "rescue.ts",
       "server-loads.ts",
       "stored-replicas.ts",
+      "stream-survey.ts",
       "system-transport.ts",
       "unjoined-store.ts",
     ],

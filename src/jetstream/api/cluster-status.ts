@@ -7,6 +7,7 @@ import type { AsideSize } from "../meta-group/aside-usage.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
 import type { RivalGroup } from "../meta-group/dissolution.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
+import type { AwaitedServer, WantedStreams } from "../meta-group/stream-survey.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** The identity that servers exchange before they establish a link. */
@@ -74,6 +75,8 @@ export interface ClusterStatus {
   meetRival(rival: RivalGroup): void;
   /** Like `meetRival`, for a hub to which this server is linked. It is called repeatedly. */
   meetHub(hub: RivalGroup): void;
+  /** See `StreamSurvey.poll`. */
+  surveyStreams(wanted: WantedStreams, names: readonly string[]): readonly AwaitedServer[];
   /** This server has left a dissolved meta group, and does not reach the leader of the next. */
   readonly isStranded: boolean;
   /** Whether this server is the meta leader. */

@@ -30,6 +30,7 @@ import type { RivalGroup } from "../meta-group/dissolution.ts";
 import type { AsideData } from "../meta-group/diverged-data.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import { isExcluded } from "../meta-group/placement.ts";
+import type { AwaitedServer, WantedStreams } from "../meta-group/stream-survey.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { DecodedStream } from "./cluster-streams.ts";
@@ -65,6 +66,10 @@ export class ClusterView implements ClusterStatus {
 
   meetHub(hub: RivalGroup): void {
     this.#deps.meta.dissolution.meetHub(hub);
+  }
+
+  surveyStreams(wanted: WantedStreams, names: readonly string[]): readonly AwaitedServer[] {
+    return this.#deps.meta.survey.poll(wanted, names, this.#deps.linked());
   }
 
   get isStranded(): boolean {

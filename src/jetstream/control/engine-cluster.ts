@@ -75,6 +75,7 @@ export class EngineCluster {
   #onReady: (() => void) | null = null;
   readonly #streams: StreamIndex = new StreamIndex();
   #unfit: UnfitLeader | null = null;
+  #isStarted = false;
   #isReconcileDue = false;
   #missingServers = "";
   #wipedServers = "";
@@ -106,6 +107,7 @@ export class EngineCluster {
         fileBytes: accountDeps.settings.maxStore,
         memoryBytes: accountDeps.settings.maxMemory,
       }),
+      localStreamsAmong: (account, names) => this.#localStreamsAmong(account, names),
       onLeading: () => storage.timers.endOfTurn(() => this.#onChanged()),
       onChanged: () => this.#onChanged(),
       onDismissed: () => {
@@ -169,6 +171,11 @@ export class EngineCluster {
       },
       this.#transfer,
     );
+  }
+
+  #localStreamsAmong(account: string, names: readonly string[]): readonly string[] | null {
+    const isLocal = (stream: string): boolean => this.#replicas.unassigned.has({ account, stream });
+    return this.#isStarted ? names.filter(isLocal) : null;
   }
 
   #makeUsage(shared: ControlDeps): ClusterUsage {
@@ -338,6 +345,7 @@ export class EngineCluster {
   start(onReady: () => void): void {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
+    this.#isStarted = true;
     this.#timedServices.use(this.#claimIdentity());
     this.#timedServices.use(this.#replicas.unassigned.reclaims.listen());
     this.dispatch.start();

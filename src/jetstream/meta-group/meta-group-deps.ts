@@ -28,6 +28,14 @@ export interface MetaGroupDeps {
   readonly isVotingCluster: (cluster: string) => boolean;
   /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
+  /**
+   * Returns those of the account's streams that this server has without a Raft group; null until it
+   * has recovered its streams.
+   */
+  readonly localStreamsAmong?: (
+    account: string,
+    names: readonly string[],
+  ) => readonly string[] | null;
   readonly listener: MetaListener;
   /** Called when `presentGroup` has changed, possibly inside a Raft group's callback. */
   readonly onGroupChanged: () => void;

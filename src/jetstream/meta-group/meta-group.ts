@@ -34,6 +34,7 @@ import { type MetaHistory, MetaReplica, metaHistory } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { StateCurrency } from "./state-currency.ts";
+import { StreamSurvey } from "./stream-survey.ts";
 import { UnappliedDeletions } from "./unapplied-deletions.ts";
 
 const groupNameLength = 12;
@@ -81,6 +82,7 @@ export class MetaGroup {
   readonly currency: StateCurrency;
   readonly dissolution: Dissolution;
   readonly divergedData: DivergedData;
+  readonly survey: StreamSurvey;
   /**
    * This process has set aside a meta state, whose replicas may have messages that the present ones
    * lack.
@@ -120,6 +122,10 @@ export class MetaGroup {
       replicator,
       send: (to, message) => this.#send(to, message),
       dissolved: this.#bootstrap.dissolved,
+    });
+    this.survey = new StreamSurvey(this, {
+      ...deps,
+      send: (to, message) => this.#send(to, message),
     });
     this.#resumeSaved(this.#saved);
     if (this.#saved.group !== "" && this.#file.read() === null) {
@@ -584,6 +590,8 @@ export class MetaGroup {
     ) {
       this.dissolution.receive(from, message);
       this.#work();
+    } else if (message?.kind === "askStreams" || message?.kind === "localStreams") {
+      this.survey.receive(from, message);
     } else if (message !== null) {
       this.#onBootstrapMessage(from, message);
     }

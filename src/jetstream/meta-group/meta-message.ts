@@ -5,6 +5,7 @@ import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 import {
   bytes,
   type Codec,
+  configuredName,
   decode,
   encode,
   flag,
@@ -34,7 +35,14 @@ export type DissolutionMessage =
   /** The group has committed its dissolution. */
   | { readonly kind: "dissolved"; readonly group: string };
 
-export type MetaMessage = BootstrapMessage | MemberMessage | DissolutionMessage;
+/** Earlier releases ignore these. */
+export type SurveyMessage =
+  /** Which of these streams does the receiver have without a Raft group? */
+  | { readonly kind: "askStreams"; readonly account: string; readonly names: readonly string[] }
+  /** The response. `group` is the sender's meta group, or "" if it would join any other. */
+  | { readonly kind: "localStreams"; readonly group: string; readonly names: readonly string[] };
+
+export type MetaMessage = BootstrapMessage | MemberMessage | DissolutionMessage | SurveyMessage;
 
 /** Names are restricted because they become parts of subjects and file paths. */
 function name<T extends string>(): Codec<T> {
@@ -68,6 +76,8 @@ const messageCodec = variants<MetaMessage>({
   rival: [103, { group: name(), isEmpty: flag }],
   dissolved: [104, { group: name() }],
   hub: [105, { group: name() }],
+  askStreams: [110, { account: configuredName, names: list(configuredName) }],
+  localStreams: [111, { group: nameOrNone, names: list(configuredName) }],
 });
 
 export function encodeMetaMessage(message: MetaMessage): Uint8Array {

@@ -197,10 +197,11 @@ export class ConfiguredHub implements Disposable {
 
   /** Based on the hub's latest INFO, even while the link is down. */
   get extension(): Extension {
-    return this.#extensionWith(this.#deps.metaGroup());
+    return this.extensionWith(this.#deps.metaGroup());
   }
 
-  #extensionWith(group: string): Extension {
+  /** What `extension` would be if this server had that meta group. */
+  extensionWith(group: string): Extension {
     return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred, group);
   }
 
@@ -317,7 +318,7 @@ export class ConfiguredHub implements Disposable {
         this.reportRival();
       },
       extension: () => this.extension,
-      ownGroup: () => (this.#extensionWith("") === "apart" ? "" : this.#deps.metaGroup()),
+      ownGroup: () => (this.extensionWith("") === "apart" ? "" : this.#deps.metaGroup()),
       joined: (link) => {
         this.#move.onJoined(link);
         this.reportRival();

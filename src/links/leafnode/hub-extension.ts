@@ -57,3 +57,12 @@ export function isWaitedFor(extension: Extension, options: Options, sinceMillis:
     options.jetStream.extensionHint === "will_extend" || sinceMillis < hubTimeoutMillis;
   return extension === "unknown" ? keepsWaiting : extension !== "apart";
 }
+
+/**
+ * Whether a server without streams may end up in this hub's meta group. A server with a domain is
+ * presumed to be separate until the hub responds, so that it works offline.
+ */
+export function mayJoin(extension: Extension, { jetStream }: Options): boolean {
+  const isPresumed = (jetStream.domain ?? "") === "" || jetStream.extensionHint === "will_extend";
+  return extension === "unknown" ? isPresumed : extension !== "apart";
+}

@@ -1,10 +1,12 @@
 // Servers on simulated machines that are started from configuration text, as an operator would
 // write it.
 
+import type { Gradual } from "../../../src/base/gradual.ts";
 import { applyFlags } from "../../../src/config/flags.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
 import type { Options } from "../../../src/config/options/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
+import { readDefinitionsObject } from "../../../src/definitions/read-definitions.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedHost } from "../host/simulated-host.ts";
@@ -20,6 +22,8 @@ export function ip(index: number): string {
 
 export class ConfiguredServers {
   readonly simulation: Simulation;
+  /** The content of the definitions file for the servers that start from now on. */
+  definitions: object | null = null;
   readonly #configs: Map<number, string> = new Map();
   readonly #servers: Map<number, Server> = new Map();
   readonly #hosts: Map<number, SimulatedHost> = new Map();
@@ -45,10 +49,13 @@ export class ConfiguredServers {
     this.#configs.set(index, config);
     const read = (): Options =>
       optionsFrom(`server_name: s${index}\n${this.#configs.get(index)}`, host);
-    const server = new Server(read(), host, function* () {
+    const reread = function* (): Gradual<Options> {
       yield;
       return read();
-    });
+    };
+    const ports = { disk: host.disk, environment: () => undefined };
+    const definitions = this.definitions && readDefinitionsObject(this.definitions, ports);
+    const server = new Server(read(), host, reread, definitions);
     this.#servers.set(index, server);
     this.#hosts.set(index, host);
     void server.start();

@@ -9,6 +9,7 @@ import type { AssetFailure } from "../../assets/account-deps.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaStream } from "../../meta-group/meta-entry.ts";
 import type { PlacedStream } from "../../meta-group/meta-state.ts";
+import type { StreamLocation } from "../../store/stores.ts";
 import { decodeStreamDescription } from "../../stream/config/stream-config-json.ts";
 import { descriptionOf, metaStreamOf } from "../cluster-streams.ts";
 import {
@@ -60,6 +61,14 @@ export class UnassignedStreams {
   /** Makes the next `reconcile` check every stream. */
   recheck(): void {
     this.#hasUnassigned = true;
+  }
+
+  /**
+   * Whether this server has the stream without a Raft group, and reports it if it is unassigned.
+   */
+  has(location: StreamLocation): boolean {
+    const state = this.#registry.named(location)?.state;
+    return state !== undefined && (isIdle(state) || state.kind === "updating");
   }
 
   /** Takes over a stream that is open. One that the cluster has never known starts at once. */
