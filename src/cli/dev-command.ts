@@ -1,7 +1,13 @@
 // Implements the `dev` command, which runs one server with every kind of listener, for development.
 
 import { createDevelopmentServer } from "../embedded/development-server.ts";
-import { type Command, type CommandDeps, type CommandLine, operands } from "./command.ts";
+import {
+  type Command,
+  type CommandDeps,
+  type CommandLine,
+  operands,
+  printable,
+} from "./command.ts";
 import {
   clientPortFlag,
   gatewayPortFlag,
@@ -63,7 +69,10 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
 
   curl -X POST ${httpGatewayUrl}/v1/kvm/buckets/demo
   curl -X PUT ${httpGatewayUrl}/v1/kv/demo/greeting -d hello`;
-  deps.print(`The development server is ready. Ctrl-C stops it.
+  const notices = (server.definitions?.notices ?? []).map(
+    (notice) => `Definitions: ${printable(notice)}\n`,
+  );
+  deps.print(`${notices.join("")}The development server is ready. Ctrl-C stops it.
 
 ${rows.join("")}
 ${storeDir === null ? "Streams are deleted at the end; -sd DIR keeps them." : `Streams are kept in ${storeDir}.`}

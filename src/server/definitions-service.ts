@@ -9,6 +9,7 @@ import { StartError } from "../base/start-error.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { createMissing, type Unfinished } from "../definitions/create-missing.ts";
 import type { AccountDefinitions, Definition } from "../definitions/definition.ts";
+import { applySafeUpdates, isReplicated, withOneReplica } from "../definitions/development.ts";
 import type { Requester } from "../definitions/reconciler.ts";
 import type { WantedStreams } from "../jetstream/public/status.ts";
 import { type DefinitionsDelay, type DelayDeps, delayOf } from "./definitions-delay.ts";
@@ -27,6 +28,8 @@ export interface DefinitionsDeps extends ServerParts, DelayDeps {}
 export class DefinitionsService implements Service {
   /** Why definitions are missing. It is complete when `whenDone` has resolved. */
   readonly errors: string[] = [];
+  /** What `midge dev` has updated, has left unchanged, or has defined differently from the file. */
+  notices: readonly string[] = [];
   whenDone: Promise<void> = Promise.resolve();
   readonly #deps: DefinitionsDeps;
   readonly #definitions: AccountDefinitions;
@@ -101,6 +104,14 @@ export class DefinitionsService implements Service {
     const { log } = this.#deps.host;
     const client: Requester = { request: (request) => this.#request(request) };
     let remaining = this.#withoutReplicas();
+    if (this.#isStandalone && this.#deps.options.isDevelopment === true) {
+      const replicated = remaining.filter(isReplicated).map(({ label }) => label);
+      remaining = remaining.map(withOneReplica);
+      this.notices = [
+        ...(replicated.length === 0 ? [] : [`using one replica for ${replicated.join(", ")}`]),
+        ...(await applySafeUpdates(client, remaining)),
+      ];
+    }
     for (let attempt = 0; remaining.length > 0; attempt++) {
       await this.#waitUntilKnown(streamNamesOf(remaining));
       const unfinished = await createMissing(client, remaining, log);

@@ -3,7 +3,8 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
-import { wsconnect } from "@nats-io/transport-node";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { connect, wsconnect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
 import { BunHost } from "../../src/host/bun-host.ts";
 import { createServer } from "../../src/index.ts";
@@ -150,3 +151,34 @@ test("streams are kept only with a store directory", async () => {
   expect([await bucketsIn(), await bucketsIn()]).toEqual([[], []]);
   expect([await bucketsIn(...kept), await bucketsIn(...kept)]).toEqual([[], ["demo"]]);
 }, 30_000);
+
+test("an edited definitions file is applied where that is safe, with one replica", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/definitions.json`;
+  const start = (jobs: object, logs: object): ReturnType<typeof startDev> => {
+    const consumers = [{ name: "worker", num_replicas: 3 }];
+    const streams = [
+      { name: "JOBS", num_replicas: 3, consumers, ...jobs },
+      { name: "LOGS", ...logs },
+    ];
+    writeFileSync(path, JSON.stringify({ streams }));
+    return startDev("-sd", `${directory.path}/data`, "--definitions", path);
+  };
+  {
+    await using first = await start({ subjects: ["jobs.>"], max_msgs: 10 }, {});
+    expect(first.text).toStartWith(
+      "Definitions: using one replica for stream JOBS, consumer JOBS > worker\nThe development",
+    );
+  }
+  await using dev = await start(
+    { subjects: ["jobs.>", "mail.>"], max_msgs: 5 },
+    { storage: "memory" },
+  );
+  expect(dev.text).toContain("updated stream JOBS: subjects: ");
+  expect(dev.text).toMatch(/JOBS was not updated: max_msgs is 10, not 5 .*--force/);
+  expect(dev.text).toContain("stream LOGS was not updated: storage is file, not memory");
+  const client = await connect({ servers: dev.urlOf("NATS") });
+  const { config } = await (await jetstreamManager(client)).streams.info("JOBS");
+  await client.close();
+  expect(config).toMatchObject({ subjects: ["jobs.>", "mail.>"], max_msgs: 10, num_replicas: 1 });
+});
