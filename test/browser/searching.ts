@@ -94,7 +94,7 @@ async function prolongSearches(page: Page, searched: number): Promise<AsyncDispo
 
 async function checkCancelling(checks: BrowserChecks, page: Page): Promise<void> {
   await using _ = await prolongSearches(page, 2);
-  await goTo(page, "#/stream/$G/KV_big");
+  await goTo(page, "#/stream/$G/KV_big?tab=messages");
   await search(page, { text: "absent" });
   await page.getByText(/Searching: [1-9]/).waitFor();
   await page.getByRole("button", { name: "Cancel search" }).click();
@@ -107,7 +107,7 @@ async function checkCancelling(checks: BrowserChecks, page: Page): Promise<void>
 }
 
 async function checkBound(page: Page): Promise<void> {
-  await goTo(page, "#/stream/$G/KV_big");
+  await goTo(page, "#/stream/$G/KV_big?tab=messages");
   {
     await using _ = await prolongSearches(page, 1_000_000);
     await search(page, { text: "absent" });
