@@ -29,6 +29,7 @@ import type { PeerIdentities } from "../links/peer-identities.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
 import type { DiskSpace } from "../ports/disk.ts";
 import type { OcspCacheStats } from "../ports/ocsp.ts";
+import type { ServerOnlyCertificate } from "../ports/tls.ts";
 import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
 import type { InterestStatistics } from "../wasm/fabric.ts";
@@ -167,6 +168,7 @@ export interface ServerView extends SystemView {
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */
   certificateExpiryMillis(listener: TlsListener): number | null;
+  serverOnlyCertificates(): readonly ServerOnlyCertificate[];
   /** Null unless OCSP responses are cached. */
   ocspCacheStats(): OcspCacheStats | null;
   /** The client port; 0 without a listener. */

@@ -39,7 +39,17 @@ export interface CertificateInfo {
   readonly expiresAtMillis: number;
   /** Why peers may reject the certificate, and how to reissue it. */
   readonly warning: string | null;
+  /** Its extended key usage does not allow it to be presented by the side that dials. */
+  readonly lacksClientAuth: boolean;
   isFor(hostName: string): boolean;
+}
+
+/** A certificate without the usage clientAuth that the server presents when it dials a link. */
+export interface ServerOnlyCertificate {
+  readonly link: "route" | "gateway" | "leaf node";
+  readonly file: string;
+  readonly problem: string;
+  readonly advice: string;
 }
 
 export interface SettingsInfo {

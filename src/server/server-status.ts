@@ -42,6 +42,7 @@ import type {
 } from "../monitor/server-view.ts";
 import type { DiskSpace } from "../ports/disk.ts";
 import type { OcspCacheStats } from "../ports/ocsp.ts";
+import type { ServerOnlyCertificate } from "../ports/tls.ts";
 import { buildVersion, gitCommit, protocolVersion, serverVersion } from "../protocol/version.ts";
 import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type {
@@ -165,6 +166,10 @@ export class ServerStatus implements ServerView {
 
   certificateExpiryMillis(listener: TlsListener): number | null {
     return this.#from.tls[listener].expiresAtMillis;
+  }
+
+  serverOnlyCertificates(): readonly ServerOnlyCertificate[] {
+    return this.#from.tls.serverOnlyCertificates;
   }
 
   clientPort(): number {

@@ -9,12 +9,13 @@ import type { Options } from "../config/options/options.ts";
 import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpListener, HttpsSettings } from "../ports/http.ts";
-import type { TlsSettings } from "../ports/tls.ts";
+import type { ServerOnlyCertificate, TlsSettings } from "../ports/tls.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Renewable } from "./certificate-watch.ts";
 import type { DialTlsSettings } from "./dial-security.ts";
 import { ListenerSecurity } from "./listener-security.ts";
 import { PeerRevocation } from "./peer-revocation.ts";
+import { serverOnlyCertificates } from "./server-only-certificates.ts";
 import {
   type ClientCredential,
   type DialCredentials,
@@ -174,8 +175,17 @@ export class ServerTls implements Renewable {
     return [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap((one) => one ?? []);
   }
 
+  get serverOnlyCertificates(): readonly ServerOnlyCertificate[] {
+    return serverOnlyCertificates(this.#options, this.#dialled);
+  }
+
   get warnings(): ReadonlySet<string> {
-    return new Set(this.#credentials.flatMap(({ warnings }) => warnings));
+    return new Set([
+      ...this.#credentials.flatMap(({ warnings }) => warnings),
+      ...this.serverOnlyCertificates.map(
+        ({ file, problem, advice }) => `TLS certificate ${file}: ${problem}; ${advice}`,
+      ),
+    ]);
   }
 
   get earliestExpiryMillis(): number | null {

@@ -7,6 +7,7 @@ import type { CertificateInfo, SettingsInfo, TlsSettings } from "../../ports/tls
 import { loadNodeTls } from "../libraries.ts";
 import { codeOf } from "../network/bun-socket.ts";
 import { isForHost } from "./certificate-names.ts";
+import { allowsUsage } from "./extended-key-usage.ts";
 import { authoritiesOf, trustedPem } from "./trusted-authorities.ts";
 
 /** The version numbers on the wire. */
@@ -90,6 +91,7 @@ function infoOf(pem: string): CertificateInfo {
   return {
     expiresAtMillis: Date.parse(certificate.validTo),
     warning: omitsDigitalSignature(certificate) ? keyUsageAdvice : null,
+    lacksClientAuth: !allowsUsage(certificate.keyUsage, "clientAuth"),
     isFor: (hostName: string): boolean => isForHost(certificate, hostName),
   };
 }

@@ -5,23 +5,18 @@
 import type { X509Certificate } from "node:crypto";
 import { type CertificateFields, extensionId, fieldsOf } from "./certificate-fields.ts";
 import { satisfiesPolicies } from "./certificate-policies.ts";
+import { allowsUsage, type Usage, usageId } from "./extended-key-usage.ts";
 import { isKnownKind, satisfiesConstraints } from "./name-constraints.ts";
 
 export interface ChainRules {
   /** The extended key usage that the peer needs. */
-  readonly usage: "serverAuth" | "clientAuth";
+  readonly usage: Usage;
   /**
    * BoringSSL objected only to the usage. It accepts SHA-1 signatures in other chains, so the usage
    * "any" is not a reason to reject them.
    */
   readonly hasOnlyUsageError?: boolean;
 }
-
-const usageId = {
-  any: "2.5.29.37.0",
-  serverAuth: "1.3.6.1.5.5.7.3.1",
-  clientAuth: "1.3.6.1.5.5.7.3.2",
-} as const;
 
 const understoodWhenCritical: ReadonlySet<string> = new Set(Object.values(extensionId));
 
@@ -89,7 +84,7 @@ function isUsableFor(link: CertificateFields, usage: ChainRules["usage"]): boole
   return (
     critical.isSubsetOf(understoodWhenCritical) &&
     (!critical.has(extensionId.subjectAltName) || alternativeNames.some(isKnownKind)) &&
-    (extendedKeyUsages?.some((id) => id === usageId.any || id === usageId[usage]) ?? true)
+    allowsUsage(extendedKeyUsages, usage)
   );
 }
 

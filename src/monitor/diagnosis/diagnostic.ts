@@ -24,6 +24,7 @@ export const checkNames = [
   "missing_link",
   "health",
   "certificate",
+  "certificate_usage",
   "connection_limit",
   "slow_consumers",
   "publishers_paced",

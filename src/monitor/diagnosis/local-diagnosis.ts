@@ -53,6 +53,7 @@ import {
   openListener,
   pacedPublisher,
   unloadableAccount,
+  withServerOnlyCertificates,
 } from "./server-checks.ts";
 import {
   checkLeader,
@@ -121,7 +122,8 @@ export class LocalDiagnosis {
     yield* this.#diskFindings().map((finding) => located(finding, where));
     yield* down.map((one) => (one.isJetStreamStopped ? jetStreamStopped(one) : serverDown(one)));
     yield* this.#clusterFindings(others, where);
-    for (const finding of this.#serverFindings(health)) {
+    const serverOnly = this.#view.serverOnlyCertificates();
+    for (const finding of withServerOnlyCertificates(this.#serverFindings(health), serverOnly)) {
       yield located(finding, where);
     }
     const jetStream = this.#view.jetStream();

@@ -7,6 +7,7 @@ import { plural } from "../../base/plural.ts";
 import type { PacingReceiver } from "../../broker/connection/pacing-report.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
+import type { ServerOnlyCertificate } from "../../ports/tls.ts";
 import { copiedStoreAdvice, foreignStoreAdvice } from "./cluster-checks.ts";
 import { type Finding, nearLimit } from "./diagnostic.ts";
 import { inside, objectsIn } from "./page-fields.ts";
@@ -224,6 +225,37 @@ export function* checkCertificate(
       advice: "replace the file with a renewed certificate; the server loads it within a minute",
     };
   }
+}
+
+/**
+ * Adds a finding for each certificate, and names it as the likely cause in the findings about
+ * missing links of its kind. It is only a warning, because a route also forms if the peer dials.
+ */
+export function* withServerOnlyCertificates(
+  findings: Iterable<Finding>,
+  certificates: readonly ServerOnlyCertificate[],
+): Iterable<Finding> {
+  for (const { link, file, problem, advice } of certificates) {
+    const subject = `${link} certificate ${file}`;
+    yield { check: "certificate_usage", severity: "warning", subject, problem, advice };
+  }
+  for (const finding of findings) {
+    const missing = missingLinkOf(finding);
+    const cause = certificates.find(({ link }) => link === missing);
+    yield cause === undefined
+      ? finding
+      : {
+          ...finding,
+          advice: `the likely cause is that the certificate ${cause.file} lacks clientAuth: ${cause.advice}`,
+        };
+  }
+}
+
+function missingLinkOf({ check, problem }: Finding): ServerOnlyCertificate["link"] | null {
+  if (check === "missing_link") {
+    return problem.startsWith("No outbound gateway") ? "gateway" : "route";
+  }
+  return check === "hub_disconnected" ? "leaf node" : null;
 }
 
 export function checkOidcIssuer({

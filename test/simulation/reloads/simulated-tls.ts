@@ -40,7 +40,12 @@ export function simulatedTls(timers: Timers, onHandshake: (handshake: Handshake)
         certificate:
           certificate === null
             ? null
-            : { expiresAtMillis: 2 ** 42, warning: null, isFor: () => true },
+            : {
+                expiresAtMillis: 2 ** 42,
+                warning: null,
+                lacksClientAuth: false,
+                isFor: () => true,
+              },
         damagedAuthorityLines: [],
       }),
     secure: (socket, handshake, open, fail) => {

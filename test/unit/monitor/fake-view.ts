@@ -213,6 +213,10 @@ export class FakeView implements ServerView {
     return null;
   }
 
+  serverOnlyCertificates(): readonly never[] {
+    return [];
+  }
+
   isAuthRequired(): boolean {
     return this.isAuthWanted;
   }

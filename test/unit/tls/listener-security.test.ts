@@ -46,7 +46,7 @@ function openSecurity(
     verifiesPeer: false,
     minVersion: "1.2" as const,
   };
-  const facts = { expiresAtMillis: 5, warning: null, isFor: () => true };
+  const facts = { expiresAtMillis: 5, warning: null, lacksClientAuth: false, isFor: () => true };
   const credentials = [{ settings, details: facts, warnings: [] }];
   security.apply({ options: { ...defaultTlsOptions, ...options }, credentials }, false);
   return { security, time, log };
