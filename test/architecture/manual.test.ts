@@ -14,6 +14,7 @@ const documents: readonly SourceFile[] = [
     .map((path) => ({ path, text: read(path) })),
   ...filesBelow("docs", ".md"),
   ...filesBelow("bench", "README.md"),
+  ...filesBelow("deploy", "README.md"),
 ];
 
 const withoutCodeBlocks = (text: string): string => text.replace(/^ *```[\s\S]*?^ *```/gm, "");

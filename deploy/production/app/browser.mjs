@@ -1,0 +1,43 @@
+// Submits a job over WebSocket, and watches the bucket status for its result. Apart from the lines
+// that use `process`, the same code runs in a web page.
+
+import { Kvm } from "@nats-io/kv";
+import { wsconnect } from "@nats-io/nats-core";
+
+const { WEBSOCKET_URL, NATS_USER, NATS_PASSWORD } = process.env;
+const name = process.argv[2];
+
+const client = await wsconnect({
+  servers: WEBSOCKET_URL.split(","),
+  user: NATS_USER,
+  pass: NATS_PASSWORD,
+  inboxPrefix: "_INBOX.browser",
+});
+
+/** A request can fail while a server is down and the service reconnects. */
+async function retried(request) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await request();
+    } catch (error) {
+      if (attempt === 10) {
+        throw error;
+      }
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+    }
+  }
+}
+
+await retried(async () => {
+  const reply = await client.request("api.submit", name, { timeout: 5000 });
+  if (reply.headers?.has("Nats-Service-Error")) {
+    throw new Error(reply.headers.get("Nats-Service-Error"));
+  }
+});
+
+const status = await new Kvm(client).open("status");
+for await (const entry of await retried(() => status.watch({ key: name }))) {
+  console.log(`Job ${entry.key} is ${entry.string()}`);
+  break;
+}
+await client.drain();

@@ -1,0 +1,179 @@
+// Runs the rehearsal of deploy/README.md as written, and then tests what each of its users is
+// denied.
+
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
+import { root } from "../architecture/source-files.ts";
+import { Container, canRunContainers } from "../support/container.ts";
+import { canRunProcedures, maxProcedureMillis, Shell, stepsIn } from "./procedure.ts";
+
+const read = (...path: readonly string[]): string => readFileSync(join(...path), "utf8");
+
+/** No restricted user may publish to these. */
+const administration = [
+  "$JS.API.STREAM.DELETE.JOBS",
+  "$JS.API.STREAM.PURGE.KV_status",
+  "$JS.API.STREAM.UPDATE.JOBS",
+  "$JS.API.STREAM.CREATE.OTHER",
+  "$JS.API.STREAM.RESTORE.OTHER",
+  "$JS.API.STREAM.MSG.GET.JOBS",
+  "$JS.API.CONSUMER.CREATE.JOBS.other",
+  "$JS.API.CONSUMER.DELETE.JOBS.workers",
+  "$SYS.REQ.SERVER.PING",
+  "dead.jobs",
+];
+
+/** Each user must be denied the subjects of all the others. */
+const ownSubjects = {
+  backup: { publish: ["$JS.API.STREAM.SNAPSHOT.JOBS"], subscribe: ["_INBOX.backup.>"] },
+  service: { publish: ["jobs.forged"], subscribe: ["_INBOX.service.>", "api.submit"] },
+  worker: {
+    publish: [
+      "$KV.status.forged",
+      "$JS.API.CONSUMER.MSG.NEXT.JOBS.workers",
+      "$JS.ACK.JOBS.workers.1.1.1.1.0",
+    ],
+    subscribe: ["_INBOX.worker.>"],
+  },
+  browser: {
+    publish: ["api.submit", "$JS.API.CONSUMER.CREATE.KV_status.other"],
+    subscribe: ["_INBOX.browser.>"],
+  },
+} as const;
+
+async function nextError(client: NatsConnection, action: () => void): Promise<string> {
+  const statuses = client.status();
+  action();
+  for await (const status of statuses) {
+    if (status.type === "error") {
+      return status.error.message;
+    }
+  }
+  return "the connection was closed";
+}
+
+const hasTools = ["openssl", "curl", "node"].every((program) => Bun.which(program) !== null);
+// Only Linux has the addresses 127.0.0.2 and 127.0.0.3 by default.
+const canRun = canRunProcedures && hasTools && process.platform === "linux";
+if (!canRun) {
+  process.stderr.write(
+    "Skipping the deployment guide: it needs Linux, nats, jq, openssl, curl and node.\n",
+  );
+}
+
+describe.if(canRun)("the deployment guide", () => {
+  const guide = read(root, "deploy/README.md");
+  const steps = stepsIn(guide);
+  let shell: Shell;
+  const own = (path: string): string => read(shell.directory, "midge-rehearsal", path).trim();
+  const address = (port: number): string => shell.withFreePorts(`127.0.0.1:${port}`);
+  const overTcp = (user: string, pass = own(`passwords/${user}`)): Promise<NatsConnection> =>
+    connect({ servers: address(4222), tls: { ca: own("ca/clients.pem") }, user, pass });
+  const overWebSocket = (user: string, origin = "https://app.example.com") =>
+    wsconnect({
+      servers: `wss://${address(8443)}`,
+      user,
+      pass: own(`passwords/${user}`),
+      wsFactory: async (url: string) => ({
+        socket: new WebSocket(url, { tls: { ca: own("ca/clients.pem") }, headers: { origin } }),
+        encrypted: true,
+      }),
+    });
+
+  beforeAll(() => {
+    const source = join(root, "deploy/production");
+    const files = readdirSync(source).filter((name) => name !== "app");
+    shell = new Shell(files.map((name) => read(source, name)));
+    cpSync(join(root, "deploy"), join(shell.directory, "deploy"), { recursive: true });
+    for (const name of files) {
+      const text = shell.withFreePorts(read(source, name));
+      writeFileSync(join(shell.directory, "deploy/production", name), text);
+    }
+  });
+  afterAll(() => shell[Symbol.asyncDispose]());
+
+  test(
+    "works as written, and the application is denied nothing",
+    async () => {
+      await shell.run(steps.slice(0, -1));
+      const logs = ["n1", "n2", "n3"].map((name) => own(`run/${name}.log`)).join("\n");
+      expect(logs.match(/.*Violation.*/g)).toEqual([expect.stringContaining("jobs.forged")]);
+      const jobs = ["first", "during-crash", "after-n1", "after-n2", "after-n3", "after-restore"];
+      expect([...(shell.output.match(/(?<=^Job )\S+(?= is done$)/gm) ?? [])]).toEqual(jobs);
+      expect(shell.output).toContain("4 unchanged");
+    },
+    maxProcedureMillis,
+  );
+
+  test.each(Object.keys(ownSubjects))("denies %s the subjects of other users", async (user) => {
+    await using client = await (user === "browser" ? overWebSocket(user) : overTcp(user));
+    const others = Object.entries(ownSubjects).flatMap(([name, of]) => (name === user ? [] : [of]));
+    for (const subject of [...administration, ...others.flatMap(({ publish }) => publish)]) {
+      expect(await nextError(client, () => client.publish(subject))).toContain(
+        `Permissions Violation for Publish to "${subject}"`,
+      );
+    }
+    const wide = [">", "_INBOX.>", "jobs.*", "$KV.status.>"];
+    for (const subject of [...wide, ...others.flatMap(({ subscribe }) => subscribe)]) {
+      expect(await nextError(client, () => client.subscribe(subject))).toContain(
+        `Permissions Violation for Subscription to "${subject}"`,
+      );
+    }
+  });
+
+  test("does not let the browser have a reply delivered to the work queue", async () => {
+    await using client = await overWebSocket("browser");
+    const send = (): void => client.publish("api.submit", "name", { reply: "jobs.forged" });
+    expect(await nextError(client, send)).toContain("Permissions Violation");
+  });
+
+  test("keeps the two accounts apart", async () => {
+    await using admin = await overTcp("admin");
+    await expect(admin.request("$SYS.REQ.SERVER.PING.VARZ")).rejects.toThrow("no responders");
+    await using sys = await overTcp("sys");
+    await expect(sys.request("api.submit", "name")).rejects.toThrow("no responders");
+  });
+
+  test("rejects a wrong password, port or origin", async () => {
+    await expect(overTcp("admin", "wrong")).rejects.toThrow("Authorization Violation");
+    await expect(overTcp("browser")).rejects.toThrow("Authorization Violation");
+    await expect(overWebSocket("admin")).rejects.toThrow("Authorization Violation");
+    await expect(overWebSocket("browser", "https://other.example.com")).rejects.toThrow();
+  });
+
+  test("serves metrics only to the monitoring user", async () => {
+    const statusWith = async (headers: Record<string, string>): Promise<number> => {
+      const tls = { ca: own("ca/clients.pem") };
+      return (await fetch(`https://${address(8222)}/metrics`, { tls, headers })).status;
+    };
+    expect(await statusWith({})).toBe(401);
+    const login = btoa(`monitor:${own("passwords/monitor")}`);
+    expect(await statusWith({ authorization: `Basic ${login}` })).toBe(200);
+  });
+
+  test.skipIf(!canRunContainers)(
+    "installs a server that starts as the unit's user, and whose files are private",
+    async () => {
+      const files = readdirSync(join(shell.directory, "midge-rehearsal/servers/n1")).map(
+        (name) => `cat >n1/${name} <<'END'\n${own(`servers/n1/${name}`)}\nEND`,
+      );
+      const installs = guide.match(/(?<=^ +sudo )(?:useradd|install .*\/etc\/midge).*/gm) ?? [];
+      const unit = `${own("midge.service")}\n${own("working-directory.conf")}`;
+      const [user, directory, start] = [
+        /^User=(.*)/m,
+        /^WorkingDirectory=(.*)/m,
+        /^ExecStart=(.*)/m,
+      ].map((key) => key.exec(unit)?.[1]);
+      const stateDirectory = `install -d -o ${user} /var/lib/midge`;
+      const setup = ["mkdir n1", ...files, ...installs, stateDirectory].join("\n");
+      const run = `cd ${directory} && exec setpriv --reuid=${user} --regid=${user} --clear-groups ${start}`;
+      await using container = new Container("root", ["sh", "-c", run], setup);
+      await container.waitForLog("Server is ready");
+      expect(container.exec("find /etc/midge -perm /027")).toBe("");
+    },
+  );
+
+  test("ends by stopping everything", () => shell.run(steps.slice(-1)), maxProcedureMillis);
+});
