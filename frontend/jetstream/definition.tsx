@@ -1,17 +1,22 @@
-// Renders the button that copies the definition of a stream, a bucket or a consumer in the format
-// of `midge apply`.
+// Renders the button that copies the definition of a stream, a consumer or the whole account, as
+// `midge definitions` prints it.
 
 import type { JSX, RefObject } from "preact";
 import { useRef } from "preact/hooks";
 import { useFetched } from "../api/use-fetched.ts";
+import { asUser } from "../session/session.ts";
 import { ActionButton } from "../ui/action-button.tsx";
 import { ErrorText } from "../ui/format.tsx";
-import { definitionText } from "./definition-text.ts";
-import { currentConfig } from "./stream-forms.tsx";
 
 interface DefinitionProps {
-  readonly stream: string;
+  /** Without a stream, the text defines the account of the logged-in user. */
+  readonly stream?: string;
   readonly consumer?: string;
+}
+
+interface Exported {
+  readonly text: string;
+  readonly omissions: readonly string[];
 }
 
 function Definition({
@@ -19,24 +24,26 @@ function Definition({
   consumer,
   area,
 }: DefinitionProps & { readonly area: RefObject<HTMLTextAreaElement | null> }): JSX.Element {
-  const { value, error } = useFetched("", async () =>
-    definitionText(
-      await currentConfig(`STREAM.INFO.${stream}`),
-      consumer === undefined ? null : await currentConfig(`CONSUMER.INFO.${stream}.${consumer}`),
-    ),
+  const { value, error } = useFetched("", () =>
+    asUser<Exported>("definitions", { streams: stream === undefined ? [] : [stream], consumer }),
   );
   if (value === null) {
     return error === "" ? <p class="quiet">Loading…</p> : <ErrorText text={error} />;
   }
   return (
-    <textarea
-      ref={area}
-      class="definition"
-      aria-label="Definition"
-      readOnly
-      rows={16}
-      value={value}
-    />
+    <>
+      <textarea
+        ref={area}
+        class="definition"
+        aria-label="Definition"
+        readOnly
+        rows={16}
+        value={value.text}
+      />
+      <ErrorText
+        text={value.omissions.length === 0 ? "" : `The text lacks ${value.omissions.join("; ")}`}
+      />
+    </>
   );
 }
 
@@ -56,11 +63,11 @@ export function DefinitionButton(props: DefinitionProps): JSX.Element {
   };
   const note =
     props.consumer === undefined
-      ? ""
+      ? " It includes the durable consumers."
       : " It defines the stream, and the consumer as a durable one.";
   return (
     <ActionButton
-      title="Copy definition"
+      title={props.stream === undefined ? "Copy definitions" : "Copy definition"}
       description={`Save this text in a file, and run "midge apply FILE" to create the same on another server.${note}`}
       run={copy}
     >

@@ -4,6 +4,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { pathOf } from "../api/http.ts";
 import type { StreamRow, Streams as StreamsPage } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
+import { DefinitionButton } from "../jetstream/definition.tsx";
 import { FirstSteps } from "../jetstream/first-steps.tsx";
 import { Leader, Replicas } from "../jetstream/replicas.tsx";
 import { CreateButtons, kindOf, ownName, plainStream } from "../jetstream/stream-forms.tsx";
@@ -143,6 +144,7 @@ export function Streams({ route }: { readonly route: Route }): JSX.Element {
     <Panel title="Streams" note={value === null ? "" : count(value.total)}>
       <ListFilters route={route}>
         {onlyAccount === "" ? null : <CreateButtons account={onlyAccount} />}
+        {onlyAccount === "" || isEmpty ? null : <DefinitionButton />}
       </ListFilters>
       <ErrorText text={error} />
       {isEmpty ? (

@@ -115,9 +115,14 @@ function errorsOf({ change, failure, overridden }: Outcome): readonly string[] {
 }
 
 function causeOf({ description }: ApiFailure): string {
-  return description === noRespondersError
-    ? "JetStream is not available: start the server with -js, or check --js-domain"
-    : description;
+  return withJetStreamAdvice(description);
+}
+
+export function withJetStreamAdvice(error: string): string {
+  return error.replace(
+    noRespondersError,
+    "JetStream is not available: start the server with -js, or check --js-domain",
+  );
 }
 
 function tally(changes: readonly Change[], created: string, updated: string): string {

@@ -13,6 +13,7 @@ import {
 import { completionCommand } from "./completion-command.ts";
 import { configCommand } from "./config-command.ts";
 import { deadLettersCommand } from "./dead-letters-command.ts";
+import { definitionsCommand } from "./definitions-command.ts";
 import { devCommand } from "./dev-command.ts";
 import { doctorCommand } from "./doctor-command.ts";
 import { scanFlags, UsageError } from "./flag-scanner.ts";
@@ -28,6 +29,7 @@ export const commands: readonly Command[] = [
   devCommand,
   clusterCommand,
   applyCommand,
+  definitionsCommand,
   configCommand,
   doctorCommand,
   importCommand,

@@ -20,7 +20,7 @@ import type { ClusterQueries } from "./cluster/cluster-queries.ts";
 import { connzOptionsOf } from "./cluster/connection-reports.ts";
 import { History } from "./history.ts";
 import { DashboardPage, jsonResponse, prefersHtml } from "./page.ts";
-import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
+import { type LoginPolicy, SessionPages, type SessionPagesDeps } from "./session/session-pages.ts";
 import type { SessionsDeps } from "./session/sessions.ts";
 
 const usualRows = 50;
@@ -30,6 +30,7 @@ export interface DashboardDeps {
   readonly host: Host;
   readonly queries: ClusterQueries;
   readonly accept: SessionsDeps["accept"];
+  readonly exportDefinitions: SessionPagesDeps["exportDefinitions"];
   /** Whether http_auth is enabled, in which case every request has already been authenticated. */
   readonly isGuarded: () => boolean;
   /** Whether the page logs in without credentials by itself. */
@@ -67,6 +68,7 @@ export class Dashboard implements Disposable {
     host,
     queries,
     accept,
+    exportDefinitions,
     isGuarded,
     basePath,
     logsInAutomatically,
@@ -79,7 +81,7 @@ export class Dashboard implements Disposable {
     this.#history = new History(view, host.clock, host.timers);
     this.#cluster = new ClusterPages(view, queries, host.timers);
     const loginPolicy = (): LoginPolicy => loginPolicyOf(view, isGuarded());
-    this.#sessions = new SessionPages({ ...host, accept, loginPolicy });
+    this.#sessions = new SessionPages({ ...host, accept, loginPolicy, exportDefinitions });
     this.#answers = new Map<string, Answer>([
       ["history", (query) => jsonResponse(this.#history.since(numberOf(query, "since", 0)))],
       ["cluster", async (_, user) => jsonResponse(await this.#cluster.status(onlyAccountOf(user)))],

@@ -36,6 +36,19 @@ export function withBucketOrigins(bucket: string, { given, initial }: Settings):
   };
 }
 
+/** Names a stored mirror and sources as buckets. This loses any transforms of the user's own. */
+export function withBucketNames(config: JsonObject): JsonObject {
+  const { mirror, sources } = config;
+  const named = (origin: JsonObject): JsonObject => ({ ...origin, name: bucketOf(origin) });
+  return {
+    ...config,
+    ...(isJsonObject(mirror) && { mirror: named(mirror) }),
+    ...(Array.isArray(sources) && {
+      sources: sources.filter(isJsonObject).map((one) => named({ ...one, subject_transforms: [] })),
+    }),
+  };
+}
+
 /** A source with transforms of its own is used as it is written, and may be any stream. */
 function sourceOf(bucket: string, source: JsonObject): JsonObject {
   if (hasTransforms(source)) {

@@ -1,5 +1,6 @@
 // Defines the kinds of value in a definitions file. Each kind reads a value as people write it,
-// and prints a value of the JetStream API in one form, by which two values are also compared.
+// writes it back, and prints a value of the JetStream API in one form, by which two values are also
+// compared.
 
 import { bigNanosPerMilli, bigNanosPerSecond } from "../base/time-units.ts";
 import { type Diagnostics, WrongType } from "../config/sections/diagnostics.ts";
@@ -20,6 +21,8 @@ export interface FieldKind {
   read(node: ConfigNode, diagnostics: Diagnostics): unknown;
   /** Equivalent values print alike. The API omits zero values, so `value` may be undefined. */
   print(value: unknown): string;
+  /** Returns the JSON for a file, from which `read` gets an equivalent value. */
+  write(value: unknown): unknown;
 }
 
 export type FieldKinds = Readonly<Record<string, FieldKind>>;
@@ -60,6 +63,19 @@ export function readFields(
   return fields;
 }
 
+/** Returns the fields that differ from their defaults, in the order of `kinds`. */
+export function writeFields(
+  values: JsonObject,
+  kinds: FieldKinds,
+  defaults: JsonObject = {},
+): JsonObject {
+  return Object.fromEntries(
+    Object.entries(kinds)
+      .filter(([key, kind]) => kind.print(values[key]) !== kind.print(defaults[key]))
+      .map(([key, kind]) => [key, kind.write(values[key])]),
+  );
+}
+
 /** A single value stands for a list of one. */
 export function itemsIn(node: ConfigNode): readonly ConfigNode[] {
   const { content } = node;
@@ -72,13 +88,19 @@ export function itemsIn(node: ConfigNode): readonly ConfigNode[] {
 export const text: FieldKind = {
   read: (node) => (node.content.kind === "null" ? "" : stringOf(node)),
   print: (value) => (value ? JSON.stringify(value) : none),
+  write: (value) => value ?? "",
 };
 
-export const flag: FieldKind = { read: booleanOf, print: (value) => String(value === true) };
+export const flag: FieldKind = {
+  read: booleanOf,
+  print: (value) => String(value === true),
+  write: (value) => value === true,
+};
 
 export const count: FieldKind = {
   read: (node) => exactInteger(quantityOf(node, "a whole number")),
   print: (value) => String(integerIn(value)),
+  write: (value) => value ?? 0,
 };
 
 export const size: FieldKind = {
@@ -91,6 +113,7 @@ export const size: FieldKind = {
     }
     return `${amount}${sizeUnits[unit]}`;
   },
+  write: (value) => (size.print(value).endsWith("B") ? size.print(value) : count.write(value)),
 };
 
 export const duration: FieldKind = {
@@ -101,6 +124,7 @@ export const duration: FieldKind = {
     const short = goDuration(Number(rest)).replace(/m0s$/, "m").replace(/h0m$/, "h");
     return `${days > 0n ? `${days}d` : ""}${rest === 0n ? "" : short}` || none;
   },
+  write: (value) => (integerIn(value) > 0n ? duration.print(value) : 0),
 };
 
 /**
@@ -138,6 +162,7 @@ export const time: FieldKind = {
     const nanos = typeof value === "string" ? parseGoTime(value) : null;
     return nanos === null ? none : goTime(nanos);
   },
+  write: (value) => time.print(value),
 };
 
 /** The keys that servers maintain are dropped, so that a pasted configuration does not differ. */
@@ -145,6 +170,10 @@ export const metadata: FieldKind = {
   read: (node, diagnostics) =>
     node.content.kind === "null" ? undefined : ownMetadata(textsOf(node, diagnostics)),
   print: (value) => JSON.stringify(ownMetadata(value)),
+  write: (value) =>
+    Object.fromEntries(
+      Object.entries(ownMetadata(value)).sort(([one], [other]) => (one < other ? -1 : 1)),
+    ),
 };
 
 export function ownMetadata(value: unknown): JsonObject {
@@ -156,7 +185,8 @@ export function ownMetadata(value: unknown): JsonObject {
 
 /** The first word is the one that the API may omit. */
 export function oneOf(...words: readonly string[]): FieldKind {
-  return { read: (node) => choiceOf(node, words), print: (value) => String(value || words[0]) };
+  const print = (value: unknown): string => String(value || words[0]);
+  return { read: (node) => choiceOf(node, words), print, write: print };
 }
 
 /** The server stores 0 and all negative numbers as -1. */
@@ -167,6 +197,7 @@ export function limit(kind: FieldKind): FieldKind {
       return integerIn(value) > 0n ? value : -1;
     },
     print: (value) => (integerIn(value) > 0n ? kind.print(value) : "unlimited"),
+    write: (value) => (integerIn(value) > 0n ? kind.write(value) : -1),
   };
 }
 
@@ -190,6 +221,7 @@ export function listOf(kind: FieldKind, order: "ordered" | "unordered"): FieldKi
         ? none
         : `[${(order === "ordered" ? items : items.sort()).join(", ")}]`;
     },
+    write: (value) => (Array.isArray(value) ? value.map((item) => kind.write(item)) : []),
   };
 }
 
@@ -204,6 +236,7 @@ export function blockOf(kinds: FieldKinds): FieldKind {
       });
       return parts.length === 0 ? none : `{ ${parts.join(", ")} }`;
     },
+    write: (value) => writeFields(isJsonObject(value) ? value : {}, kinds),
   };
 }
 

@@ -25,6 +25,7 @@ import { sourcesRule } from "./source-rule.ts";
 import {
   alwaysSafe,
   consumerLimitsRule,
+  discardRule,
   duplicateWindowRule,
   filterRule,
   immutable,
@@ -97,7 +98,7 @@ export const streamFields: Readonly<
   max_age: field(lifetime, safeIfRaised(risks.discards)),
   max_msgs_per_subject: field(limit(count), safeIfRaised(risks.discards)),
   max_msg_size: field(limit(size), inCopies(safeIfRaised(risks.skips))),
-  discard: field(oneOf("old", "new"), safeIfSetTo("new", risks.discards)),
+  discard: field(oneOf("old", "new"), discardRule),
   storage: field(oneOf("file", "memory"), immutable),
   num_replicas: field(defaulted(count), replicasRule),
   // Without acknowledgements, publishers retry.

@@ -44,7 +44,7 @@ interface ListKind {
 }
 
 /** A list that has a reader of its own. */
-const nested: FieldKind = { read: () => undefined, print: () => "" };
+const nested: FieldKind = { read: () => undefined, print: () => "", write: () => undefined };
 const { subjects: _subjects, ...bucketFields } = streamFields;
 const { mirror: _mirror, sources: _sources, ...objectStoreFields } = bucketFields;
 const streamSynonyms = { replicas: "num_replicas" } as const;
@@ -348,12 +348,16 @@ function readConsumer(node: ConfigNode, stream: string, diagnostics: Diagnostics
   };
 }
 
-/** A name becomes one token of an API subject. */
+/** The name of a stream or consumer becomes one token of an API subject. */
+export function isAssetName(name: string): boolean {
+  return protocolWord.test(name) && !/[.*>/\\]/.test(name);
+}
+
 function nameOf(node: ConfigNode, noun: string, name: unknown): string {
   if (typeof name !== "string" || name === "") {
     throw new WrongType(startOf(node), `the ${noun} has no "name"`);
   }
-  if (!protocolWord.test(name) || /[.*>/\\]/.test(name)) {
+  if (!isAssetName(name)) {
     throw new WrongType(
       startOf(node),
       `the ${noun} name ${JSON.stringify(name)} must not contain whitespace, ".", "*", ">", "/" or "\\"`,

@@ -94,6 +94,16 @@ export const replicasRule: UpdateRule = safeIf(({ current, defined, stream }) =>
 }, risks.reducesReplicas);
 
 /**
+ * A full mirror on nats-server skips the messages that it rejects, instead of waiting for space.
+ */
+export const discardRule: UpdateRule = ({ defined, before, isMidge }) => {
+  if (defined !== "new") {
+    return risks.discards;
+  }
+  return isJsonObject(before["mirror"]) && !isMidge ? risks.skips : null;
+};
+
+/**
  * A shorter window lets a publisher's retry through. A longer one drops more of the messages that
  * sources have yet to copy.
  */

@@ -19,6 +19,7 @@ import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../port
 import {
   loadClusterQueries,
   loadDashboard,
+  loadDefinitionsExport,
   loadLocalDiagnosis,
   loadMonitorServer,
 } from "./on-demand.ts";
@@ -103,6 +104,7 @@ export class MonitorPort implements Service {
       queries,
       accept: (socket, requiresSecret) =>
         this.#deps.broker.accept(socket, dashboardOrigin(requiresSecret)),
+      exportDefinitions: (user, query) => loadDefinitionsExport().exportDefinitions(user, query),
       logsInAutomatically:
         options.isDevelopment === true &&
         !broker.authenticator.requirementsFor("STANDARD").isRequired,

@@ -23,6 +23,10 @@ export function loadDefinitionsReader(): typeof import("../definitions/read-defi
   return require("../definitions/read-definitions.ts");
 }
 
+export function loadDefinitionsExport(): typeof import("../definitions/export-definitions.ts") {
+  return require("../definitions/export-definitions.ts");
+}
+
 export function loadDefinitionsService(): typeof import("./definitions-service.ts") {
   return require("./definitions-service.ts");
 }

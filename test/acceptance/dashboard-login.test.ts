@@ -139,6 +139,21 @@ describe("a user with credentials", () => {
     expect(await page.post("messages", { stream: "ORDERS" })).toMatchObject({ status: 401 });
   });
 
+  test("gets the definitions that the user may read, and learns what they lack", async () => {
+    await using _ = server;
+    const text = `${JSON.stringify({ streams: [{ name: "ORDERS", subjects: ["o.*"] }] }, null, 2)}\n`;
+    expect(await page.post("definitions", {})).toMatchObject({ status: 401 });
+    await page.login({ user: "app", pass: "secret" });
+    expect((await page.post("definitions", {})).body).toEqual({ text, omissions: [] });
+    expect(await page.post("definitions", { streams: ["a b"] })).toMatchObject({ status: 400 });
+    await page.login({ user: "reader", pass: "secret" });
+    expect(await page.post("definitions", {})).toMatchObject({ status: 502 });
+    expect((await page.post("definitions", { streams: ["ORDERS"] })).body).toEqual({
+      text,
+      omissions: [expect.stringContaining("the consumers of ORDERS: Permissions Violation")],
+    });
+  });
+
   test("has exactly the permissions that the user has as a client", async () => {
     await using _ = server;
     const purge = { subject: "$JS.API.STREAM.PURGE.ORDERS" };

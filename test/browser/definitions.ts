@@ -22,13 +22,13 @@ async function checkCopying(place: Workplace): Promise<void> {
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   for (const [path, expected, unchanged] of [
     ["KV_carts", '"history": 4', 1],
-    ["Größe", `"max_msgs": ${hugeLimit}`, 1],
+    ["Größe", `"max_msgs": ${hugeLimit}`, 2],
     ["Größe/one", '"ack_wait": "5s"', 2],
   ] as const) {
     await goTo(page, `#/stream/APP/${path}`);
     const dialog = await openDialog(page, title);
     await dialog.locator("textarea").waitFor();
-    if (unchanged === 2) {
+    if (path === "Größe") {
       await checks.screenshotBothWidths(page, "definition");
     }
     await confirm(dialog, title);
@@ -43,6 +43,25 @@ async function checkCopying(place: Workplace): Promise<void> {
   }
 }
 
+async function checkAccount({ checks, page, server }: Workplace): Promise<void> {
+  await goTo(page, "#/streams");
+  await page.getByRole("button", { name: "Copy definitions" }).waitFor();
+  await checks.screenshotBothWidths(page, "streams-with-definitions");
+  const dialog = await openDialog(page, "Copy definitions");
+  const text = await dialog.locator("textarea").inputValue();
+  const words = ["definitions", "-s", `nats://app:secret@127.0.0.1:${server.port}`];
+  const { stdout } = await runProgram(words, server.directory, waitMillis);
+  ensure(text === stdout && text.includes('"carts"'), `the dialog has ${text}`);
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+}
+
+async function checkOmission({ pageOf }: Workplace): Promise<void> {
+  await using reader = await pageOf("reader");
+  await goTo(reader, "#/stream/APP/KV_carts");
+  const dialog = await openDialog(reader, title);
+  await dialog.getByText("The text lacks the consumers of KV_carts").waitFor();
+}
+
 async function checkPermission({ pageOf }: Workplace): Promise<void> {
   await using guest = await pageOf("guest");
   await goTo(guest, "#/stream/APP/KV_carts");
@@ -53,5 +72,7 @@ async function checkPermission({ pageOf }: Workplace): Promise<void> {
 export async function checkDefinitions(place: Workplace): Promise<void> {
   const { checks } = place;
   await checks.check("a copied definition is accepted by midge apply", () => checkCopying(place));
+  await checks.check("the account's definitions equal the command's", () => checkAccount(place));
+  await checks.check("a definition names the consumers that it lacks", () => checkOmission(place));
   await checks.check("a definition needs the permission to read it", () => checkPermission(place));
 }

@@ -1,7 +1,10 @@
-// Tests `midge apply` against nats-server.
+// Tests `midge apply` and `midge definitions` against nats-server.
 
 import { test } from "bun:test";
 import { checkApply } from "../support/apply-scenario.ts";
+import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
+import { checkUpdates } from "../support/definitions/update-run.ts";
+import { scaled, seeds } from "../support/seeds.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
@@ -15,4 +18,24 @@ test.if(hasReference)(
     await checkApply(server.url, 1);
   },
   60_000,
+);
+
+const limitMillis = 120_000 + scaled(120_000);
+
+test.if(hasReference)(
+  `the printed definitions of an estate on nats-server match it, and create it again${skipNote}`,
+  () => checkEstates(referenceCommand, seeds(6)),
+  limitMillis,
+);
+
+test.if(hasReference)(
+  `the printed definitions of nats-server have buckets, and no ephemeral or internal entries${skipNote}`,
+  () => checkUnusualEntries(referenceCommand),
+  limitMillis,
+);
+
+test.if(hasReference)(
+  `updates that pass without --force lose and repeat no message on nats-server${skipNote}`,
+  () => checkUpdates(referenceCommand, seeds(8)),
+  limitMillis,
 );

@@ -13,15 +13,15 @@ import { commandResult } from "./run-command.ts";
 
 const host: BunHost = new BunHost("midge");
 
-/** Returns the output, followed by the exit code. */
+/** Returns the output, followed by the exit code. A string is the text of the file. */
 export async function apply(
   url: string,
-  definitions: Definitions,
+  definitions: Definitions | string,
   ...flags: readonly string[]
 ): Promise<string> {
   using directory = temporaryDirectory();
   const path = `${directory.path}/definitions.json`;
-  writeFileSync(path, JSON.stringify(definitions));
+  writeFileSync(path, typeof definitions === "string" ? definitions : JSON.stringify(definitions));
   const { text, code } = await commandResult(host, ["apply", path, "-s", url, ...flags]);
   return `${text}exit ${code}`;
 }

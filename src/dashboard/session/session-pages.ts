@@ -1,7 +1,8 @@
 // Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf,
-// stored and live messages, and dead letters. All of them require POST.
+// stored and live messages, dead letters and definitions. All of them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
+import type { Result } from "../../base/result.ts";
 import {
   type ClientConnection,
   type Joined,
@@ -40,6 +41,11 @@ export interface SessionPagesDeps extends SessionsDeps {
   readonly clock: Clock;
   /** Returns the current state. */
   readonly loginPolicy: () => LoginPolicy;
+  /** The code of `midge definitions`. No streams or no consumer select all of them. */
+  readonly exportDefinitions: (
+    client: ClientConnection,
+    query: { prefix: string; streams: readonly string[]; consumer: string },
+  ) => Promise<Result<object, string>>;
 }
 
 export interface LoginPolicy {
@@ -75,6 +81,7 @@ export class SessionPages implements Disposable {
       ["dead-letter", this.#inSession((fields, client) => this.#deadLetter(fields, client))],
       ["republish", this.#inSession((fields, client) => this.#republish(fields, client))],
       ["messages", this.#inSession((fields, client) => this.#messages(fields, client))],
+      ["definitions", this.#inSession((fields, client) => this.#definitions(fields, client))],
     ]);
   }
 
@@ -243,6 +250,17 @@ export class SessionPages implements Disposable {
       ? await republish(client, found.value, subject, fields.boolean("ack", true))
       : found.refusal;
     return error === null ? jsonResponse({}) : refusal(badGateway, error);
+  }
+
+  async #definitions(fields: Fields, client: ClientConnection): Promise<HttpResponse> {
+    const [streams, consumer] = [fields.strings("streams"), fields.string("consumer", "")];
+    const names = consumer === "" ? streams : [...streams, consumer];
+    if (fields.problem !== null || !names.every((name) => protocolWord.test(name))) {
+      return refusal(badRequest, fields.problem ?? "invalid stream or consumer name");
+    }
+    const query = { prefix: usualPrefix, streams, consumer };
+    const exported = await this.#deps.exportDefinitions(client, query);
+    return exported.ok ? jsonResponse(exported.value) : refusal(badGateway, exported.refusal);
   }
 
   async #messages(fields: Fields, client: ClientConnection): Promise<HttpResponse> {

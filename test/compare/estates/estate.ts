@@ -46,7 +46,7 @@ export class Estate {
   readonly #size: number;
   #drawnConsumers = 0;
 
-  constructor(dice: Dice, { origin, control, size }: Servers) {
+  constructor(dice: Dice, { origin, control, size }: Pick<Servers, "origin" | "control" | "size">) {
     this.dice = dice;
     this.live = origin;
     this.control = control;

@@ -92,6 +92,11 @@ test("on nats-server, a source may be added but not widened", () => {
   expect(riskOf(from(narrow), from(""), false)).toBe(risks.repeatsOnNatsServer);
 });
 
+test("only on Midge may a mirror begin to reject new messages", () => {
+  expect(riskOf("mirror { name: O }", "discard: new")).toBeNull();
+  expect(riskOf("mirror { name: O }", "discard: new", false)).toBe(skips);
+});
+
 test.each([
   ["limits", "ack_wait: 1m", "ack_wait: 1s", null],
   ["limits", "filter_subject: a", "filter_subjects: [a, b]", null],

@@ -1,0 +1,164 @@
+// Reads the streams and durable consumers of an account through the JetStream API, and returns them
+// as a definitions file. `midge definitions` and the dashboard both use it.
+
+import { pushAll } from "../base/lists.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import { utf8Bytes } from "../base/text.ts";
+import { type ApiFailure, apiErrorCode, requestApi } from "../client/api-request.ts";
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseRelayedObject,
+} from "../formats/json-fields.ts";
+import type { FieldKinds } from "./field-kinds.ts";
+import { consumerFields, streamFields } from "./fields.ts";
+import { inParallel, type Requester } from "./reconciler.ts";
+import { definitionsText } from "./write-definitions.ts";
+
+/** Shorter than the idle timeout of the monitoring port, on which the dashboard waits. */
+const timeoutMillis = 8000;
+/** Both Midge and nats-server keep the state of MQTT in streams with this prefix. */
+const internalPrefix = "$MQTT_";
+
+export interface ExportQuery {
+  /** The prefix of JetStream API subjects. */
+  readonly prefix: string;
+  /** Empty for all streams of the account. */
+  readonly streams: readonly string[];
+  /** Selects this consumer, even if it is ephemeral. Empty for all durable consumers. */
+  readonly consumer: string;
+}
+
+export interface Exported {
+  readonly text: string;
+  /** Names each consumer or setting that is missing from the text, and says why. */
+  readonly omissions: readonly string[];
+}
+
+/** Fails if a stream cannot be read. */
+export function exportDefinitions(
+  client: Requester,
+  query: ExportQuery,
+): Promise<Result<Exported, string>> {
+  return new Export(client, query).run();
+}
+
+class Export {
+  readonly #client: Requester;
+  readonly #query: ExportQuery;
+  readonly #omissions: string[] = [];
+
+  constructor(client: Requester, query: ExportQuery) {
+    this.#client = client;
+    this.#query = query;
+  }
+
+  async run(): Promise<Result<Exported, string>> {
+    const streams = await this.#streams();
+    if (!streams.ok) {
+      return streams;
+    }
+    const wanted = await inParallel([...streams.value.keys()], async (stream) =>
+      (await this.#consumerNames(stream)).map((name) => ({ stream, name })),
+    );
+    const found = await inParallel(wanted.flat(), async ({ stream, name }) => ({
+      stream,
+      config: await this.#consumer(stream, name),
+    }));
+    const byStream = Map.groupBy(found, ({ stream }) => stream);
+    const stored = [...streams.value].map(([name, config]) => ({
+      config,
+      consumers: (byStream.get(name) ?? []).map((one) => one.config).filter(isJsonObject),
+    }));
+    return accepted({ text: definitionsText(stored), omissions: this.#omissions.sort() });
+  }
+
+  /** Returns the configurations by name. */
+  async #streams(): Promise<Result<ReadonlyMap<string, JsonObject>, string>> {
+    const { streams: chosen } = this.#query;
+    const listed = chosen.length > 0 ? accepted([]) : await this.#names("STREAM.NAMES", "streams");
+    if (!listed.ok) {
+      return refused(`cannot list the streams: ${listed.refusal.description}`);
+    }
+    const names = [...chosen, ...listed.value.filter((name) => !name.startsWith(internalPrefix))];
+    const configs = new Map<string, JsonObject>();
+    const replies = await inParallel(names, async (name) => ({
+      name,
+      info: await this.#request(`STREAM.INFO.${name}`),
+    }));
+    for (const { name, info } of replies) {
+      if (info.ok) {
+        configs.set(name, this.#configIn(info.value, `stream ${name}`, streamFields));
+      } else if (chosen.length > 0 || info.refusal.code !== apiErrorCode.noStream) {
+        return refused(`cannot read stream ${name}: ${info.refusal.description}`);
+      }
+    }
+    return accepted(configs);
+  }
+
+  async #consumerNames(stream: string): Promise<readonly string[]> {
+    if (this.#query.consumer !== "") {
+      return [this.#query.consumer];
+    }
+    const names = await this.#names(`CONSUMER.NAMES.${stream}`, "consumers");
+    if (!names.ok) {
+      this.#omissions.push(`the consumers of ${stream}: ${names.refusal.description}`);
+    }
+    return names.ok ? names.value : [];
+  }
+
+  /** Returns null for a consumer that does not belong in the file. */
+  async #consumer(stream: string, name: string): Promise<JsonObject | null> {
+    const label = `consumer ${stream} > ${name}`;
+    const isChosen = this.#query.consumer !== "";
+    const info = await this.#request(`CONSUMER.INFO.${stream}.${name}`);
+    if (!info.ok) {
+      if (isChosen || info.refusal.code !== apiErrorCode.noConsumer) {
+        this.#omissions.push(`${label}: ${info.refusal.description}`);
+      }
+      return null;
+    }
+    // The server creates the consumers of mirrors and sources itself.
+    const { durable_name, sourcing } = new Fields(info.value).object("config") ?? {};
+    if (!isChosen && (!durable_name || sourcing)) {
+      return null;
+    }
+    const { pause_until, ...config } = this.#configIn(info.value, label, consumerFields);
+    // The time of a pause stays in the configuration after the pause has ended.
+    return info.value["paused"] ? { ...config, pause_until } : config;
+  }
+
+  /** A newer server may report settings that a definitions file cannot have. */
+  #configIn(info: JsonObject, label: string, known: FieldKinds): JsonObject {
+    const config = new Fields(info).object("config") ?? {};
+    for (const [key, value] of Object.entries(config)) {
+      if (!Object.hasOwn(known, key) && value && JSON.stringify(value) !== "{}") {
+        this.#omissions.push(`the setting "${key}" of ${label}: definitions do not support it`);
+      }
+    }
+    return config;
+  }
+
+  async #names(operation: string, key: string): Promise<Result<readonly string[], ApiFailure>> {
+    const names: string[] = [];
+    for (;;) {
+      const reply = await this.#request(operation, { offset: names.length });
+      if (!reply.ok) {
+        return reply;
+      }
+      const fields = new Fields(reply.value);
+      const page = fields.strings(key);
+      pushAll(names, page);
+      if (page.length === 0 || names.length >= fields.number("total", 0)) {
+        return accepted([...new Set(names)]);
+      }
+    }
+  }
+
+  #request(operation: string, body?: JsonObject): Promise<Result<JsonObject, ApiFailure>> {
+    const payload = utf8Bytes(body === undefined ? "" : JSON.stringify(body));
+    const request = { subject: `${this.#query.prefix}.${operation}`, payload, timeoutMillis };
+    return requestApi(this.#client, request, parseRelayedObject);
+  }
+}

@@ -1,0 +1,27 @@
+// Tests `midge definitions` and the safe updates of `midge apply` with generated streams.
+
+import { test } from "bun:test";
+import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
+import { checkUpdates } from "../support/definitions/update-run.ts";
+import { scaled, seeds } from "../support/seeds.ts";
+import { serverCommand } from "../support/server-process.ts";
+
+const limitMillis = 120_000 + scaled(120_000);
+
+test(
+  "the printed definitions of an estate match it, and create it again",
+  () => checkEstates(serverCommand(), seeds(6)),
+  limitMillis,
+);
+
+test(
+  "printed definitions have buckets and Midge's settings, and no ephemeral or internal entries",
+  () => checkUnusualEntries(serverCommand()),
+  limitMillis,
+);
+
+test(
+  "updates that pass without --force lose and repeat no message, and can be undone",
+  () => checkUpdates(serverCommand(), seeds(8)),
+  limitMillis,
+);
