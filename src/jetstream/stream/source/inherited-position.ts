@@ -1,12 +1,12 @@
 // Derives the position of a new or edited source from the positions that the stream remembers. It
-// skips only messages that were copied to the same destination, and reads all others from the
-// configured start.
+// skips the messages that were copied to the same destination, and reads all others from the
+// configured start. A stream of jobs skips the copied messages regardless of their destination.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
 import type { Agreement, Candidate, SeenMessage } from "./history-search.ts";
 import { type Likeness, OriginHistory } from "./origin-history.ts";
 import { originInName, selectionInName } from "./source-header.ts";
-import type { SourceSelection } from "./source-selection.ts";
+import { SourceSelection } from "./source-selection.ts";
 import { isForward, nextOf, sequenceIn } from "./source-start.ts";
 import {
   type CopiedRange,
@@ -22,6 +22,8 @@ export interface WantedSource {
   readonly selection: SourceSelection;
   /** See `startOf`. */
   readonly start: string;
+  /** A message that was copied counts as copied even if it now has another destination. */
+  readonly skipsEarlierJobs?: boolean;
 }
 
 /**
@@ -54,7 +56,8 @@ export function beginningOf(
     return isSameSelection ? "continue" : "derive";
   }
   const others = inheritable(wanted, removed).filter(({ isOwn }) => !isOwn);
-  const related = others.filter(({ isSameName }) => isSameName).map(({ position }) => position);
+  // A position under another name may be that of a renamed domain, or precede a promoted mirror.
+  const related = others.map(({ position }) => position);
   const isNew = start !== "" && ![own, ...related].some((one) => one?.starts.includes(start));
   if (own === undefined) {
     return others.length === 0 ? "continue" : derivedUnless(isNew && isSequence);
@@ -111,8 +114,11 @@ export function candidateOf(
   wanted: WantedSource,
   name: string,
   position: Position,
-  selection: SourceSelection,
+  copied: SourceSelection,
 ): SourceCandidate {
+  const selection = wanted.skipsEarlierJobs
+    ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
+    : copied;
   const { sequence, identity, history, seenMillis } = position;
   // Backups of earlier releases have only the time of the last contact, and rely on it.
   const seenMicros = history.lastMicros === 0 ? seenMillis * microsPerMilli : 0;

@@ -69,6 +69,12 @@ const namedSilenceMillis = 10_000;
 const announcedSilenceMillis = 120_000;
 const checkMillis = 1_000;
 const firstWaitMillis = 10;
+/**
+ * A new interest stream takes no message for this long, because it would drop them all until a
+ * client has added its consumers. nats-server waits up to 200 ms, or 800 ms with replicas.
+ */
+const newInterestWaitMillis = 250;
+const newReplicatedInterestWaitMillis = 800;
 /** The time allowed for subscription interest to propagate after a link reconnects. */
 const linkWaitMillis = 100;
 /** The minimum interval between two requests. */
@@ -134,7 +140,7 @@ export class SourceReader {
   readonly #createdAt: number;
   /** The unanswered requests, oldest first. */
   readonly #requests: Disposable[] = [];
-  /** The timeout of the last request, or the wait before the next. */
+  /** The timeout of the last request, or the wait before the next or before opening the feed. */
   readonly #retry = new Timer();
   readonly #health = new Timer();
   /** The origin has not confirmed the deletion of these consumers, so it is requested again. */
@@ -144,6 +150,8 @@ export class SourceReader {
   #feed: OriginFeed | null = null;
   /** Whether a durable consumer may still have the start and the position from before an edit. */
   #isStale = false;
+  /** No feed is opened before this monotonic time. */
+  #opensAt = Number.NEGATIVE_INFINITY;
   #asksForPacing = true;
   #requestedAt = Number.NEGATIVE_INFINITY;
   /** The number of consecutive failures to get a consumer, and the last one's error. */
@@ -192,6 +200,12 @@ export class SourceReader {
 
   start(isStale = false): void {
     this.#isStale = isStale;
+    const { config, store, clock, isReplicated } = this.#core;
+    const isUnused = store.state.lastSequence < Math.max(1, config.firstSequence);
+    if (config.retention === "interest" && isUnused) {
+      const waitMillis = isReplicated ? newReplicatedInterestWaitMillis : newInterestWaitMillis;
+      this.#opensAt = clock.monotonicMillis() + waitMillis;
+    }
     if (isRequestable(this.#sink.source)) {
       this.#enter("connecting");
       this.#retryIn(firstWaitMillis);
@@ -524,7 +538,14 @@ export class SourceReader {
     );
     this.#health.repeat(this.#core.timers, checkMillis, () => this.#checkHealth());
     const subject = named === null ? consumer.deliverSubject : named.deliverSubject;
-    feed.open(subject, check.search === null ? position : 0, step);
+    const open = (): void => feed.open(subject, check.search === null ? position : 0, step);
+    // Only the subscription waits. The consumer exists, so an interest origin keeps its messages.
+    const waitMillis = Math.ceil(this.#opensAt - this.#core.clock.monotonicMillis());
+    if (waitMillis > 0) {
+      this.#retry.start(this.#core.timers, waitMillis, open);
+    } else {
+      open();
+    }
   }
 
   #read(): void {

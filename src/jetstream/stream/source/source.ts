@@ -165,6 +165,18 @@ export class Source implements OriginSink, WantedSource {
     return this.#beginning !== "continue";
   }
 
+  /**
+   * Whether this edit must not repeat jobs that workers may have finished. In these cases, nats-server
+   * starts at the time of the stream's last message, or at a new start after the copied messages.
+   */
+  get skipsEarlierJobs(): boolean {
+    const { config, store } = this.#core;
+    const hasRemoved = store.state.messages < store.state.lastSequence;
+    const skips = this.start === "" ? hasRemoved : sequenceIn(this.start) === 0;
+    const isRestart = this.#beginning === "restart";
+    return this.isEdited && config.retention !== "limits" && (skips || isRestart);
+  }
+
   get #own(): Position | undefined {
     return this.#positions.all.get(this.indexName);
   }
@@ -217,7 +229,12 @@ export class Source implements OriginSink, WantedSource {
   }
 
   candidates(): readonly SourceCandidate[] {
-    const removed = this.#beginning === "restart" ? [] : inheritable(this, this.#positions.all);
+    // A durable consumer may begin before a new start, so positions before that start still count.
+    const removed = inheritable(this, this.#positions.all).filter(
+      ({ position }) =>
+        this.#beginning !== "restart" ||
+        (this.reader.isDurable && sequenceIn(this.start) > position.sequence),
+    );
     return this.isEdited ? removed : [...removed, this.current()];
   }
 
@@ -246,10 +263,14 @@ export class Source implements OriginSink, WantedSource {
   ): void {
     const { record, startMicros, selection, start, isEdited } = this;
     const beginning = this.#beginning;
+    // A dropped start does not bring back the history that it skipped, unless the origin may
+    // delete the messages that it delivers. An origin without an identity does not say if it does.
+    const mayDelete = origin.isDurable || origin.identity === "";
+    const keepsStart = this.skipsEarlierJobs && start === "" && !mayDelete;
     const mayContinue = ({ range, position, isOwn }: SourceCandidate): boolean =>
       isEdited
         ? beginning === "derive" &&
-          isAfterStart(range, first) &&
+          (keepsStart || isAfterStart(range, first)) &&
           (isOwn || !isForward(start, position))
         : // Older messages that a restore has brought back are copied only to avoid deleting them.
           !origin.isDurable || isAfterStart(range, first);
@@ -264,6 +285,7 @@ export class Source implements OriginSink, WantedSource {
     this.#beginning = "continue";
     this.#update({
       ...inherited,
+      ...(keepsStart && { copied: inherited.copied.map((range) => ({ ...range, from: 1 })) }),
       ...origin,
       ...(isEdited && continued === undefined && { from: first.sequence }),
       selection,

@@ -283,14 +283,15 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs([...range(1, 6), ...range(1, 5)]);
   });
 
-  test("it follows a renamed domain", async () => {
+  test.each([{}, { opt_start_seq: 1 }])("it follows a renamed domain with %j", async (start) => {
+    const sourcesIn = (domain: string): object[] => [{ ...inDomain(domain), ...start }];
     const sites = await CopySites.of(replicas);
     await sites.startEdge();
     await sites.create("S", { subjects }, edge);
-    await sites.createWorked("Q", { retention: "workqueue", sources: [inDomain("edge")] });
+    await sites.createWorked("Q", { retention: "workqueue", sources: sourcesIn("edge") });
     await sites.write(50, "a", edge);
     sites.kill(edge);
-    await sites.edit("Q", { sources: [inDomain("shop")] });
+    await sites.edit("Q", { sources: sourcesIn("shop") });
     await sites.restartHub();
     await sites.startEdge("shop");
     await sites.write(1, "a", edge);
@@ -345,6 +346,72 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     const { consumers } = await sites.api("CONSUMER.NAMES.S");
     await sites.api(`CONSUMER.DELETE.S.${consumers}`);
     await sites.expectJobs([3, 4, 1, 2]);
+  });
+
+  const movedTo = (prefix: string, keys = "*"): object => ({
+    ...origin,
+    subject_transforms: [...keys].map((key) => ({
+      src: `s.${key}`,
+      dest: `${prefix}.${key.replace("*", "{{wildcard(1)}}")}`,
+    })),
+  });
+  test.each([
+    ["workqueue", [1, 3, 2, 4, 5]],
+    ["interest", [1, 3, 2, 4, 5]],
+    ["limits", [1, 3, 1, 2, 3, 4, 1, 2, 3, 4, 5]],
+  ])("with %s retention, new destinations give the worker %j", async (retention, jobs) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.createWorked("Q", { retention, sources: [movedTo("x", "a")] });
+    await sites.write(3, "aé");
+    await sites.edit("Q", { sources: [movedTo("y")] });
+    await sites.write(1);
+    await sites.restartHub();
+    await sites.edit("Q", { sources: [movedTo("z")] });
+    await sites.write(1);
+    await sites.expectJobs(jobs);
+  });
+
+  test("a work queue that has removed no job gets them again under a corrected subject", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.create("Q", { retention: "workqueue", sources: [origin] });
+    await sites.write(2);
+    await sites.edit("Q", { sources: [movedTo("x")] });
+    await sites.run(3000);
+    const info = await sites.api("STREAM.INFO.Q", { subjects_filter: "x.*" });
+    expect(info).toMatchObject({ state: { subjects: { "x.a": 2 } } });
+  });
+
+  test.each([
+    ["limits", "a", [5, 7]],
+    ["limits", "abc", [5, 6, 3, 7]],
+    ["workqueue", "a", [5, 6, 1, 4, 7]],
+  ])("a start on a %s origin is dropped, with the keys %s", async (retention, keys, jobs) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention });
+    await sites.write(4, "abc");
+    const sources = [{ ...withKeys("ab"), opt_start_seq: 5 }];
+    await sites.createWorked("Q", { retention: "workqueue", sources });
+    await sites.write(2, jobs.includes(6) ? "ab" : "ac");
+    await sites.edit("Q", { sources: [withKeys(keys)] });
+    await sites.write(1);
+    await sites.restartHub();
+    await sites.expectJobs(jobs);
+  });
+
+  test("sources that are merged under a later start repeat no job of an interest origin", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention: "interest" });
+    const config = { durable_name: "K", ack_policy: "explicit" };
+    await sites.api("CONSUMER.CREATE.S.K", { stream_name: "S", config });
+    const sources = [withKeys("a"), movedTo("x", "b")];
+    await sites.createWorked("Q", { retention: "workqueue", sources });
+    await sites.write(1, "a");
+    await sites.write(1, "b");
+    await sites.edit("Q", { sources: [{ ...withKeys("ab"), opt_start_seq: 3 }] });
+    await sites.write(2, "ab");
+    await sites.expectJobs();
   });
 
   test("a bucket that fetches older values ends with the latest", async () => {
@@ -428,6 +495,30 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs();
   });
 });
+
+test.each([
+  [1, "limits", { sources: [origin] }],
+  [1, "workqueue", { sources: [origin], first_seq: 10 }],
+  [1, "interest", { mirror: origin }],
+  [3, "workqueue", { sources: [origin] }],
+])(
+  "a new interest stream (R%d) leaves time to add a consumer for its %s origin's messages",
+  async (replicas, retention, settings) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention });
+    await sites.write(2);
+    const copy = { name: "Q", retention: "interest", num_replicas: replicas, ...settings };
+    await sites.api("STREAM.CREATE.Q", copy);
+    await sites.run(replicas === 1 ? 120 : 600);
+    await sites.write(1, "a", 0, 0);
+    const config = { durable_name: "W", ack_policy: "explicit" };
+    await sites.api("CONSUMER.CREATE.Q.W", { stream_name: "Q", config });
+    await sites.run(2000);
+    // An interest origin has dropped the messages from before the copy existed.
+    const pending = retention === "interest" ? 1 : 3;
+    expect(await sites.api("CONSUMER.INFO.Q.W")).toMatchObject({ num_pending: pending });
+  },
+);
 
 test("a reader that keeps requesting its consumer does not fail the origin's restore", async () => {
   const sites = await CopySites.of(1);
