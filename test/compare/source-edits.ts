@@ -1,15 +1,21 @@
 // Plays seeded sequences of edits of a stream's sources on Midge and on nats-server. Midge's copy
 // must have every message of nats-server's, and must lose none that nats-server keeps anywhere.
+// The worker of a work queue or interest copy must get no job twice that it gets once there,
+// except in the documented cases that `reasonToRepeat` names and the summary counts.
 // Usage: bun test/compare/source-edits.ts [--seed 1] [--runs 200] [--verbose]
 
 import { parseArgs } from "node:util";
 import { connect } from "@nats-io/transport-node";
 import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
 import {
+  bodyIn,
   type EditedServer,
   type EditOutcome,
+  type EditPlan,
   EditPlayer,
   editPlan,
+  keyOf,
+  selects,
 } from "../support/procedures/source-edits.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { hasReference, referenceCommand } from "./both-servers.ts";
@@ -38,6 +44,10 @@ async function play(
           throw new Error(`${command.join(" ")} did not reply to ${subject}`, { cause });
         })
       ).json(),
+    finishJob: async (subject) => {
+      const { reply = "" } = await client.request(subject, "", { timeout: 60_000, noMux: true });
+      await client.request(reply, "+ACK", { timeout: 60_000 });
+    },
     nowMillis: Date.now,
     settle: async (progress) => {
       let [before, after] = ["none", ""];
@@ -59,7 +69,7 @@ function isLate(
   others: readonly EditOutcome[],
   text: string,
 ): boolean {
-  const body = Number(text.split(" ").at(-1));
+  const body = bodyIn(text);
   return ours.some(
     ({ copied, left }, step) =>
       !left.includes(body) &&
@@ -69,13 +79,69 @@ function isLate(
   );
 }
 
-function differences(ours: EditOutcome, reference: EditOutcome): readonly string[] {
+/** The documented reason why an edit has made Midge copy this job again, or "". */
+function reasonToRepeat({ steps }: EditPlan, ours: readonly EditOutcome[], body: number): string {
+  const at = ours.findIndex(
+    ({ copied }) => copied.filter((one) => bodyIn(one) === body).length > 1,
+  );
+  const selecting = steps
+    .slice(0, at + 1)
+    .map(({ sources }) => sources.filter((source) => selects(source, keyOf(body))));
+  const [current = [], earlier] = [selecting.at(-1), selecting.slice(0, -1).flat()];
+  if (selecting.some((sources) => sources.length > 1)) {
+    return "two sources read its subject";
+  }
+  // The edit that goes back may have been blocked, so it need not be the last.
+  const goesBack = [...earlier, ...current].some(
+    ({ start }, index) =>
+      start !== null &&
+      start.at <= body &&
+      index > 0 &&
+      earlier.slice(0, index).every((other) => !Bun.deepEquals(other.start, start)),
+  );
+  if (goesBack) {
+    return "a new start goes back";
+  }
+  const isRefiltered = steps
+    .slice(1, at + 1)
+    .some(({ sources }, before) =>
+      sources.some(
+        (source) =>
+          source.consumer !== "" &&
+          selects(source, keyOf(body)) &&
+          steps[before]?.sources.some(
+            (other) => other.consumer === source.consumer && !selects(other, keyOf(body)),
+          ),
+      ),
+    );
+  return isRefiltered ? "a consumer's filters were changed in place" : "";
+}
+
+/** The reason why this difference is no failure, or "". */
+function excuseFor(
+  plan: EditPlan,
+  ours: readonly EditOutcome[],
+  others: readonly EditOutcome[],
+  text: string,
+): string {
+  if (text.startsWith("repeated")) {
+    return reasonToRepeat(plan, ours, bodyIn(text));
+  }
+  return isLate(ours, others, text) ? "nats-server stalled" : "";
+}
+
+function differences(plan: EditPlan, ours: EditOutcome, reference: EditOutcome): readonly string[] {
+  const hasJobs = plan.copyRetention !== "limits";
   const bodies = ({ copied, left }: EditOutcome): ReadonlySet<number> =>
-    new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
+    new Set([...left, ...copied.map(bodyIn)]);
+  // A job is the same job under any subject.
+  const copies = ({ copied }: EditOutcome): ReadonlySet<string | number> =>
+    new Set<string | number>(hasJobs ? copied.map(bodyIn) : copied);
+  const repeats = ({ copied }: EditOutcome): ReadonlySet<number> =>
+    new Set(hasJobs ? copied.map(bodyIn).filter((body, at, jobs) => jobs.indexOf(body) < at) : []);
   return [
-    ...[...new Set(reference.copied).difference(new Set(ours.copied))].map(
-      (text) => `not copied: ${text}`,
-    ),
+    ...[...copies(reference).difference(copies(ours))].map((text) => `not copied: ${text}`),
+    ...[...repeats(ours).difference(repeats(reference))].map((body) => `repeated: ${body}`),
     ...[...bodies(reference).difference(bodies(ours))].map((body) => `lost: ${body}`),
   ];
 }
@@ -92,7 +158,8 @@ const { values } = parseArgs({
   },
 });
 const all = Array.from({ length: Number(values.runs) }, (_, at) => Number(values.seed) + at);
-let [failed, late, own, theirs] = [0, 0, 0, 0];
+let [failed, own, theirs] = [0, 0, 0];
+const excusedSeeds = new Map<string, number[]>();
 for (let first = 0; first < all.length; first += batchSize) {
   const seeds = all.slice(first, first + batchSize);
   const [midge, reference] = await Promise.all([
@@ -102,15 +169,20 @@ for (let first = 0; first < all.length; first += batchSize) {
   for (const [at, seed] of seeds.entries()) {
     const [ours = [], others = []] = [midge[at], reference[at]];
     const [last, lastOther] = [ours.at(-1), others.at(-1)];
-    const found = last && lastOther ? differences(last, lastOther) : ["no outcome"];
-    const isFailure = found.some((text) => !isLate(ours, others, text));
+    const found = last && lastOther ? differences(editPlan(seed), last, lastOther) : ["no outcome"];
+    const excuses = new Set(found.map((text) => excuseFor(editPlan(seed), ours, others, text)));
+    const isFailure = excuses.delete("");
     failed += isFailure ? 1 : 0;
-    late += found.length > 0 && !isFailure ? 1 : 0;
+    for (const excuse of excuses) {
+      excusedSeeds.getOrInsert(excuse, []).push(seed);
+    }
     own += last?.copied.length ?? 0;
     theirs += lastOther?.copied.length ?? 0;
-    if (found.length > 0 || values.verbose) {
-      const { retention, isKept, steps } = editPlan(seed);
-      print(`seed ${seed} (${retention}${isKept ? ", kept" : ""}): ${found.join(", ")}`);
+    if (isFailure || values.verbose) {
+      const { retention, copyRetention, isKept, steps } = editPlan(seed);
+      print(
+        `seed ${seed} (${retention}${isKept ? ", kept," : ""} to ${copyRetention}): ${found.join(", ")}`,
+      );
       steps.forEach((step, index) => {
         print(`  ${JSON.stringify(step)}`);
         for (const [name, outcomes] of [
@@ -124,7 +196,10 @@ for (let first = 0; first < all.length; first += batchSize) {
     }
   }
 }
+for (const [excuse, seeds] of excusedSeeds) {
+  print(`${seeds.length} differ because ${excuse} (seeds ${seeds.join(", ")})`);
+}
 print(
-  `${failed} of ${all.length} sequences failed, and ${late} differ because nats-server stalled; Midge copied ${own} messages, and nats-server ${theirs}`,
+  `${failed} of ${all.length} sequences failed; Midge copied ${own} messages, and nats-server ${theirs}`,
 );
 process.exit(failed === 0 ? 0 : 1);

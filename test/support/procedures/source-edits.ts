@@ -4,6 +4,7 @@
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 
 type Json = Record<string, unknown>;
+type Retention = "limits" | "interest" | "workqueue";
 
 export interface PlannedSource {
   /** The last tokens of the subjects, or "*" for all. */
@@ -24,7 +25,10 @@ export interface EditStep {
 
 export interface EditPlan {
   readonly seed: number;
-  readonly retention: "limits" | "interest" | "workqueue";
+  /** The retention of the origin. */
+  readonly retention: Retention;
+  /** Unless it is "limits", a worker finishes the copy's jobs after each step. */
+  readonly copyRetention: Retention;
   /** Another consumer keeps the messages of an interest origin. */
   readonly isKept: boolean;
   readonly steps: readonly EditStep[];
@@ -32,13 +36,15 @@ export interface EditPlan {
 
 export interface EditedServer {
   request(subject: string, body: string): Promise<Json>;
+  /** Sends a pull request for one message to this subject, and acknowledges the message. */
+  finishJob(subject: string): Promise<void>;
   nowMillis(): number;
   /** Waits until `progress` has not changed for a few seconds. */
   settle(progress: () => Promise<string>): Promise<void>;
 }
 
 export interface EditOutcome {
-  /** `<subject> <body>` for each message of the copy. */
+  /** `<subject> <body>` for each message that the copy has stored so far. */
   readonly copied: readonly string[];
   /** The bodies that the origin still has. */
   readonly left: readonly number[];
@@ -48,6 +54,12 @@ const allKeys = "aéc";
 /** These are written before the first edit, and after each. */
 export const writesPerStep: number = allKeys.length;
 const editsPerPlan = 7;
+const copyRetentions = ["workqueue", "workqueue", "limits", "interest", "limits"] as const;
+
+/** The origin sequence in an element of `EditOutcome.copied`. */
+export function bodyIn(text: string): number {
+  return Number(text.split(" ").at(-1));
+}
 
 export function keyOf(sequence: number): string {
   return allKeys[(sequence - 1) % writesPerStep] ?? "";
@@ -110,7 +122,9 @@ export function editPlan(seed: number): EditPlan {
     earlier.push(...sources);
     steps.push({ sources, isBlocked: step < editsPerPlan && random.isOne(4) });
   }
-  return { seed, retention, isKept: retention === "interest" && random.isOne(2), steps };
+  const copyRetention = copyRetentions[seed % copyRetentions.length] ?? "limits";
+  const isKept = retention === "interest" && random.isOne(2);
+  return { seed, retention, copyRetention, isKept, steps };
 }
 
 export class EditPlayer {
@@ -132,30 +146,41 @@ export class EditPlayer {
 
   /** Returns the outcome after each step. */
   async play(): Promise<readonly EditOutcome[]> {
-    const { retention, isKept, steps } = this.#plan;
+    const { retention, copyRetention, isKept, steps } = this.#plan;
     const name = this.#origin;
     await this.#api(`STREAM.CREATE.${name}`, { name, subjects: [`${name}.*`], retention });
     if (isKept) {
       await this.#createConsumer("keeper", { ack_policy: "explicit" });
     }
-    await this.#api(`STREAM.CREATE.${this.#copy}`, { name: this.#copy });
-    // A limit of one message can then block the copy.
-    await this.#server.request(this.#copy, "0");
+    await this.#api(`STREAM.CREATE.${this.#copy}`, { name: this.#copy, retention: copyRetention });
+    await this.#createConsumer("worker", { ack_policy: "explicit" }, this.#copy);
+    if (copyRetention === "limits") {
+      // A limit of one message can then block the copy.
+      await this.#server.request(this.#copy, "0");
+    }
     this.#noteTime();
     await this.#write();
     await this.#server.settle(() => Promise.resolve(""));
     const outcomes: EditOutcome[] = [];
+    let finished: readonly string[] = [];
     for (const step of steps) {
       this.#noteTime();
       await this.#edit(step);
       await this.#settle();
       await this.#write();
       await this.#settle();
-      const [copied, left] = [await this.#messages(this.#copy), await this.#messages(name)];
+      const [stored, left] = [await this.#messages(this.#copy), await this.#messages(name)];
+      const copied = [...finished, ...stored.filter((text) => bodyIn(text) > 0)];
       outcomes.push({
-        copied: copied.slice(1).map((text) => text.replace(name, "s")),
-        left: left.map((text) => Number(text.split(" ")[1])),
+        copied: copied.map((text) => text.replace(name, "s")),
+        left: left.map(bodyIn),
       });
+      if (copyRetention !== "limits") {
+        finished = copied;
+        for (const _ of stored) {
+          await this.#server.finishJob(`$JS.API.CONSUMER.MSG.NEXT.${this.#copy}.worker`);
+        }
+      }
     }
     return outcomes;
   }
@@ -175,9 +200,9 @@ export class EditPlayer {
     return reply;
   }
 
-  async #createConsumer(name: string, settings: object): Promise<void> {
-    const request = { stream_name: this.#origin, config: { durable_name: name, ...settings } };
-    await this.#api(`CONSUMER.CREATE.${this.#origin}.${name}`, request);
+  async #createConsumer(name: string, settings: object, stream = this.#origin): Promise<void> {
+    const request = { stream_name: stream, config: { durable_name: name, ...settings } };
+    await this.#api(`CONSUMER.CREATE.${stream}.${name}`, request);
   }
 
   async #write(): Promise<void> {
@@ -224,11 +249,17 @@ export class EditPlayer {
     }
     this.#consumers = named.map(({ consumer }) => consumer);
     const name = this.#copy;
+    const retention = this.#plan.copyRetention;
+    const limit =
+      retention === "limits"
+        ? { max_msgs: (await this.#stateOf(name)).messages }
+        : { max_bytes: 1 };
     await this.#api(`STREAM.UPDATE.${name}`, {
       name,
+      retention,
       subjects: [name],
       discard: "new",
-      max_msgs: isBlocked ? (await this.#stateOf(name)).messages : -1,
+      ...(isBlocked && limit),
       sources: sources.map((source) => this.#configOf(source)),
     });
   }

@@ -4,6 +4,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { bytesAsLatin1, textOfLatin1 } from "../../../../src/base/latin1-text.ts";
 import {
+  bodyIn,
   type EditOutcome,
   type EditPlan,
   EditPlayer,
@@ -29,6 +30,13 @@ async function play(plan: EditPlan, restarts: boolean): Promise<readonly EditOut
         const sent = client.request(bytesAsLatin1(subject), bytesAsLatin1(body), "", 5000);
         return JSON.parse(textOfLatin1((await sites.finish(sent))?.body ?? ""));
       },
+      finishJob: async (subject) => {
+        const pulled = client.pull(subject, "", ({ reply }) => {
+          client.publish(reply, "+ACK");
+          return true;
+        });
+        expect(await sites.finish(pulled)).toBe(true);
+      },
       nowMillis: () => sites.host(0).clock.wallMillis(),
       settle: async () => {
         // A named consumer's reader needs ten seconds to notice that it was created again.
@@ -45,16 +53,22 @@ async function play(plan: EditPlan, restarts: boolean): Promise<readonly EditOut
 }
 
 /** For each step, the messages that its sources must have copied by then. */
-function owed({ steps, retention }: EditPlan): readonly (readonly string[])[] {
+function owed({ steps, retention, copyRetention }: EditPlan): readonly (readonly string[])[] {
   let firsts = new Map<string, number>();
   return steps.map(({ sources, isBlocked }, at) => {
     const next = (at + 1) * writesPerStep + 1;
     const before = firsts;
     firsts = new Map();
+    // A stream of jobs does not go back for subjects that it has copied or skipped.
+    const earlier =
+      copyRetention === "limits" ? [] : steps.slice(0, at).flatMap((one) => one.sources);
     return sources.flatMap((source) => {
       // A running source ignores a later start. Only a limits origin is sure to have a history.
       const identity = `${identityOf(source)} ${source.keys}`;
-      const hasHistory = retention === "limits" && source.consumer === "";
+      const isNew = (key: string): boolean =>
+        !(selects(source, key) && earlier.some((one) => selects(one, key)));
+      const hasHistory =
+        retention === "limits" && source.consumer === "" && [1, 2, 3].map(keyOf).every(isNew);
       const first = before.get(identity) ?? Math.max(source.start?.at ?? 1, hasHistory ? 1 : next);
       firsts.set(identity, first);
       const sequences = isBlocked ? [] : range(first, next + writesPerStep - 1);
@@ -76,11 +90,13 @@ test.each([...seeds(60), ...pickedSeeds([87, 217])])(
     const mayRepeat = plan.steps.some(({ sources }) =>
       sources.some(({ start, consumer }) => start !== null || consumer !== ""),
     );
+    // A job is the same job under any subject.
+    const idOf = plan.copyRetention === "limits" ? String : bodyIn;
     for (const [at, { copied, left }] of outcomes.entries()) {
-      const missing = wanted[at]?.filter((text) => !copied.includes(text));
+      const missing = wanted[at]?.filter((text) => !copied.map(idOf).includes(idOf(text)));
       expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
       if (plan.retention === "workqueue") {
-        const kept = new Set([...left, ...copied.map((text) => Number(text.split(" ")[1]))]);
+        const kept = new Set([...left, ...copied.map(bodyIn)]);
         expect([...kept].toSorted((one, other) => one - other)).toEqual(
           range(1, (at + 2) * writesPerStep),
         );
