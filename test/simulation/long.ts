@@ -4,6 +4,7 @@
 import { explore } from "../explore/explore.ts";
 import type { Kind } from "../explore/kind.ts";
 import { testFilesKind } from "../explore/test-files.ts";
+import { runSequence } from "./api/simulated-sequences.ts";
 import { runCluster } from "./cluster/cluster-run.ts";
 import { ClusterWorld } from "./cluster/cluster-world.ts";
 import { DrainRun } from "./cluster/drain-run.ts";
@@ -36,6 +37,7 @@ export const simulations: readonly Kind[] = [
   { name: "meta", share: 3, run: (seed) => play(new MetaRun(seed)) },
   { name: "streams", share: 15, run: (seed) => runWithHistory(runOf(seed)) },
   { name: "cache-loss", share: 1, run: (seed) => runWithHistory(runOf(seed, "cache-loss")) },
+  { name: "sequences", share: 8, run: runSequence },
   { name: "volumes", share: 3, run: (seed) => runWithHistory(new VolumeRun(seed)) },
   testFilesKind(
     "filled-volumes",

@@ -1,0 +1,22 @@
+// Plays a sample of the sequences of test/compare/sequences.ts on simulated servers.
+
+import { expect, test } from "bun:test";
+import { seeds } from "../../support/seeds.ts";
+import { variants } from "../../support/sequences/breaks.ts";
+import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
+import { simulatedServers } from "./simulated-sequences.ts";
+
+const batches = [...Map.groupBy(seeds(8 * variants.length), variantOf)];
+
+test.each(batches.map(([variant, batch]) => [variant.name, batch, variant] as const))(
+  "breaks change no message, consumer state or delivery (%s, seeds %j)",
+  async (_, batch, variant) => {
+    const scripts = batch.map((seed) => scriptOf(seed, variant));
+    const players = await playBoth(simulatedServers(batch[0] ?? 0), scripts, variant);
+    for (const [at, player] of players.entries()) {
+      expect(failuresOf(player), [`seed ${batch[at]}`, ...player.history].join("\n")).toEqual([]);
+      expect(player.trace).toHaveLength(player.script.length);
+    }
+  },
+  300_000,
+);

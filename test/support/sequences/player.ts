@@ -1,0 +1,243 @@
+// Plays one sequence on one stream, and records the result of each step and the state after it.
+// The model checks each run by itself. A run with breaks must also match the run without them.
+
+import type { Json } from "../nats-stores/api-session.ts";
+import type { Breaks } from "./breaks.ts";
+import { type Connection, StuckError } from "./connection.ts";
+import { ConsumerSteps } from "./consumer-steps.ts";
+import type { Script, Step } from "./script.ts";
+import { StreamCopy } from "./stream-copy.ts";
+import { type ConsumerModel, StreamModel } from "./stream-model.ts";
+import { presentIn, StreamSteps } from "./stream-steps.ts";
+
+/** JSON texts by key. The keys that concern one consumer end with `:<name>`. */
+export type Observation = Readonly<Record<string, string>>;
+
+export interface Finding {
+  readonly step: number;
+  readonly kind: string;
+  readonly detail: string;
+  /** The manual allows this difference, so it is counted but fails nothing. */
+  readonly isAllowed: boolean;
+}
+
+export interface PlayerDeps {
+  readonly breaks: Breaks;
+  readonly name: string;
+  readonly replicas: number;
+  /** The trace of the run without breaks. */
+  readonly expected: readonly Observation[];
+}
+
+/** A replicated stream may remove a message just after it has replied. */
+const settleMillis = 1500;
+
+function observation(values: Readonly<Record<string, unknown>>): Observation {
+  const entries = Object.entries(values);
+  return Object.fromEntries(entries.map(([key, value]) => [key, JSON.stringify(value ?? null)]));
+}
+
+export class Player {
+  readonly script: Script;
+  readonly trace: Observation[] = [];
+  /** The first finding of each kind. */
+  readonly findings: Finding[] = [];
+  readonly #breaks: Breaks;
+  readonly #connection: Connection;
+  readonly #name: string;
+  readonly #model: StreamModel = new StreamModel((kind, detail) => this.#report(kind, detail));
+  readonly #stream: StreamSteps;
+  readonly #consumers: ConsumerSteps;
+  readonly #copy: StreamCopy;
+  /** Empty after the first difference, because further ones would follow from it. */
+  #expected: readonly Observation[];
+  #isStuck = false;
+
+  constructor(script: Script, { breaks, name, replicas, expected }: PlayerDeps) {
+    const deps = { connection: breaks.connection, model: this.#model, name };
+    this.script = script;
+    this.#breaks = breaks;
+    this.#connection = breaks.connection;
+    this.#name = name;
+    this.#expected = expected;
+    this.#stream = new StreamSteps(deps, replicas);
+    this.#consumers = new ConsumerSteps(deps);
+    this.#copy = new StreamCopy(deps);
+  }
+
+  /** The kind of the next step, or of a later one. */
+  upcoming(offset = 0): Step["kind"] | undefined {
+    return this.#isStuck ? undefined : this.script[this.trace.length + offset]?.kind;
+  }
+
+  #report(kind: string, detail: string, isAllowed = false): void {
+    if (this.findings.every((finding) => finding.kind !== kind)) {
+      this.findings.push({ step: this.trace.length, kind, detail, isAllowed });
+    }
+  }
+
+  async advance(): Promise<void> {
+    const step = this.script[this.trace.length];
+    if (step === undefined) {
+      return;
+    }
+    try {
+      const result = await this.#perform(step);
+      await this.#copy.catchUp();
+      // A break must follow its step at once, so the state is read only after the break.
+      const isHurried = this.upcoming(1) === "break" && step.kind !== "break";
+      const seen = { ...observation(result), ...(!isHurried && (await this.#observe(step))) };
+      this.#compare(step, seen);
+      this.trace.push(seen);
+    } catch (failure) {
+      if (!(failure instanceof StuckError)) {
+        throw failure;
+      }
+      this.#isStuck = true;
+      this.#report("stuck", failure.message);
+    }
+  }
+
+  async #perform(step: Step): Promise<Readonly<Record<string, unknown>>> {
+    if ("consumer" in step) {
+      return { [`result:${step.consumer}`]: await this.#consumers.perform(step) };
+    }
+    switch (step.kind) {
+      case "break":
+        for (const name of this.#copy.exists ? [this.#name, this.#copy.name] : [this.#name]) {
+          await this.#breaks.disturbStream(name);
+        }
+        for (const consumer of this.#model.consumers.values()) {
+          consumer.noteBreak();
+        }
+        return {};
+      case "drain":
+        return await this.#drain();
+      case "copy":
+        return { result: await this.#copy.perform(step) };
+      case "publish":
+        return { result: await this.#publish(step.messages) };
+      default:
+        return { result: await this.#stream.perform(step) };
+    }
+  }
+
+  /** With a copy, a message could otherwise evict an earlier one before it is copied. */
+  async #publish(messages: readonly Json[]): Promise<unknown> {
+    const results: unknown[] = [];
+    for (const part of this.#copy.exists ? messages.map((one) => [one]) : [messages]) {
+      await (results.length > 0 ? this.#copy.catchUp() : null);
+      results.push(await this.#stream.perform({ kind: "publish", messages: part }));
+    }
+    return results;
+  }
+
+  async #drain(): Promise<Readonly<Record<string, unknown>>> {
+    const results: Record<string, unknown> = {};
+    const { stored, consumers } = this.#model;
+    for (const [seq, { subject, body }] of stored) {
+      const { message } = await this.#connection.required(`STREAM.MSG.GET.${this.#name}`, { seq });
+      const data = atob(message.data ?? "");
+      if (message.subject !== `${this.#name}.${subject}` || (body ?? data) !== data) {
+        this.#report("changed", `message ${seq} is ${message.subject} ${data.slice(0, 20)}`);
+      }
+      results[`message ${seq}`] = data.slice(0, 20);
+    }
+    for (const consumer of consumers.values()) {
+      results[`result:${consumer.name}`] = await this.#consumers.drain(consumer);
+    }
+    const subject = `dead.${this.#name}`;
+    const { state } = await this.#connection.required("STREAM.INFO.DEAD", {
+      subjects_filter: subject,
+    });
+    return { ...results, "dead letters": state.subjects?.[subject] };
+  }
+
+  async #observe({ kind }: Step): Promise<Observation> {
+    const wanted = this.#expected[this.trace.length];
+    let info: Json;
+    let seen: Observation = {};
+    const isAsExpected = async (): Promise<boolean> => {
+      info = await this.#stream.settled();
+      seen = await this.#stateIn(info, kind === "break" || kind === "drain");
+      return wanted === undefined || Object.keys(seen).every((key) => wanted[key] === seen[key]);
+    };
+    await this.#connection.becomesTrue(isAsExpected, settleMillis);
+    const present = presentIn(info);
+    if (present.length !== info.state.messages) {
+      this.#report("miscounted", JSON.stringify(info.state));
+    }
+    this.#model.config = info.config;
+    this.#model.check(present, info.state.last_seq);
+    return seen;
+  }
+
+  async #stateIn(info: Json, isFull: boolean): Promise<Observation> {
+    const { last_seq: last, bytes, num_subjects: subjects } = info.state;
+    const { copied } = this.#copy;
+    const state: Record<string, unknown> = {
+      stored: presentIn(info),
+      last,
+      bytes,
+      subjects,
+      copied,
+    };
+    if (isFull) {
+      const placing = { metadata: undefined, num_replicas: undefined, placement: undefined };
+      state["config"] = { ...info.config, ...placing };
+      for (const name of this.#model.consumers.keys()) {
+        const consumer = await this.#consumers.info(name);
+        state[`unacknowledged:${name}`] = consumer.num_ack_pending;
+        state[`pending:${name}`] = consumer.num_pending;
+      }
+    }
+    return observation(state);
+  }
+
+  #compare(step: Step, seen: Observation): void {
+    const wanted = this.#expected[this.trace.length];
+    const key = Object.keys(wanted ?? {}).find((one) => wanted?.[one] !== seen[one]);
+    if (key === undefined) {
+      return;
+    }
+    this.#expected = [];
+    const detail = `${key} is ${seen[key]} after a ${step.kind}, but ${wanted?.[key]} without breaks`;
+    const allowance = this.#allowanceFor(key, step, wanted?.[key] ?? "");
+    this.#report(
+      allowance || `different ${/^\D[^:\d]*/.exec(key)?.[0].trim()}`,
+      detail,
+      !!allowance,
+    );
+  }
+
+  /** The documented reason why this value may differ from that of the run without breaks, or "". */
+  #allowanceFor(key: string, { kind }: Step, wanted: string): string {
+    const { consumers, stored, config } = this.#model;
+    if (key === "stored" && config.retention === "interest") {
+      // A restart removes the messages that such a consumer has skipped. The model checks that no
+      // consumer wanted them.
+      const last = Math.max(...new Set<number>(JSON.parse(wanted)).symmetricDifference(stored));
+      const skips = ({ settings }: ConsumerModel): boolean =>
+        settings["opt_start_seq"] > last || settings["deliver_policy"] === "last_per_subject";
+      const isFewer = [...stored.keys()].every((sequence) => JSON.parse(wanted).includes(sequence));
+      return isFewer && consumers.values().some(skips) ? "skipped messages are removed" : "";
+    }
+    const [aspect, name = ""] = key.split(":");
+    const isDelivery = aspect !== "result" || ["fetch", "timeout", "drain"].includes(kind);
+    return (isDelivery && consumers.get(name)?.allowance) || "";
+  }
+
+  /** The steps so far with their results, and the findings. */
+  get history(): readonly string[] {
+    const steps = this.script.slice(0, this.trace.length + 1).map((step, at) => {
+      const seen = Object.entries(this.trace[at] ?? {}).filter(([key]) =>
+        /^(result|stored)|:/.test(key),
+      );
+      return `${at} ${JSON.stringify(step)} ${seen.map((entry) => entry.join("=")).join(" ")}`;
+    });
+    return [
+      ...steps,
+      ...this.findings.map((one) => `step ${one.step}: ${one.kind}: ${one.detail}`),
+    ];
+  }
+}
