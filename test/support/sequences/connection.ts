@@ -70,8 +70,11 @@ export class Connection implements Disposable {
     fits: (reply: Json) => boolean = (): boolean => true,
   ): Promise<Json> {
     let reply: Json;
+    // A request may be lost during an election, but a busy machine may need long to respond.
+    let waitMillis = 5000;
     const succeeds = async (): Promise<boolean> => {
-      reply = await this.api(subject, body, 5000);
+      reply = await this.api(subject, body, waitMillis);
+      waitMillis *= errorOf(reply) === "timeout" ? 3 : 1;
       return reply.error === undefined && fits(reply);
     };
     if (!(await this.becomesTrue(succeeds))) {
