@@ -174,7 +174,7 @@ test("an import that is killed starts over, and a changed original stops a later
   expect((await session.require("STREAM.INFO.ORIGIN")).state.messages).toBe(6);
 });
 
-/** Adds what file managers, file systems and people leave behind to every directory below `root`. */
+/** Adds the entries that file managers and file systems create to each directory of `root`. */
 function scatterStrays(root: string, note: string): void {
   const entries = readdirSync(root, { recursive: true, withFileTypes: true });
   const directories = entries

@@ -44,7 +44,7 @@ function continued(
   return new Set(allowsAny && asserted.includes(anyPolicy) ? [...named, ...expected] : named);
 }
 
-/** Replaces each policy that a CA maps with its equivalents, or drops it if mapping is inhibited. */
+/** Replaces each mapped policy with its equivalents, or drops it if mapping is inhibited. */
 function mapped(
   valid: ReadonlySet<string>,
   { mappings }: PolicyFields,
