@@ -369,15 +369,20 @@ export class OwnedCore implements RemovalObserver {
     redelivery.enqueue(index);
   }
 
+  #isExhausted(index: number): boolean {
+    const { maxDeliver } = this.config;
+    const { pending } = this.ledger;
+    return maxDeliver > 0 && pending.deliveries(index) >= maxDeliver && !pending.isUnsent(index);
+  }
+
   /** Queues a message for redelivery, or gives up on it if it has reached `max_deliver`. */
   redeliver(index: number): void {
-    const { maxDeliver } = this.config;
-    const { ledger } = this;
-    const deliveries = ledger.pending.deliveries(index);
-    if (maxDeliver <= 0 || deliveries < maxDeliver || ledger.pending.isUnsent(index)) {
+    if (!this.#isExhausted(index)) {
       this.#enqueue(index);
       return;
     }
+    const { ledger } = this;
+    const deliveries = ledger.pending.deliveries(index);
     const sequence = ledger.pending.sequence(index);
     if (this.blocksOnFailure) {
       ledger.block(sequence);
@@ -431,6 +436,18 @@ export class OwnedCore implements RemovalObserver {
     for (let index = pending.first(); index !== -1; ) {
       const sequence = pending.sequence(index);
       this.redeliver(index);
+      index = pending.firstFrom(sequence + 1);
+    }
+  }
+
+  /** Gives up on the messages that are queued for a redelivery which `max_deliver` now forbids. */
+  applyLowerMaxDeliver(): void {
+    const { pending, redelivery } = this.ledger;
+    for (let index = pending.first(); index !== -1 && redelivery.queued > 0; ) {
+      const sequence = pending.sequence(index);
+      if (pending.turn(index) !== 0 && this.#isExhausted(index)) {
+        this.redeliver(index);
+      }
       index = pending.firstFrom(sequence + 1);
     }
   }

@@ -106,6 +106,8 @@ export class Consumer implements StreamListener, CoreOwner {
   #beginTimer: OneShotTimer | null = null;
   #activeUntil: number = Number.NEGATIVE_INFINITY;
   #inactivityTimer: OneShotTimer | null = null;
+  /** Set while pending messages make the inactivity timer run for longer than the threshold. */
+  #shortenInactivityTimer: (() => void) | null = null;
   #pauseTimer: OneShotTimer | null = null;
   #order: KeyOrder | null = null;
   readonly #turn: () => void;
@@ -399,6 +401,9 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     this.#applySettings();
     this.#order?.onConfigured();
+    if (config.maxDeliver > 0 && (old.maxDeliver <= 0 || config.maxDeliver < old.maxDeliver)) {
+      core.applyLowerMaxDeliver();
+    }
     if (old.inactiveThresholdNanos !== config.inactiveThresholdNanos) {
       this.#watchInactivity();
     }
@@ -661,6 +666,7 @@ export class Consumer implements StreamListener, CoreOwner {
       core.lastAcknowledged = core.now;
       if (this.#pull !== null) {
         this.#pull.lastUsed = core.lastAcknowledged;
+        this.#shortenInactivityTimer?.();
       }
     }
     core.stateStore.settle();
@@ -708,10 +714,12 @@ export class Consumer implements StreamListener, CoreOwner {
     const millisLeft = (): number => {
       const idleSince = Math.max(this.#receiver.idleSince, this.#activeUntil);
       const isInUse = idleSince === Number.POSITIVE_INFINITY || this.#awaitsSwitch(watchedSince);
-      return isInUse ? threshold : idleSince + threshold - this.#core.now;
+      const left = isInUse ? threshold : idleSince + threshold - this.#core.now;
+      this.#shortenInactivityTimer = left > threshold ? countDown : null;
+      return left;
     };
-    this.#inactivityTimer?.stop();
-    if (inactiveThresholdNanos > 0n) {
+    const countDown = (): void => {
+      this.#shortenInactivityTimer = null;
       this.#inactivityTimer ??= new OneShotTimer(this.#deps);
       this.#inactivityTimer.countDown(threshold, millisLeft, () => {
         // A client may have arrived while a quorum was confirming the leadership.
@@ -722,6 +730,11 @@ export class Consumer implements StreamListener, CoreOwner {
           }
         });
       });
+    };
+    this.#inactivityTimer?.stop();
+    this.#shortenInactivityTimer = null;
+    if (inactiveThresholdNanos > 0n) {
+      countDown();
     }
   }
 

@@ -326,3 +326,36 @@ test("a purge beyond the last message advances an idle consumer", () => {
   });
   expect(streams(fetched(rig.store(1), 5))).toEqual([5]);
 });
+
+test("a lower max_deliver gives up on queued messages, but not on those in progress", () => {
+  const rig = new ConsumerRig().start().store(4);
+  for (const message of fetched(rig, 2)) {
+    rig.ack(message, "-NAK");
+  }
+  const [again, , third] = fetched(rig, 3);
+  rig.ack(again, "-NAK");
+  rig.ack(third, "-NAK");
+  rig.update({ maxDeliver: 2 });
+  expect(streams(fetched(rig, 5))).toEqual([3, 4]);
+  expect(rig.consumer.status().ackPending).toBe(3);
+  expect(rig.advice.filter(({ subject }) => subject.includes("MAX_DELIVERIES"))).toMatchObject([
+    { event: { stream_seq: 1, deliveries: 2 } },
+  ]);
+});
+
+test.each([
+  ["its acknowledgement", true, 0],
+  ["the end of its last ack wait", false, 50_000],
+])("the inactive threshold after a long job counts from %s", (_, isAcknowledged, restMillis) => {
+  const config = { ackWaitNanos: seconds(60), maxDeliver: 1, inactiveThresholdNanos: seconds(3) };
+  const rig = new ConsumerRig(config).start().store(1);
+  const [job] = fetched(rig, 1);
+  rig.time.advance(10_000);
+  if (isAcknowledged) {
+    rig.ack(job);
+  }
+  rig.time.advance(restMillis + 3000);
+  expect(rig.inactive).toBe(0);
+  rig.time.advance(1100);
+  expect(rig.inactive).toBe(1);
+});
