@@ -82,7 +82,7 @@ async function fill(plan: BucketRestore, requests: BucketRequests): Promise<void
   });
   restore.origins = origins;
   for (const one of saved) {
-    restore.addConsumer(restoredConsumer(one, lastSequence, description.config.replicas));
+    restore.addConsumer(restoredConsumer(one, lastSequence));
   }
   progress.consumers = saved.length;
 }

@@ -7,6 +7,7 @@ import { apiErrors } from "../api-error.ts";
 import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
+import { withStreamReplicas } from "../consumer/config/consumer-defaults.ts";
 import type {
   ConsumerPosition,
   ConsumerStatus,
@@ -55,8 +56,8 @@ export function consumerInfoJson(
   isList = false,
   status: ConsumerStatus = consumer.status(),
 ): Readonly<Record<string, unknown>> {
-  const { config } = consumer;
   const { access } = stream;
+  const config = withStreamReplicas(consumer.config, access.config);
   const replicas = replicasOf(access, config);
   const { keyOrder, deadLetters } = status;
   const repeated = context.settings.hasStatusInMetadata ? status : null;
@@ -97,12 +98,10 @@ export function consumerInfoJson(
  * By default an ephemeral consumer has one replica, except on interest and work queue streams,
  * where it has the stream's count.
  */
-export function replicasOf(
-  { config: { replicas: max, retention } }: StreamAccess,
-  { replicas, durable }: ConsumerConfig,
-): number {
-  const isUnreplicated = replicas === 0 && durable === "" && retention === "limits";
-  return isUnreplicated ? 1 : Math.min(replicas || max, max);
+export function replicasOf({ config: stream }: StreamAccess, config: ConsumerConfig): number {
+  const { replicas, durable } = withStreamReplicas(config, stream);
+  const isUnreplicated = replicas === 0 && durable === "" && stream.retention === "limits";
+  return isUnreplicated ? 1 : replicas || stream.replicas;
 }
 
 function positionJson(position: ConsumerPosition): object {

@@ -17,7 +17,7 @@ import type {
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
 import {
   checkConsumerConfig,
   sameConsumerConfig,
@@ -30,7 +30,9 @@ import {
 import {
   type ConsumerLimits,
   withConsumerDefaults,
+  withinLimits,
   withLifetime,
+  withStreamReplicas,
 } from "../consumer/config/consumer-defaults.ts";
 import { withFormerFilters } from "../consumer/config/former-filters.ts";
 import { keyOrderOf } from "../consumer/config/key-order-config.ts";
@@ -38,7 +40,11 @@ import { WorkQueueFilters } from "../consumer/config/work-queue-filters.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerDeps, ConsumerSettings } from "../consumer/consumer-deps.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
-import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
+import {
+  type ConsumerBackup,
+  snapshotOfBackup,
+  withConfiguredStart,
+} from "../consumer/state/consumer-backup.ts";
 import {
   acceptsLag,
   type ConsumerLog,
@@ -56,6 +62,7 @@ import { removedFromConsumer } from "../guarantees.ts";
 import { type AccountResources, type AccountUsageLimits, zeroLimits } from "../resources.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import { readModeOf } from "../stream/config/read-config.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { ReceiverState, Reportable } from "../stream/receiver-state.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
@@ -316,28 +323,42 @@ export class AccountConsumers implements ConsumerChanges {
   }
 
   /**
-   * Restores a consumer from a backup. It is validated like a new one, and resumes from its saved
-   * state. `replicas` is the stream's replica count after the restore.
+   * Restores a consumer from a backup, with its saved state. `replicas` is the stream's replica
+   * count after the restore. The consumer may be older than the stream's subjects and limits, so it
+   * is not checked against those.
    */
   restore(
     { name, config: wanted, createdNanos, state }: RestoredConsumer,
     replicas: number,
     onDone: OnApiDone,
   ): void {
-    const { clock } = this.#deps.accountDeps;
-    const stream = { ...this.#deps.stream.config, replicas };
-    const filled = withConsumerDefaults(wanted, stream, this.#limits(), false);
+    const { accountDeps, location } = this.#deps;
+    const { clock, log } = accountDeps;
+    const consumerLimits = { inactiveThresholdNanos: 0n, maxAckPending: 0 };
+    const stream = { ...this.#deps.stream.config, replicas, subjects: [], consumerLimits };
+    const limits = this.#limits();
+    const allowed = withinLimits(wanted, limits);
+    const filled = withConsumerDefaults(withStreamReplicas(allowed, stream), stream, limits, false);
     const refusal = filled.ok
-      ? (checkConsumerConfig(filled.value, stream, this.#limits()) ??
-        this.#refusalOfNew(filled.value, ""))
+      ? (checkConsumerConfig(filled.value, stream, limits) ??
+        this.#refusalOfRestored(filled.value, state))
       : filled.refusal;
     if (!filled.ok || refusal !== null || this.#byName.has(name)) {
       onDone(refusal ?? apiErrors.consumerAlreadyExists);
       return;
     }
+    if (allowed !== wanted) {
+      log.warn(
+        `JetStream consumer '${location.account} > ${location.stream} > ${name}' is restored with a lower max_ack_pending or max_batch, to stay within the limits of the server and the account`,
+      );
+    }
     const keyOrder = keyOrderOf(filled.value);
     const order = keyOrder && { ...keyOrder, store: this.#deps.stream.store };
-    const snapshot = snapshotOfBackup(state, clock.wallMillis(), order);
+    const snapshot = snapshotOfBackup(
+      withConfiguredStart(state, wanted),
+      clock.wallMillis(),
+      order,
+    );
     const created = createdNanos ?? clock.wallNanos();
     this.#make(name, withLifetime(filled.value), created, snapshot, (failure) => onDone(failure));
   }
@@ -432,7 +453,14 @@ export class AccountConsumers implements ConsumerChanges {
     const { config: stream } = this.#deps.stream;
     const limits = this.#limits();
     const former = this.#byName.get(name);
-    const requested = former ? withFormerFilters(wanted, former.config) : wanted;
+    const consumer = this.#running.get(name);
+    const requested = former ? asUpdateOf(former.config, wanted, stream) : wanted;
+    const current = former && withStreamReplicas(former.config, stream);
+    if (consumer && current && sameConsumerConfig(current, requested)) {
+      // The stream or the limits may have changed, so that this would not be valid for a new one.
+      onDone(null, consumer);
+      return;
+    }
     const filled = withConsumerDefaults(requested, stream, limits, isPedantic);
     if (!filled.ok) {
       onDone(filled.refusal, null);
@@ -440,14 +468,13 @@ export class AccountConsumers implements ConsumerChanges {
     }
     const config = withLifetime(filled.value, former?.config);
     const isRedefined =
-      former !== undefined &&
+      current !== undefined &&
       action === "create" &&
-      !sameConsumerConfig(inUtc(former.config), inUtc(isRetry ? config : filled.value));
+      !sameConsumerConfig(inUtc(current), inUtc(isRetry ? config : filled.value));
     const refusal =
       checkConsumerConfig(config, stream, limits) ??
       (isRedefined ? apiErrors.consumerAlreadyExists : null) ??
       (former ? this.#refusalOfChange(former, config) : this.#refusalOfNew(config, action));
-    const consumer = this.#running.get(name);
     if (refusal !== null) {
       onDone(refusal, null);
     } else if (former === undefined) {
@@ -480,10 +507,19 @@ export class AccountConsumers implements ConsumerChanges {
     const ofAccount = this.#accountLimits.maxConsumers;
     const asked = ofStream <= 0 || (ofAccount > 0 && ofAccount < ofStream) ? ofAccount : ofStream;
     const max = asked > 0 ? asked : accountDeps.settings.defaultMaxConsumers;
-    if (max > 0 && this.#byName.size >= max && this.#counted() >= max) {
+    if (this.#hasReached(max)) {
       return apiErrors.maximumConsumersLimit;
     }
     return this.#workQueueFilters()?.checkNew(config) ?? null;
+  }
+
+  #refusalOfRestored(config: ConsumerConfig, state: ConsumerBackup): ApiError | null {
+    if (isCounted(config) && this.#hasReached(this.#accountLimits.maxConsumers)) {
+      return apiErrors.maximumConsumersLimit;
+    }
+    // An update can remove the filter of a work queue's consumer, although it then overlaps others.
+    const wasOnWorkQueue = state.trackedFrom !== undefined;
+    return this.#workQueueFilters()?.checkNew(config, wasOnWorkQueue) ?? null;
   }
 
   #workQueueFilters(): WorkQueueFilters | null {
@@ -494,17 +530,20 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#filters;
   }
 
-  /**
-   * The number of consumers that count towards limits. Those created for mirrors and sources do
-   * not.
-   */
-  #counted(): number {
-    const all = [...this.#byName.values()];
-    return all.filter(({ config }) => !config.direct && !config.sourcing).length;
+  /** A `max` of 0 or less means no limit. */
+  #hasReached(max: number): boolean {
+    return (
+      max > 0 &&
+      this.#byName.size >= max &&
+      [...this.#byName.values()].filter(({ config }) => isCounted(config)).length >= max
+    );
   }
 
   #refusalOfChange(former: ApiConsumer, config: ConsumerConfig): ApiError | null {
-    const shared = this.#workQueueFilters()?.checkChanged(former.name, config);
+    const isRefiltered = filtersOf(former.config).join(" ") !== filtersOf(config).join(" ");
+    const shared = isRefiltered
+      ? this.#workQueueFilters()?.checkChanged(former.name, config)
+      : null;
     return shared ?? this.#running.get(former.name)?.mayBecome(config) ?? null;
   }
 
@@ -767,6 +806,21 @@ export class AccountConsumers implements ConsumerChanges {
     const isUnreplicated = this.#deps.log === undefined;
     return isUnreplicated && this.#deps.stream.config.storage === "file" && !config.memoryStorage;
   }
+}
+
+/** The consumers that are created for mirrors and sources do not count towards limits. */
+function isCounted({ direct, sourcing }: ConsumerConfig): boolean {
+  return !direct && !sourcing;
+}
+
+/** A request may repeat the number of replicas that the consumer had before its stream changed. */
+function asUpdateOf(
+  former: ConsumerConfig,
+  wanted: ConsumerConfig,
+  stream: StreamConfig,
+): ConsumerConfig {
+  const adapted = wanted.replicas === former.replicas ? withStreamReplicas(wanted, stream) : wanted;
+  return withFormerFilters(adapted, former);
 }
 
 /** Whether these are the settings that client libraries give to ordered consumers and watches. */

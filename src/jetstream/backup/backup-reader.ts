@@ -223,13 +223,11 @@ class ArchiveBackup implements FormatReader {
 
   #takeMessage(entry: ArchiveEntry): void {
     const { sequence: at, headerLength, bodyLength, name, content } = entry;
-    const { store, config } = this.#restore;
-    const size = headerLength + bodyLength;
-    if (size > this.#restore.maxPayload) {
+    const { store } = this.#restore;
+    // A stream keeps its messages when `max_msg_size` is lowered, and the server adds headers to
+    // some, so neither is checked here.
+    if (bodyLength > this.#restore.maxPayload) {
       throw new BackupError(`message sequence ${at} exceeds maximum payload size`);
-    }
-    if (config.maxMessageSize >= 0 && size > config.maxMessageSize) {
-      throw new BackupError(`message sequence ${at} exceeds maximum message size`);
     }
     if (at <= store.state.lastSequence) {
       throw new BackupError(`message sequence ${at} out of order`);

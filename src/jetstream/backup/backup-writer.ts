@@ -15,6 +15,7 @@ import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { S2Codec } from "../../ports/compression.ts";
 import { unreadableNow } from "../api-error.ts";
+import { withStreamReplicas } from "../consumer/config/consumer-defaults.ts";
 import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -115,12 +116,14 @@ export class BackupWriter {
   }
 
   #writeConsumer(consumer: SavableConsumer): void {
-    const { name, config } = consumer;
+    const { name } = consumer;
+    const stream = this.#stream.access.config;
+    const config = withStreamReplicas(consumer.config, stream);
     const state = consumer.backup(this.#lastSequence);
     // The configuration of an ephemeral consumer may have no name.
     const named = config.name === "" ? { ...config, name } : config;
     // A job may be backed up between its acknowledgement and its removal.
-    const isOfQueue = this.#stream.access.config.retention === "workqueue";
+    const isOfQueue = stream.retention === "workqueue";
     this.#writeText(`consumers/${name}`, consumerRecordJson({ config: named, state }, isOfQueue));
   }
 

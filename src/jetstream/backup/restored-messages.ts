@@ -31,7 +31,7 @@ export interface RestoredConsumer {
 export interface RestoreTarget {
   readonly config: StreamConfig;
   readonly store: MessageStore;
-  /** The limit on a message's headers and body together. */
+  /** The limit on a message's body. */
   readonly maxPayload: number;
   /** The stream's creation time, if the backup records it. */
   createdNanos: bigint | null;

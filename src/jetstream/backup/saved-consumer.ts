@@ -37,14 +37,13 @@ function savedForm(consumer: SavableConsumer, lastSequence: number): SavedConsum
 export function restoredConsumer(
   { name, created, record }: SavedConsumer,
   lastSequence: number,
-  replicas: number,
 ): RestoredConsumer {
   try {
     const { config, state } = readConsumerRecord(name, record);
     return {
       name,
       createdNanos: BigInt(created),
-      config: config.replicas > replicas ? { ...config, replicas: 0 } : config,
+      config,
       state: {
         ...state,
         deliveredStream: Math.min(state.deliveredStream, lastSequence),

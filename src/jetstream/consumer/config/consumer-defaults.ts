@@ -71,6 +71,29 @@ export function withLifetime(
     : config;
 }
 
+/**
+ * Adapts a consumer's own `num_replicas` to a stream that has since been scaled or given another
+ * retention policy. The stored configuration keeps its number until the consumer is updated.
+ */
+export function withStreamReplicas(config: ConsumerConfig, stream: StreamConfig): ConsumerConfig {
+  const { replicas } = config;
+  const mayDiffer = stream.retention === "limits" && replicas < stream.replicas;
+  const isValid = replicas <= 0 || replicas === stream.replicas || mayDiffer;
+  return isValid ? config : { ...config, replicas: stream.replicas };
+}
+
+/** Lowers the settings of a restored consumer that exceed a limit of the server or the account. */
+export function withinLimits(config: ConsumerConfig, limits: ConsumerLimits): ConsumerConfig {
+  const capped = (value: number, limit: number): number =>
+    limit > 0 ? Math.min(value, limit) : value;
+  const ofServer = capped(config.maxAckPending, limits.serverMaxAckPending);
+  const maxAckPending = capped(ofServer, limits.accountMaxAckPending);
+  const maxRequestBatch = capped(config.maxRequestBatch, limits.serverMaxRequestBatch);
+  return maxAckPending === config.maxAckPending && maxRequestBatch === config.maxRequestBatch
+    ? config
+    : { ...config, maxAckPending, maxRequestBatch };
+}
+
 /** The lowest valid value of each field, in the order in which pedantic mode checks them. */
 const minimums = [
   ["maxDeliver", "max_deliver", -1],

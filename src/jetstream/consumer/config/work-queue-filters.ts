@@ -37,7 +37,7 @@ export class WorkQueueFilters {
     this.#byName.delete(name);
   }
 
-  checkNew(config: ConsumerConfig): ApiError | null {
+  checkNew(config: ConsumerConfig, mayOverlap = false): ApiError | null {
     if (!countsOnWorkQueue(config)) {
       return null;
     }
@@ -46,6 +46,9 @@ export class WorkQueueFilters {
     }
     if (config.deliverPolicy !== "all") {
       return apiErrors.consumerWqConsumerNotDeliverAll;
+    }
+    if (mayOverlap) {
+      return null;
     }
     if (this.#byName.size > 0 && filtersOf(config).length === 0) {
       return apiErrors.consumerWqMultipleUnfiltered;

@@ -3,7 +3,9 @@
 
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import type { MessageStore } from "../../store/message-store.ts";
+import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { ConsumerDescription } from "../config/consumer-config-json.ts";
+import { startSequenceOf } from "../cursor.ts";
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
 
@@ -92,6 +94,17 @@ export function backupOf(
     trackedFrom: ledger.trackedFrom,
     ...(ledger.order === null ? {} : { backlogged: ledger.order.backlogged }),
   };
+}
+
+/** A backup has no position beyond its last message, even if `opt_start_seq` is later. */
+export function withConfiguredStart(
+  backup: ConsumerBackup,
+  { optStartSequence }: ConsumerConfig,
+): ConsumerBackup {
+  const before = startSequenceOf(optStartSequence) - 1;
+  return backup.deliveredConsumer === 0 && backup.deliveredStream < before
+    ? { ...backup, deliveredStream: before, floorStream: before, trackedFrom: before + 1 }
+    : backup;
 }
 
 /** Encodes a backup as a journal snapshot, from which a consumer can recover. */
