@@ -13,7 +13,16 @@ const executable: string = process.env["MIDGE_PREVIOUS"] ?? "";
  */
 export const previousReleases: readonly string[] =
   executable === ""
-    ? ["6f5ed1f", "8ef10403", "350c2c8a", "562eb900", "22491272", "0d51ce99", "41ff6c01"]
+    ? [
+        "6f5ed1f",
+        "8ef10403",
+        "350c2c8a",
+        "562eb900",
+        "22491272",
+        "0d51ce99",
+        "41ff6c01",
+        "7b1b5277",
+      ]
     : [executable];
 
 export interface PreviousRelease extends Disposable {

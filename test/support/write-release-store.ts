@@ -6,14 +6,24 @@
 // SERVERS is 1 or 3. test/simulation/streams/store/release-stores.test.ts describes what the store
 // must contain. With "mqtt" or "mqtt-text" for SERVERS, one server stores MQTT sessions instead,
 // for test/simulation/mqtt/release-sessions.test.ts. With "sources", it stores edited sources.
+// With "queues", three servers also store work queues with skipped jobs, and some backups.
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { freePort, HeldPorts } from "./held-ports.ts";
+import { ask, backUp } from "./jetstream/backup-client.ts";
 import {
   byteText,
   field,
@@ -33,7 +43,10 @@ const trimMillis = 14_000;
 
 const [size = "1", ...command] = process.argv.slice(2);
 const mqttPort: number = size.startsWith("mqtt") ? freePort() : 0;
-const names: readonly string[] = ["one", "two", "three"].slice(0, Number(size) || 1);
+const names: readonly string[] = ["one", "two", "three"].slice(
+  0,
+  size === "queues" ? 3 : Number(size) || 1,
+);
 const directory: string = mkdtempSync(join(tmpdir(), "midge-release-"));
 
 function startAll(): Promise<readonly ServerProcess[]> {
@@ -211,10 +224,109 @@ async function writeSources(connection: NatsConnection): Promise<void> {
   }
 }
 
+/** Creates a stream with the consumer C, and one job for each letter, which ends its subject. */
+async function makeQueue(
+  connection: NatsConnection,
+  stream: { readonly name: string; readonly [key: string]: unknown },
+  consumer: object,
+  jobs: string,
+): Promise<void> {
+  const { name } = stream;
+  const config = { retention: "workqueue", subjects: [`${name}.*`], ...stream };
+  const create = (): Promise<unknown> => ask(connection, `STREAM.CREATE.${name}`, config);
+  await waitUntil(`stream ${name}`, () => create().catch(() => null), 60_000);
+  await putConsumer(connection, name, consumer);
+  for (const job of jobs) {
+    await jetstream(connection).publish(`${name}.${job}`, job);
+  }
+}
+
+function putConsumer(connection: NatsConnection, stream: string, more: object): Promise<unknown> {
+  const config = { durable_name: "C", ack_policy: "explicit", ...more };
+  return ask(connection, `CONSUMER.CREATE.${stream}.C`, { stream_name: stream, config });
+}
+
+/** Responds to the next jobs, with one word each. */
+async function work(connection: NatsConnection, stream: string, words: string): Promise<void> {
+  for (const word of words.split(" ")) {
+    const options = { timeout: 20_000, noMux: true };
+    const job = await connection.request(`$JS.API.CONSUMER.MSG.NEXT.${stream}.C`, "1", options);
+    await connection.request(job.reply ?? "", word, options);
+  }
+}
+
+/** Leaves jobs 1 and 3 in each queue, although its consumer has passed them. */
+async function writeSkippedJobs(connection: NatsConnection, replicas: number): Promise<void> {
+  const [filtered, reset] = [`FILTERED${replicas}`, `RESET${replicas}`];
+  const filter = { filter_subject: `${filtered}.a` };
+  await makeQueue(connection, { name: filtered, num_replicas: replicas }, filter, "baba");
+  await work(connection, filtered, "+ACK +ACK");
+  await putConsumer(connection, filtered, {});
+  await makeQueue(connection, { name: reset, num_replicas: replicas }, { max_deliver: 1 }, "abcd");
+  await work(connection, reset, "-NAK +ACK");
+  await ask(connection, `CONSUMER.RESET.${reset}.C`, "");
+  await ask(connection, `CONSUMER.RESET.${reset}.C`, { seq: 4 });
+  await work(connection, reset, "+ACK");
+}
+
+/** Each backup is stored as `backups/STREAM`, next to the directories of the servers. */
+async function writeBackups(connection: NatsConnection): Promise<void> {
+  const scaled = { name: "SCALED", retention: "limits", subjects: ["SCALED.*"], num_replicas: 3 };
+  const start = { deliver_policy: "by_start_sequence", opt_start_seq: 3 };
+  await makeQueue(connection, scaled, { num_replicas: 3, ...start }, "a");
+  await ask(connection, "STREAM.UPDATE.SCALED", { ...scaled, num_replicas: 1 });
+  await Bun.sleep(5000);
+  await makeQueue(connection, { name: "SKIPPED" }, {}, "ab");
+  await ask(connection, "CONSUMER.RESET.SKIPPED.C", { seq: 2 });
+  for (const name of ["SCALED", "SKIPPED", "FILTERED3"]) {
+    const { config, state, bytes } = await backUp(connection, name);
+    const chunks = [Buffer.from(bytes).toString("latin1")];
+    const backup = { request: { config, state }, chunks };
+    await Bun.write(join(directory, "backups", name), JSON.stringify(backup));
+  }
+}
+
+/**
+ * The messages of the queue CRASHED are copied before their acknowledgements and put back at the
+ * end, as if a crash had lost the removals.
+ */
+async function writeQueues(): Promise<void> {
+  const stopAll = (): Promise<unknown> =>
+    Promise.all(servers.map((server) => server[Symbol.asyncDispose]()));
+  const connectAll = (): Promise<NatsConnection> =>
+    connect({ servers: servers.map(({ url }) => url) });
+  let connection = await connectAll();
+  await makeQueue(connection, { name: "CRASHED" }, {}, "abcd");
+  await connection.close();
+  await stopAll();
+  const messages = names
+    .map((name) => join(directory, name, "jetstream/$G/streams/CRASHED/messages"))
+    .find((path) => existsSync(path));
+  const copy = join(directory, "copy");
+  cpSync(messages ?? "", copy, { recursive: true });
+  servers = await startAll();
+  connection = await connectAll();
+  await writeSkippedJobs(connection, 1);
+  await writeSkippedJobs(connection, 3);
+  await writeBackups(connection);
+  await work(connection, "CRASHED", "+ACK +WPI +ACK");
+  await write(connection);
+  await connection.close();
+  // A leader that is elected during a shutdown would delete the skipped jobs.
+  for (const server of servers) {
+    server.signal("SIGKILL");
+  }
+  await stopAll();
+  rmSync(messages ?? "", { recursive: true });
+  renameSync(copy, messages ?? "");
+}
+
 let servers: readonly ServerProcess[] = await startAll();
 try {
   if (size === "mqtt-text") {
     await writeText();
+  } else if (size === "queues") {
+    await writeQueues();
   } else {
     const connection = await connect({ servers: servers.map(({ url }) => url) });
     const writeStreams = size === "sources" ? writeSources : write;

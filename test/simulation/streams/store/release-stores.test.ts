@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { store as clustered } from "../../../support/release-stores/6f5ed1f.ts";
+import { store as queued } from "../../../support/release-stores/7b1b5277-queues.ts";
 import { store as edited } from "../../../support/release-stores/8ef10403.ts";
 import { store as unstamped } from "../../../support/release-stores/13f6a981.ts";
 import { store as sourced } from "../../../support/release-stores/41ff6c01-sources.ts";
@@ -12,6 +13,7 @@ import type { Received } from "../../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { untilHealthy } from "../support/server-health.ts";
 import { lead } from "../support/stored-files.ts";
+import { restore } from "../support/stream-backup.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 import { idOf, sequenceOf, success } from "../support/workload.ts";
 
@@ -19,16 +21,26 @@ const all = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 /** Six messages were delivered, and all but 3 and 6 were acknowledged. */
 const unacknowledged = [3, 6, 7, 8, 9, 10, 11, 12];
 
-async function unpack(cluster: StreamCluster, store: typeof clustered): Promise<void> {
+/** Returns the backups that are kept with the store, by the names of their streams. */
+async function unpack(
+  cluster: StreamCluster,
+  store: typeof clustered,
+): Promise<Map<string, string>> {
   const files = await new Bun.Archive(Buffer.from(store.archive, "base64")).files();
+  const backups = new Map<string, string>();
   for (const [name, file] of files) {
     const [server = "", ...parts] = name.split("/");
+    if (server === "backups") {
+      backups.set(parts.join(), await file.text());
+      continue;
+    }
     const machine = cluster.machine(cluster.at(server));
     const bytes = await file.bytes();
     machine.wallOffsetMillis = store.writtenMillis + 60_000 - cluster.simulation.time.wallMillis();
     machine.disk.makeDirectory(["/data", ...parts.slice(0, -1)].join("/"));
     machine.disk.openFile(["/data", ...parts].join("/"), "create").write(bytes, 0, bytes.length, 0);
   }
+  return backups;
 }
 
 async function checkStream(cluster: StreamCluster, name: string, replicas: number): Promise<void> {
@@ -54,6 +66,7 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
+  ["a cluster of commit 7b1b5277", queued, 3],
   ["a cluster of commit 13f6a981", unstamped, 3],
   ["a cluster of commit 635b3c41, with MIX2 checkpoints,", checkpointed, 3],
   ["a cluster of commit 8ef10403", edited, 3],
@@ -79,6 +92,41 @@ test.each([
     expect((await get("deleted"))?.headers).toContain("KV-Operation: DEL");
     const logged = cluster.alive.flatMap((at) => cluster.complaintsOf(at));
     expect(logged.filter((line) => /JetStream|Replication/.test(line))).toEqual([]);
+  });
+});
+
+test("the work queues and backups of commit 7b1b5277 keep exactly their unfinished jobs", async () => {
+  const cluster = new StreamCluster(1, []);
+  const backups = await unpack(cluster, queued);
+  for (const at of [0, 1, 2]) {
+    cluster.start(at);
+  }
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    const stored = async (name: string): Promise<readonly number[]> =>
+      (await untilReplicasAgree(cluster, name)).map(({ sequence }) => sequence);
+    const expectJobs = async (): Promise<void> => {
+      for (const name of ["FILTERED1", "FILTERED3", "RESET1", "RESET3"]) {
+        expect([name, await stored(name)]).toEqual([name, [1, 3]]);
+      }
+      expect(await stored("CRASHED")).toEqual([2, 4]);
+      expect(await stored("SKIPPED")).toEqual([1, 2]);
+      const info = await cluster.ask(0, "$JS.API.CONSUMER.INFO.SCALED.C", "", success);
+      expect(JSON.parse(info)).toMatchObject({
+        config: { num_replicas: 1 },
+        delivered: { stream_seq: 2 },
+      });
+    };
+    await expectJobs();
+    expect([...backups.keys()].sort()).toEqual(["FILTERED3", "SCALED", "SKIPPED"]);
+    for (const [name, backup] of backups) {
+      await cluster.ask(0, `$JS.API.STREAM.DELETE.${name}`, "", success);
+      expect(await restore(cluster, 0, JSON.parse(backup), name)).not.toContain('"error"');
+    }
+    for (const at of [0, 1, 2]) {
+      await lead(cluster, at, "RESET3");
+    }
+    await expectJobs();
   });
 });
 
