@@ -271,7 +271,8 @@ export class LeafnodeService {
   /**
    * A hub learns a leaf node's cluster name once, and relies on it to keep messages from returning
    * to their cluster. A link therefore reconnects if this server is its spoke, or has sent its name
-   * in CONNECT. Leaf nodes that have dialled this server get a new INFO. A server without a cluster name is known by its own name.
+   * in CONNECT. Leaf nodes that have dialled this server get a new INFO. A server without a cluster
+   * name is known by its own name.
    */
   onClusterRenamed(former: string): void {
     const { name, clusterName, broker } = this.#server;

@@ -25,7 +25,7 @@ const settleMillis = 120;
 /** Over a line, each of the two times grows by this many round trips. */
 const lineRoundTrips = 8;
 /** A link moves to another server only after a longer silence. */
-const minFailoverMillis = 3500;
+const minFailoverMillis = 3000;
 
 /** A link, as one of its ends sees it. */
 interface LinkEnd {
@@ -72,12 +72,14 @@ export class FlowRun {
     this.#random = random;
     this.#servers = new ConfiguredServers(seed);
     this.#models = drawn.sites.flatMap(serversOf);
-    this.#line = lineOfSeed(seed, drawn.serverCount);
+    this.#line = lineOfSeed(seed, drawn.serverCount) ?? drawDistantCluster(drawn, random);
     const lineMillis = lineRoundTrips * (this.#line?.roundTripMillis ?? 0);
     this.#settleMillis = settleMillis + lineMillis;
     this.#healMillis = healMillis + lineMillis;
     // The first topic has no traffic, because reloads change it.
-    this.#traffic = new FlowTraffic(this.#servers, this.#plan, drawn.topics.slice(1), random);
+    const topics = drawn.topics.slice(1);
+    const traffic = { sites: drawn.sites, topics, distant: this.#line?.distant ?? [] };
+    this.#traffic = new FlowTraffic(this.#servers, traffic, random.fork());
     const { failsOver, hasUnnamedRoot, hasHubNames, routeOptions } = this.#plan;
     this.history.push(
       ...describePlan(this.#plan),
@@ -178,7 +180,7 @@ export class FlowRun {
       ...(this.#clusterOf(victim).length > 1 ? (["cut", "cut"] as const) : []),
     ]);
     const millis =
-      (kind === "restart" ? 0 : random.pick([1000, 3000, 5000, 5000])) + random.below(1000);
+      (kind === "restart" ? 0 : random.pick([2000, 3000, 5000, 5000])) + random.below(1000);
     const isGraceful = random.isOne(2);
     const details = JSON.stringify({ victim, millis, isGraceful });
     this.history.push(`${kind} at ${Math.round(this.#now)} ms: ${details}`);
@@ -364,6 +366,23 @@ function importingLeafServers({ topics }: Plan): readonly number[] {
     .flatMap(({ sites }) => sites)
     .filter((site) => site.parent !== null && serversOf(site).length > 1)
     .flatMap(serversOf);
+}
+
+/**
+ * Puts one cluster far from an importing leaf cluster and its hub, so that its publishers learn of
+ * a change there late.
+ */
+function drawDistantCluster(plan: Plan, random: SimulatedRandom): DrawnLine | null {
+  const importing = importingLeafServers(plan);
+  const near = plan.sites
+    .filter((site) => serversOf(site).some((server) => importing.includes(server)))
+    .flatMap((site) => [...serversOf(site), ...site.hubs]);
+  const others = plan.sites
+    .flatMap(({ clusters }) => clusters)
+    .filter((servers) => !servers.some((server) => near.includes(server)));
+  return near.length === 0 || others.length === 0
+    ? null
+    : { roundTripMillis: 100, bitsPerSecond: 1e9, queueMillis: 20, distant: random.pick(others) };
 }
 
 function isToHub({ session }: LinkEnd): boolean {

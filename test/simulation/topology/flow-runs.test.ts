@@ -1,7 +1,7 @@
 // Random topologies that are disturbed under traffic, each from one seed.
 
 import { expect, test } from "bun:test";
-import { seeds } from "../../support/seeds.ts";
+import { pickedSeeds, seeds } from "../../support/seeds.ts";
 import { FlowRun } from "./flow-run.ts";
 
 async function play(seed: number): Promise<void> {
@@ -15,7 +15,11 @@ async function play(seed: number): Promise<void> {
 }
 
 test("undisturbed paths deliver every message once while links change", async () => {
-  for (const seed of seeds(20)) {
+  for (const seed of seeds(16, 101)) {
     await play(seed);
   }
 }, 600_000);
+
+// These reach a leaf cluster that loses one server (49) or its routes (2), a paused hub whose name
+// has two addresses (5), and a hub cluster that a starting server renames (30).
+test.each(pickedSeeds([2, 5, 30, 49]))("seed %d, which once found a fault, passes", play, 120_000);

@@ -8,7 +8,6 @@ import type { Party } from "./topology-checks.ts";
 import {
   innerSubject,
   outerSubject,
-  type Plan,
   type Site,
   serversOf,
   subjectIn,
@@ -32,6 +31,13 @@ export interface Path {
 export interface Allowance {
   mayLose(path: Path, sentMillis: number): boolean;
   mayRepeat(path: Path, sentMillis: number): boolean;
+}
+
+export interface TrafficPlan {
+  readonly sites: readonly Site[];
+  readonly topics: readonly Topic[];
+  /** The servers beyond a long line. Each topic has a publisher there, if its account exists. */
+  readonly distant: readonly number[];
 }
 
 interface Client extends Party {
@@ -68,7 +74,7 @@ interface Message {
 
 export class FlowTraffic {
   readonly #servers: ConfiguredServers;
-  readonly #plan: Plan;
+  readonly #plan: TrafficPlan;
   readonly #random: SimulatedRandom;
   readonly #clients: Map<string, Client> = new Map();
   readonly #flows: readonly Flow[];
@@ -78,18 +84,15 @@ export class FlowTraffic {
   readonly #late: string[] = [];
   #lastId = 0;
 
-  constructor(
-    servers: ConfiguredServers,
-    plan: Plan,
-    topics: readonly Topic[],
-    random: SimulatedRandom,
-  ) {
+  constructor(servers: ConfiguredServers, plan: TrafficPlan, random: SimulatedRandom) {
     this.#servers = servers;
     this.#plan = plan;
     this.#random = random;
-    this.#flows = topics.flatMap((topic) => {
+    this.#flows = plan.topics.flatMap((topic) => {
       const receivers = this.#subscribe(topic);
-      return [0, 1].map((at) => this.#openFlow(topic, receivers, `_INBOX.${topic.number}.${at}`));
+      return [plan.distant, []].map((preferred, at) =>
+        this.#openFlow(topic, this.#publisher(topic, preferred), receivers, at),
+      );
     });
   }
 
@@ -131,9 +134,17 @@ export class FlowTraffic {
     });
   }
 
-  #openFlow(topic: Topic, receivers: readonly Receiver[], inbox: string): Flow {
-    const account = topic.accounts[0] ?? "";
-    const publisher = this.#client(account, this.#siteWith(account));
+  #publisher({ accounts: [account = ""] }: Topic, preferred: readonly number[]): Client {
+    const all = this.#plan.sites
+      .filter(({ accounts }) => accounts.includes(account))
+      .flatMap((site) => serversOf(site).map((server) => ({ site, server })));
+    const best = all.filter(({ server }) => preferred.includes(server));
+    const chosen = this.#random.pick(best.length > 0 ? best : all);
+    return this.#client(account, chosen.site, chosen.server);
+  }
+
+  #openFlow(topic: Topic, publisher: Client, receivers: readonly Receiver[], number: number): Flow {
+    const inbox = `_INBOX.${topic.number}.${number}`;
     publisher.connection.subscribe(inbox, ({ body }) => {
       const [id = "", at] = body.split(" ");
       // The status "no responders" has no body.
