@@ -95,6 +95,8 @@ export class FlowRun {
     await this.#servers.run(this.#healMillis);
     for (let left = disturbances; left > 0; left--) {
       const links = this.#links();
+      this.#traffic.requestOnce();
+      await this.#servers.run(this.#settleMillis);
       await this.#traffic.flow(2 * settleMillis);
       const exceptions = await this.#disturb(links);
       await this.#traffic.flow(this.#healMillis + 2 * settleMillis);

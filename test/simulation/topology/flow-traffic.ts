@@ -181,17 +181,27 @@ export class FlowTraffic {
   async flow(millis: number): Promise<void> {
     for (let spent = 0; spent < millis; spent += intervalMillis) {
       for (const flow of this.#flows) {
-        this.#publish(flow);
+        this.#publish(flow, this.#random.isOne(4));
       }
       await this.#servers.run(intervalMillis);
     }
   }
 
-  #publish(flow: Flow): void {
+  /**
+   * A service import subscribes to its responses at its first request. As on nats-server, a gateway
+   * bridges only two seconds until that interest arrives, so it must not be created in a pause.
+   */
+  requestOnce(): void {
+    for (const flow of this.#flows) {
+      this.#publish(flow, true);
+    }
+  }
+
+  #publish(flow: Flow, wantsResponse: boolean): void {
     const { topic, publisher, inbox } = flow;
     const id = ++this.#lastId;
     // A response has no way back through a stream import.
-    const isRequest = topic.kind !== "stream" && this.#random.isOne(4);
+    const isRequest = wantsResponse && topic.kind !== "stream";
     const sentMillis = this.#servers.simulation.time.monotonicMillis();
     this.#messages.set(id, { id, flow, sentMillis, isRequest, deliveries: [], responses: [] });
     const subject = topic.kind === "service" ? outerSubject(topic, key) : innerSubject(topic, key);
