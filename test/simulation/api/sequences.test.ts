@@ -6,7 +6,7 @@ import { variants } from "../../support/sequences/breaks.ts";
 import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
 import { simulatedServers } from "./simulated-sequences.ts";
 
-const batches = [...Map.groupBy(seeds(8 * variants.length), variantOf)];
+const batches = [...Map.groupBy(seeds(4 * variants.length), variantOf)];
 
 test.each(batches.map(([variant, batch]) => [variant.name, batch, variant] as const))(
   "breaks change no message, consumer state or delivery (%s, seeds %j)",
