@@ -161,6 +161,10 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.config;
   }
 
+  get isSourcing(): boolean {
+    return this.config.sourcing;
+  }
+
   get filter(): SubjectFilter {
     return this.#filter;
   }

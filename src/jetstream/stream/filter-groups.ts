@@ -72,6 +72,13 @@ export class FilterGroups {
   /** The subsets of `#few` that were needed so far, by a bit for each group. */
   #subsets: (readonly FilterGroup[] | undefined)[] = [];
   #waking: FilterGroup[] = [];
+  /** The listeners without a filter, and those of mirrors and sources. */
+  readonly #sharing: Set<StreamListener> = new Set();
+
+  /** Whether two listeners of a work queue may want the same job. Other filters never overlap. */
+  get mayShareJobs(): boolean {
+    return this.#sharing.size > 0 && this.#members.size > 1;
+  }
 
   get listenerCount(): number {
     return this.#members.size;
@@ -107,6 +114,9 @@ export class FilterGroups {
     }
     const index = group.listeners.push(listener) - 1;
     this.#members.set(listener, { group, base: group.stored, index, awakeIndex: -1 });
+    if (listener.filter.isAll || listener.isSourcing) {
+      this.#sharing.add(listener);
+    }
   }
 
   remove(listener: StreamListener): void {
@@ -116,6 +126,7 @@ export class FilterGroups {
     }
     this.setAwake(listener, false, 0);
     this.#members.delete(listener);
+    this.#sharing.delete(listener);
     const { group } = member;
     const moved = takeOut(group.listeners, member.index);
     if (moved !== undefined) {

@@ -102,7 +102,7 @@ export class Retention {
       case "limits":
         return false;
       case "workqueue":
-        // Filters of a work queue's consumers never overlap.
+        // One acknowledgement finishes a job, even if another consumer's filter matches it too.
         return true;
       case "interest":
         return (

@@ -16,6 +16,8 @@ export interface Backlog {
 
 export interface StreamListener {
   readonly filter: SubjectFilter;
+  /** The listener feeds a mirror or source, so it may share a work queue's jobs with a worker. */
+  readonly isSourcing?: boolean;
   /**
    * Messages up to this sequence are durable and may be delivered, and at least one new message
    * matches the filter. Called at most once per turn and listener, however many messages were

@@ -114,6 +114,8 @@ export class Stream implements StreamCore {
     erases: false,
     isAcknowledged: true,
   };
+  /** The same for a job that another consumer may still count, and must be notified of. */
+  readonly #sharedJob: RemoveEntry = { ...this.#acknowledged, isAcknowledged: false };
   /** The last configuration that the stream's components were updated for. */
   #followed: StreamConfig;
   #isRunning = false;
@@ -499,8 +501,10 @@ export class Stream implements StreamCore {
       this.#retention.isDone(sequence, listener) &&
       (this.isReplicated || !this.#retention.loading.take(sequence))
     ) {
-      this.#acknowledged.sequence = sequence;
-      this.propose(this.#acknowledged);
+      const isShared = this.#groups.mayShareJobs && this.config.retention === "workqueue";
+      const entry = isShared ? this.#sharedJob : this.#acknowledged;
+      entry.sequence = sequence;
+      this.propose(entry);
     }
   }
 
