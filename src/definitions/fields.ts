@@ -92,7 +92,8 @@ export const streamFields: Readonly<
   description: field(text, alwaysSafe),
   subjects: field(texts, subjectsRule),
   retention: field(oneOf("limits", "interest", "workqueue"), safeIfSetTo("limits", risks.discards)),
-  max_consumers: field(limit(count), alwaysSafe),
+  // At this limit, a mirror or source cannot reconnect to the stream.
+  max_consumers: field(limit(count), safeIfRaised(risks.skips)),
   max_msgs: field(limit(count), safeIfRaised(risks.discards)),
   max_bytes: field(limit(size), safeIfRaised(risks.discards)),
   max_age: field(lifetime, safeIfRaised(risks.discards)),

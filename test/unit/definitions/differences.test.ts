@@ -54,6 +54,7 @@ test.each([
   ["subjects: [a, b]", "subjects: a", skips],
   ["max_age: 1h, max_msgs: 5", "max_age: 0, max_msgs: 6", null],
   ["", "max_bytes: 1GB", discards],
+  ["", "max_consumers: 1", skips],
   ["", "replicas: 5", null],
   ["", "replicas: 1", reducesReplicas],
   ["", "sealed: true", isPermanent],
