@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ var grid string
 // A cell is one situation. Rates are in bytes per second.
 type cell struct {
 	name, limit, spread, link string
+	source                    string
 	rate                      float64 // 0 is a burst.
 	bytes, pauseSeconds       float64
 	size, publishers          int
@@ -25,7 +27,10 @@ type cell struct {
 
 const (
 	megabyte  = 1e6
+	mebibyte  = 1 << 20
 	unlimited = 1e12
+	// Midge closes a link this far above max_pending.
+	linkExcessBytes = 192 * mebibyte
 )
 
 func gridLines() (lines []string) {
@@ -48,6 +53,8 @@ func parseCell(line string) cell {
 			c.spread = value
 		case "link":
 			c.link = value
+		case "source":
+			c.source = value
 		case "rate":
 			c.rate = number(value) * megabyte
 		case "mb":
@@ -78,6 +85,20 @@ func (c cell) has(company string) bool { return slices.Contains(c.company, compa
 func (c cell) mustPace() bool {
 	isShared := c.has("tap") || c.has("stream") || c.has("progress")
 	return !isShared && c.pauseSeconds == 0 && slices.Min(c.reads) > 0 && slices.Min(c.reads) == slices.Max(c.reads)
+}
+
+// outgrowsLink reports whether a leaf node's backlog exceeds Midge's limit if the tap is delayed by
+// so many seconds. Only a longer delay could then avoid the loss.
+func (c cell) outgrowsLink(delay float64) bool {
+	if c.link == "" || !c.has("tap") {
+		return false
+	}
+	maxPending := must(strconv.ParseFloat(strings.TrimSuffix(cmp.Or(c.limit, "64MB"), "MB"), 64))
+	duration := delay
+	if c.rate > 0 {
+		duration += c.bytes / c.rate
+	}
+	return c.bytes-c.reads[0]*duration > maxPending*mebibyte+linkExcessBytes
 }
 
 // isHopeless reports whether a subscriber is frozen, or reads at most a tenth of a feed.

@@ -41,11 +41,11 @@ func (p *peer) roundTrip() {
 }
 
 // readAt passes the input to `use` at `rate` bytes per second, and at full speed once the run has
-// published everything.
+// published everything. With a rate of 0 it reads nothing from the first publish to the last.
 func (r *run) readAt(input io.Reader, rate float64, use func([]byte)) {
 	buffer := make([]byte, int(max(4096, min(rate/200, 256*1024))))
 	for due := time.Now(); ; {
-		if rate == 0 {
+		if rate == 0 && r.hasBegun.Load() {
 			<-r.published
 		}
 		n, err := input.Read(buffer)

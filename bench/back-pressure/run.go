@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -35,6 +36,9 @@ type result struct {
 type run struct {
 	cell
 	hub, edge string
+	// The server of the publishers.
+	origin    string
+	hasBegun  atomic.Bool
 	began     time.Time
 	published chan struct{}
 	lock      sync.Mutex
@@ -100,11 +104,24 @@ func (r *run) startServers(binary string) {
 	}
 	if r.link == "" {
 		r.hub = r.startServer(binary, settings)
-		r.edge = r.hub
+		r.edge, r.origin = r.hub, r.hub
 		return
 	}
-	address := launcher.FreeAddress()
-	r.hub = r.startServer(binary, fmt.Sprintf("%s\nleafnodes { listen: %q, compression: off }", settings, address))
+	address, route := launcher.FreeAddress(), launcher.FreeAddress()
+	hub := fmt.Sprintf("%s\nleafnodes { listen: %q, compression: off, no_advertise: true }", settings, address)
+	if r.source == "route" {
+		hub += fmt.Sprintf("\ncluster { name: c, listen: %q }", route)
+	}
+	r.hub = r.startServer(binary, hub)
+	switch r.source {
+	case "route":
+		cluster := fmt.Sprintf(`cluster { name: c, listen: %q, routes: ["nats://%s"] }`, launcher.FreeAddress(), route)
+		r.origin = r.startServer(binary, fmt.Sprintf("server_name: origin\n%s\n%s", settings, cluster))
+	case "leaf":
+		r.origin = r.startServer(binary, fmt.Sprintf(`server_name: origin, leafnodes { remotes: [{ url: "nats://%s", compression: off }] }`, address))
+	default:
+		r.origin = r.hub
+	}
 	remote := fmt.Sprintf(`{ url: "nats://%s", compression: off }`, r.line(address, r.reads[0]))
 	r.edge = r.startServer(binary, fmt.Sprintf("server_name: edge\nmax_pending: 512MB\nleafnodes { remotes: [%s] }", remote))
 }
@@ -137,7 +154,7 @@ func (r *run) startSubscribers() (peers []*peer) {
 	if r.link != "" {
 		// Interest crosses the link in order, so this follows the subscriptions above.
 		must(r.client(r.edge).Subscribe("linked", func(m *nats.Msg) { m.Respond(nil) }))
-		asker := r.client(r.hub)
+		asker := r.client(r.origin)
 		await("the link", func() bool { _, err := asker.Request("linked", nil, time.Second); return err == nil })
 	}
 	return peers
@@ -165,7 +182,7 @@ func (r *run) startCompany(slow *peer) func() {
 		}))
 	}
 	if r.has("service") {
-		service, healthy := r.client(r.hub), r.client(r.hub)
+		service, healthy := r.client(r.hub), r.client(r.origin)
 		must(service.Subscribe("lookup", func(m *nats.Msg) { m.Respond([]byte("ok")) }))
 		check(service.Flush())
 		r.quietTap()
@@ -244,10 +261,11 @@ func measure(binary string, c cell) result {
 	repeated := r.startCompany(subscribers[0])
 	var publishers []*peer
 	for range c.publishers {
-		publishers = append(publishers, r.connect(r.hub, ""))
+		publishers = append(publishers, r.connect(r.origin, ""))
 	}
 	counts := make(chan int64)
 	r.began = time.Now()
+	r.hasBegun.Store(true)
 	for _, p := range publishers {
 		go func() { counts <- r.publish(p) }()
 	}

@@ -5,7 +5,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Router } from "../router.ts";
-import type { BlockedState, Publisher, Receiver } from "./receiver.ts";
+import type { BlockedState, Publisher, Receiver, RecentReceivers } from "./receiver.ts";
 
 /** A connection or stream counts as a receiver of a publisher for this long after a message. */
 export const recentMillis = 10_000;
@@ -29,22 +29,48 @@ export function currentSpeed(state: BlockedState, now: number): number {
   return state.sampleBytes / Math.max(1, state.sampleMillis + now - state.progressAt);
 }
 
+/** Returns null unless the speed was measured lately, and not before `since`. */
+function measuredSpeed({ speed }: Receiver, since: number, now: number): number | null {
+  return speed !== null && speed.measuredAt >= since && now - speed.measuredAt < maxSpeedAgeMillis
+    ? speed.bytesPerMilli
+    : null;
+}
+
 /**
  * A receiver may have any speed if it has had no backlog lately, or none since `since`, when
  * another receiver fell behind.
  */
-function speedOf({ speed, blockedState: state }: Receiver, since: number, now: number): number {
-  if (speed !== null && speed.measuredAt >= since && now - speed.measuredAt < maxSpeedAgeMillis) {
-    return speed.bytesPerMilli;
-  }
-  return state?.isFull ? currentSpeed(state, now) : Number.POSITIVE_INFINITY;
+function speedOf(receiver: Receiver, since: number, now: number): number {
+  const state = receiver.blockedState;
+  return (
+    measuredSpeed(receiver, since, now) ??
+    (state?.isFull ? currentSpeed(state, now) : Number.POSITIVE_INFINITY)
+  );
 }
 
 /** Returns the speed of the publisher's fastest connection, or -1 if it has none. */
-function fastestSpeed({ recentReceivers: recent }: Publisher, now: number): number {
-  return recent?.fastest && !recent.fastest.isClosed && now - recent.fastestAt < recentMillis
+function fastestSpeed(recent: RecentReceivers, now: number): number {
+  return recent.fastest && !recent.fastest.isClosed && now - recent.fastestAt < recentMillis
     ? speedOf(recent.fastest, recent.backlogSince, now)
     : -1;
+}
+
+/** Whether a receiver of the publisher's latest messages is now its fastest. */
+function isFastest(receiver: Receiver, recent: RecentReceivers, now: number): boolean {
+  const { fastest, backlogSince } = recent;
+  const speed = fastestSpeed(recent, now);
+  // A healthy receiver whose socket has only just filled seems to read nothing. If a slow leaf node
+  // replaced it, the leaf node would pace the publisher, which then sends no message by which the
+  // healthy receiver could be found again.
+  const isUndecided =
+    speed >= 0 &&
+    fastest?.blockedState?.isStuck === false &&
+    fastest !== receiver &&
+    measuredSpeed(fastest, backlogSince, now) === null;
+  return (
+    !(isUndecided && receiver.linkKind === "leafnode" && receiver.blockedState !== null) &&
+    speedOf(receiver, backlogSince, now) >= speed
+  );
 }
 
 /**
@@ -57,7 +83,7 @@ export function hasFasterReceiver(publisher: Publisher, receiver: Receiver, now:
     !recent?.isKnown ||
     publisher.linkKind === "mesh" ||
     now - recent.storedAt < recentMillis ||
-    fastestSpeed(publisher, now) > fasterFactor * speedOf(receiver, recent.backlogSince, now)
+    fastestSpeed(recent, now) > fasterFactor * speedOf(receiver, recent.backlogSince, now)
   );
 }
 
@@ -140,11 +166,7 @@ export class ReceiverRecorder {
         blocked.push(receiver);
         since = Math.min(since, receiver.blockedState.blockedAt);
       }
-      if (
-        receiver !== undefined &&
-        receiver !== publisher &&
-        speedOf(receiver, recent.backlogSince, now) >= fastestSpeed(publisher, now)
-      ) {
+      if (receiver !== undefined && receiver !== publisher && isFastest(receiver, recent, now)) {
         recent.fastest = receiver;
         recent.fastestAt = now;
       }

@@ -1,47 +1,100 @@
 // Defines the receivers and publishers of back-pressure, and the state of a blocked receiver.
 
+import { assert } from "../../base/assert.ts";
+import type { TrafficCounters } from "../../wasm/fabric.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 
-/** The state of a receiver that could not write all its pending bytes. */
+/**
+ * The state of a receiver that could not write all its pending bytes. It is created by the first
+ * such write, and discarded when the outbox is empty or the connection is closed. Times are in
+ * monotonic milliseconds.
+ *
+ * The socket is in one of three conditions, and each accepted byte returns it to the first:
+ *
+ * - Deferred: the server has not offered it all pending bytes yet, so the server is the one that is
+ *   late. The receiver paces its sources, and is not penalized.
+ * - Full (`isFull`): it did not accept all of the last write.
+ * - Stuck (`isStuck`): it is full, and has accepted nothing for `stuckMillis`.
+ *
+ * `assertBlockedState` checks the invariants that are stated below.
+ */
 export interface BlockedState {
   readonly blockedAt: number;
   /** When the socket last accepted a byte. */
   progressAt: number;
-  /** When the server at the other end of a link last showed that it is reading. */
-  peerReadAt: number;
-  /** When a route or gateway first had to wait for this receiver. */
-  meshStalledAt: number | null;
+  isFull: boolean;
+  /** Invariant: a stuck socket is full. */
+  isStuck: boolean;
+
   /** The bytes that the socket has accepted since it blocked. */
   readBytes: number;
-  /** What it has accepted lately, and the time that this took without its pauses. */
+  /**
+   * The bytes that the socket has accepted lately. Both this and `sampleMillis` are halved from
+   * time to time. Invariant: it is at most `readBytes`.
+   */
   sampleBytes: number;
+  /** The time that `sampleBytes` took, without the receiver's pauses. */
   sampleMillis: number;
-  /** The longest time that one read has added to the sample. */
+  /** The longest time that one read has added to `sampleMillis`. */
   longestGapMillis: number;
   /** When `readBytes` last passed one of the marks by which a fast receiver is recognized. */
   fastAt: number;
-  /** The value of `readBytes` at which the last source that it paces may continue. */
-  promisedBytes: number;
-  /** The fabric reports the receiver only above this backlog. */
+
+  /**
+   * The fabric reports the receiver only above this backlog. Change it with
+   * `StallRule.setCeiling`, which updates the fabric's copy. Invariant: it is a whole number and
+   * not negative.
+   */
   ceilingBytes: number;
   /**
-   * The socket did not accept all of the last write. If it did, the server is the one that is late,
-   * and the receiver is not penalized.
+   * The sources that are suspended for this receiver. Invariant: each is either paced, with a
+   * `readBytes` and no `dueAt`, or slowed, with a `dueAt` and no `readBytes`.
    */
-  isFull: boolean;
-  /** The socket has accepted nothing for `stuckMillis`. */
-  isStuck: boolean;
-  /** Near the limit, a publisher has gone faster than this receiver reads. */
+  readonly waits: Wait[];
+  /**
+   * The value of `readBytes` at which the last paced source may continue. Invariant: no paced
+   * source waits for more, so a new one never gets ahead of those that already wait.
+   */
+  promisedBytes: number;
+  /**
+   * Set once the receiver has had to buffer the messages of a faster publisher near its limit. The
+   * memory budget may then disconnect it. Invariant: no publisher outpaces a route or gateway,
+   * which `StallRule.decide` asserts.
+   */
   isOutpaced: boolean;
   /**
-   * For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be
-   * written by `deadlineAt`.
+   * When a route or gateway first could have had to wait for this receiver. Invariant: it is null
+   * unless the receiver is a leaf node.
    */
-  deadlineAt: number;
+  meshStalledAt: number | null;
+
+  /** When the server at the other end of a link last showed that it is reading. */
+  peerReadAt: number;
+  /** For write_timeout: the rest of what was pending when `deadlineAt` was set. */
   owedBytes: number;
-  /** Whether its missed deadline was reported (write_timeout retry). */
+  /** When `owedBytes` must be written. Both are set again after that is done. */
+  deadlineAt: number;
+  /** Whether the miss of the current `deadlineAt` was reported (write_timeout: retry). */
   isReported: boolean;
-  waits: Wait[];
+}
+
+/** Checks only the server's own bookkeeping, which no input or setting can contradict. */
+export function assertBlockedState({ linkKind }: Receiver, state: BlockedState): void {
+  assert(state.isFull || !state.isStuck, "a stuck socket is full");
+  assert(state.sampleBytes <= state.readBytes, "a speed sample has only bytes that were read");
+  assert(
+    Number.isInteger(state.ceilingBytes) && state.ceilingBytes >= 0,
+    "a ceiling is a whole number of bytes",
+  );
+  assert(
+    state.meshStalledAt === null || linkKind === "leafnode",
+    "only a leaf node limits the wait of a route or gateway",
+  );
+  for (const { dueAt, readBytes } of state.waits) {
+    const isSlowed = Number.isFinite(dueAt);
+    assert(isSlowed !== Number.isFinite(readBytes), "a waiting source is either slowed or paced");
+    assert(isSlowed || readBytes <= state.promisedBytes, "a paced source waits for promised bytes");
+  }
 }
 
 export interface Wait {
@@ -49,7 +102,7 @@ export interface Wait {
   readonly waiter: Waiter;
   /** When a slowed publisher continues, or infinity if the receiver paces the waiter. */
   readonly dueAt: number;
-  /** The waiter also continues when the receiver's `readBytes` reaches this. */
+  /** The receiver's `readBytes` at which a paced waiter continues, or infinity if it is slowed. */
   readonly readBytes: number;
 }
 
@@ -105,9 +158,9 @@ export interface Step {
   readonly dueAt: number;
   /** What such a step lasts in the long run. */
   readonly millis: number;
-  /** All payload that the publisher had sent, and that the receiver had received, at that step. */
-  readonly sentBytes: number;
-  readonly receivedBytes: number;
+  /** The counters of the publisher and of the receiver at that step. */
+  readonly sent: TrafficCounters;
+  readonly received: TrafficCounters;
 }
 
 /** How fast a receiver read while it had a backlog. */

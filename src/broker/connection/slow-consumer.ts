@@ -15,6 +15,7 @@ import { BacklogWaits, maxBacklogWaitMillis, maxSharedBacklogWaitMillis } from "
 import { OutboxBudget } from "./outbox-budget.ts";
 import { PacingReport } from "./pacing-report.ts";
 import {
+  assertBlockedState,
   type BlockedState,
   isPublisher,
   type Publisher,
@@ -396,6 +397,7 @@ export class SlowConsumers {
   }
 
   #evaluate(receiver: Receiver, blockedState: BlockedState): void {
+    assertBlockedState(receiver, blockedState);
     const now = this.#clock.monotonicMillis();
     const idle = now - blockedState.progressAt;
     const { writeDeadlineMillis, writeTimeout } = this.#writeLimits(receiver);

@@ -70,18 +70,21 @@ async function request(scene: FeedScene, api: string, body: object): Promise<voi
 
 type Join = (scene: FeedScene, rate: number) => Promise<unknown>;
 
-/** The number is the backlog in megabytes that exceeds all buffers on the way. */
+/**
+ * The number is the backlog in megabytes that exceeds all buffers on the way, and what the receiver
+ * reads while the feed waits.
+ */
 const kinds: readonly (readonly [string, string, number, Join])[] = [
-  ["TCP client", "", 4, (scene, rate) => scene.connect(rate)],
+  ["TCP client", "", 8, (scene, rate) => scene.connect(rate)],
   [
     "client of an importing account",
     "",
-    4,
+    8,
     (scene, rate) => scene.connect(rate, subscription("feed", "B")),
   ],
-  ["WebSocket client", "websocket { port: 8080, no_tls: true }", 4, joinByWebSocket],
-  ["MQTT client", `${jetStream}\nmqtt { port: 1883 }`, 4, joinByMqtt],
-  ["event stream", "http_gateway { listen: 8080 }", 4, (scene, rate) => scene.readEvents(rate)],
+  ["WebSocket client", "websocket { port: 8080, no_tls: true }", 8, joinByWebSocket],
+  ["MQTT client", `${jetStream}\nmqtt { port: 1883 }`, 8, joinByMqtt],
+  ["event stream", "http_gateway { listen: 8080 }", 8, (scene, rate) => scene.readEvents(rate)],
   ["leaf node", hub, 19, joinByLeaf],
 ];
 
@@ -90,8 +93,8 @@ describe.each(kinds)("a slow %s", (_name, config, backlog, join) => {
     "that reads %d percent of a feed is disconnected, and delays the feed only briefly",
     async (percent) => {
       const scene = await started(`${small}\n${config}`);
-      await join(scene, (5 * percent) / 100);
-      const feed = { rate: 5, megabytes: Math.ceil((backlog * 100) / (100 - percent)) };
+      await join(scene, (8 * percent) / 100);
+      const feed = { rate: 8, megabytes: Math.ceil((backlog * 100) / (100 - percent)) };
       expect(await scene.publishTo([await scene.connect(fast)], feed)).toBeLessThan(briefMillis);
       expect(scene.slowConsumers()).toBe(1);
     },
@@ -234,7 +237,7 @@ describe("a slow subscriber hardly delays", () => {
     const scene = await started(`${small}\n${routed}`, `${small}\n${routed}\n${hub}`);
     await joinByLeaf(scene, 1, 1);
     expect(
-      await scene.publishTo([await scene.connect(fast)], { rate: 5, megabytes: 26 }),
+      await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 24 }),
     ).toBeLessThan(briefMillis);
     expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 1]);
   });
@@ -255,9 +258,59 @@ test("slow leaf nodes together stay within the memory budget", async () => {
     await joinByLeaf(scene, 1, 0, index);
   }
   expect(
-    await scene.publishTo([await scene.connect(fast)], { rate: 5, megabytes: 15 }),
+    await scene.publishTo([await scene.connect(fast)], { rate: 8, megabytes: 14 }),
   ).toBeLessThan(briefMillis);
   expect(scene.slowConsumers()).toBe(2);
+});
+
+describe("a slow leaf node hardly delays", () => {
+  /** Starts the hub as server 0, and server 2 as the source of a feed. */
+  async function startedWithSource(link: string): Promise<FeedScene> {
+    const scene = await started(`max_pending: 4MB\n${hub}\n${link === "route" ? routed : ""}`);
+    await (link === "route" ? scene.start(2, routed) : addLeaf(scene, fast, 0, 2));
+    return scene;
+  }
+
+  test.each([
+    [9, 300_000, 1],
+    [30, 128_000, 2],
+    [100, 1_000_000, 10],
+    [9, 4000, 0.25],
+  ])("a client's feed of %d MB/s in messages of %d bytes", async (rate, size, speed) => {
+    // The steps begin at a backlog of 12 MiB, and the link is closed at 64 MiB.
+    const scene = await started(`max_pending: 16MB\n${hub.replace("64MB", "256MB")}`);
+    await joinByLeaf(scene, speed);
+    const megabytes = (Math.ceil((90 * megabyte) / size) * size) / megabyte;
+    const millis = await scene.publishTo([await scene.connect(fast)], { rate, megabytes, size });
+    expect(millis).toBeLessThan(1000);
+    expect(scene.slowConsumers()).toBe(1);
+  });
+
+  describe.each(["route", "leaf node link"])("a feed over a %s", (link) => {
+    const feed = { rate: 16, megabytes: 24, size: 8000, server: 2 };
+
+    test.each([0, 0.25, 4])("if it reads %d MB/s", async (speed) => {
+      const scene = await startedWithSource(link);
+      await joinByLeaf(scene, speed || fast);
+      const healthy = await scene.connect(fast);
+      if (speed === 0) {
+        scene.servers.simulation.machine(ip(1)).freeze();
+      }
+      expect(await scene.publishTo([healthy], feed)).toBeLessThan(100);
+      expect([scene.slowConsumers(0), scene.slowConsumers(2)]).toEqual([1, 0]);
+    });
+
+    test("whose healthy subscriber pauses for a moment", async () => {
+      const scene = await startedWithSource(link);
+      await joinByLeaf(scene, 0.25);
+      const healthy = await scene.connect(fast);
+      const { time } = scene.servers.simulation;
+      time.after(1300, () => healthy.socket?.pause());
+      time.after(1550, () => healthy.socket?.resume());
+      const frames = { ...feed, rate: 9, size: 500_000 };
+      expect(await scene.publishTo([healthy], frames)).toBeLessThan(400);
+    });
+  });
 });
 
 describe("no message is lost", () => {
@@ -349,6 +402,21 @@ describe("no message is lost", () => {
     await addLeaf(scene, 12);
     const peers = [await scene.connect(fast), await scene.connect(fast, subscription(), 1)];
     await scene.publishTo(peers, { rate: burst, megabytes: 40 });
+    expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 0]);
+  });
+
+  test.each([
+    ["one leaf node", [4]],
+    ["equally slow leaf nodes", [4, 4]],
+  ])("by %s, if the source's link has no other receiver", async (_name, rates) => {
+    const scene = await started(`${small}\n${hub.replace("64MB", "128MB")}`);
+    await addLeaf(scene, fast, 0, 1);
+    const peers: Peer[] = [];
+    for (const [index, rate] of rates.entries()) {
+      await addLeaf(scene, rate, 0, index + 2);
+      peers.push(await scene.connect(fast, subscription(), index + 2));
+    }
+    await scene.publishTo(peers, { rate: 20, megabytes: 60, server: 1 });
     expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 0]);
   });
 
