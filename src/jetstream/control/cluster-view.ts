@@ -347,17 +347,22 @@ export class ClusterView implements ClusterStatus {
 
   /** The members other than this server. Without a leader, this server is listed too. */
   #othersOf(group: ReplicaGroup): readonly object[] {
-    return group.leader === ""
-      ? this.membersOf(group)
-      : group.peers.map((id) => this.#memberOf(group, id));
+    return group.leader === "" ? this.membersOf(group) : this.#listed(group, group.peers);
   }
 
-  /** All members, this server first. */
+  /** All members, including this server. */
   membersOf(group: ReplicaGroup): readonly object[] {
-    return [group.id, ...group.peers].map((id) => this.#memberOf(group, id));
+    return this.#listed(group, [group.id, ...group.peers]);
   }
 
-  #memberOf(group: ReplicaGroup, id: ReplicaId): object {
+  /** Sorted by name, so that tools can compare and print the list. */
+  #listed(group: ReplicaGroup, ids: readonly ReplicaId[]): readonly object[] {
+    return ids
+      .map((id) => this.#memberOf(group, id))
+      .sort((one, other) => Number(one.name > other.name) - Number(one.name < other.name));
+  }
+
+  #memberOf(group: ReplicaGroup, id: ReplicaId): { name: string; [field: string]: unknown } {
     const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
     const isHere = id === group.id;
     // Operators stop a server once the others are current, so a replica that cannot replace it yet
