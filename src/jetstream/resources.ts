@@ -137,6 +137,14 @@ export class AccountResources {
       : (tiers[tierNames[Math.max(replicas, 0)] ?? `R${replicas}`] ?? null);
   }
 
+  /**
+   * The replica count whose limits a consumer counts towards: its own, or its stream's if the
+   * account has no such tier.
+   */
+  consumerTier(replicas: number, streamReplicas: number): number {
+    return this.isTiered && this.limitsFor(replicas) !== null ? replicas : streamReplicas;
+  }
+
   /** Each stream has its own budget, so that deleting the stream releases exactly what it used. */
   budgetFor(storage: Storage): StreamBudget {
     return new StreamBudget(this, storage);

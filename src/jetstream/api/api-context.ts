@@ -342,7 +342,7 @@ export interface StreamCatalog {
    * A consumer was created (`change` is 1) or deleted (-1) by request. The hidden consumers of
    * mirrors and sources do not count.
    */
-  consumersChanged(stream: ApiStream, change: number, consumer: string): void;
+  consumersChanged(stream: ApiStream, change: number, consumer: ApiConsumer): void;
   /** The stream and its mirrors, each with its cluster. */
   alternates(account: string, stream: string): readonly StreamAlternate[];
 }
@@ -365,6 +365,9 @@ export class ApiCounts {
 export interface CreationAttempt {
   /** For a consumer whose client gave no name. */
   readonly defaultName?: string | undefined;
-  /** An earlier attempt may have taken effect. */
+  /**
+   * An earlier attempt may have taken effect. Only servers before 1.10.0 read this: they reject a
+   * repeated creation of an ephemeral consumer without it.
+   */
   readonly isRetry?: boolean;
 }

@@ -158,7 +158,7 @@ function createOn(
       call.refuse(failure);
     } else if (consumer !== null) {
       if (former === null && !consumer.config.direct) {
-        call.context.catalog.consumersChanged(stream, 1, consumer.name);
+        call.context.catalog.consumersChanged(stream, 1, consumer);
       }
       if (isForSourcing) {
         consumer.paceFor?.(call.header(readerHeader));

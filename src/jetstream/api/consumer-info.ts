@@ -98,7 +98,10 @@ export function consumerInfoJson(
  * By default an ephemeral consumer has one replica, except on interest and work queue streams,
  * where it has the stream's count.
  */
-export function replicasOf({ config: stream }: StreamAccess, config: ConsumerConfig): number {
+export function replicasOf(
+  { config: stream }: Pick<StreamAccess, "config">,
+  config: ConsumerConfig,
+): number {
   const { replicas, durable } = withStreamReplicas(config, stream);
   const isUnreplicated = replicas === 0 && durable === "" && stream.retention === "limits";
   return isUnreplicated ? 1 : replicas || stream.replicas;

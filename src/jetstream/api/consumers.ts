@@ -124,8 +124,8 @@ export function deleteConsumer(call: ApiCall): void {
   const consumer = stream?.consumer(name) ?? null;
   if (stream !== null && call.check(consumer !== null, apiErrors.consumerNotFound)) {
     stream.consumerSet.remove(name, "asked", (error) => {
-      if (error === null && !consumer?.config.direct) {
-        call.context.catalog.consumersChanged(stream, -1, name);
+      if (error === null && consumer !== null && !consumer.config.direct) {
+        call.context.catalog.consumersChanged(stream, -1, consumer);
       }
       call.conclude(error);
     });

@@ -197,10 +197,10 @@ function limitError(
     // The configuration check refuses the replicas, which is the more useful error.
     return null;
   }
-  const { storage, maxBytes } = config;
+  const { storage } = config;
   const max = resources.maxOf(storage, config.replicas);
-  const isCounted =
-    limits.maxStreams > 0 && (former === null || !isInTier(scope, former.replicas, config));
+  const entersTier = former === null || !isInTier(scope, former.replicas, config);
+  const isCounted = limits.maxStreams > 0 && entersTier;
   const others = isCounted || max >= 0 ? othersInTier(scope, config) : { streams: 0, bytes: 0 };
   const isOverCount = isCounted && others.streams >= limits.maxStreams;
   if (isOverCount && former === null) {
@@ -209,8 +209,7 @@ function limitError(
   if (limits.maxConsumers > 0 && config.maxConsumers > limits.maxConsumers) {
     return apiErrors.maximumConsumersLimit;
   }
-  // A new stream without a size limit needs room for at least one byte.
-  const bytes = maxBytes < 0 && former === null ? 1 : reservedBytesOf(config);
+  const bytes = entersTier ? bytesToEnter(config, former, max) : reservedBytesOf(config);
   const isOverAccount = max >= 0 && others.bytes + bytes * copiesOf(scope, config.replicas) > max;
   // In a cluster, placement checks the servers that get the replicas.
   const growth = Math.max(bytes - (former === null ? 0 : reservedBytesOf(former)), 0);
@@ -220,6 +219,15 @@ function limitError(
   }
   // For a stream that moves to another tier, nats-server reports the count last.
   return isOverCount ? apiErrors.maximumStreamsLimit : null;
+}
+
+/**
+ * The bytes that a stream needs in the tier that it enters, whose limit is `max`. Without a size
+ * limit that is one byte. As on nats-server, it may be scaled down into a fully reserved tier.
+ */
+function bytesToEnter(config: StreamConfig, former: StreamConfig | null, max: number): number {
+  const isScaledDown = former !== null && config.replicas < former.replicas;
+  return config.maxBytes < 0 && (!isScaledDown || max === 0) ? 1 : reservedBytesOf(config);
 }
 
 /** Whether streams with this replica count share their limits with `config`. */

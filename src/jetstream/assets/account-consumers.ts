@@ -14,6 +14,7 @@ import type {
   OnApiDone,
   OnConsumer,
 } from "../api/api-context.ts";
+import { replicasOf } from "../api/consumer-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { RestoredConsumer } from "../backup/restored-messages.ts";
 import type { Advisories } from "../client/advisories.ts";
@@ -203,11 +204,11 @@ export class AccountConsumers implements ConsumerChanges {
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
-    { defaultName, isRetry = false }: CreationAttempt = {},
+    { defaultName }: CreationAttempt = {},
   ): void {
     const name = wanted.durable || wanted.name || defaultName || this.#unusedName();
     this.#changes.runThen(name, onDone, (done) =>
-      this.#create(name, wanted, { action, isPedantic, isRetry }, done),
+      this.#create(name, wanted, { action, isPedantic }, done),
     );
   }
 
@@ -341,7 +342,7 @@ export class AccountConsumers implements ConsumerChanges {
     const filled = withConsumerDefaults(withStreamReplicas(allowed, stream), stream, limits, false);
     const refusal = filled.ok
       ? (checkConsumerConfig(filled.value, stream, limits) ??
-        this.#refusalOfRestored(filled.value, state))
+        this.#refusalOfRestored(filled.value, stream, state))
       : filled.refusal;
     if (!filled.ok || refusal !== null || this.#byName.has(name)) {
       onDone(refusal ?? apiErrors.consumerAlreadyExists);
@@ -442,10 +443,10 @@ export class AccountConsumers implements ConsumerChanges {
   #create(
     name: string,
     wanted: ConsumerConfig,
-    how: { action: ConsumerAction; isPedantic: boolean; isRetry: boolean },
+    how: { action: ConsumerAction; isPedantic: boolean },
     onDone: OnConsumer,
   ): void {
-    const { action, isPedantic, isRetry } = how;
+    const { action, isPedantic } = how;
     if (this.closedError !== null || this.isRestoring) {
       onDone(this.closedError ?? apiErrors.streamNotFound, null);
       return;
@@ -467,10 +468,12 @@ export class AccountConsumers implements ConsumerChanges {
       return;
     }
     const config = withLifetime(filled.value, former?.config);
+    // Only a standalone nats-server compares before it fills in the default inactive threshold.
+    const compared = this.#deps.accountDeps.assignments() === null ? filled.value : config;
     const isRedefined =
       current !== undefined &&
       action === "create" &&
-      !sameConsumerConfig(inUtc(current), inUtc(isRetry ? config : filled.value));
+      !sameConsumerConfig(inUtc(current), inUtc(compared));
     const refusal =
       checkConsumerConfig(config, stream, limits) ??
       (isRedefined ? apiErrors.consumerAlreadyExists : null) ??
@@ -503,18 +506,22 @@ export class AccountConsumers implements ConsumerChanges {
       return apiErrors.consumerDoesNotExist;
     }
     const { stream, accountDeps } = this.#deps;
+    const [ofTier, isInTier] = this.#tierOf(config, stream.config);
     const ofStream = stream.config.maxConsumers;
-    const ofAccount = this.#accountLimits.maxConsumers;
-    const asked = ofStream <= 0 || (ofAccount > 0 && ofAccount < ofStream) ? ofAccount : ofStream;
-    const max = asked > 0 ? asked : accountDeps.settings.defaultMaxConsumers;
-    if (this.#hasReached(max)) {
+    const max = ofStream > 0 || ofTier > 0 ? ofStream : accountDeps.settings.defaultMaxConsumers;
+    if (this.#hasReached(max, () => true) || this.#hasReached(ofTier, isInTier)) {
       return apiErrors.maximumConsumersLimit;
     }
     return this.#workQueueFilters()?.checkNew(config) ?? null;
   }
 
-  #refusalOfRestored(config: ConsumerConfig, state: ConsumerBackup): ApiError | null {
-    if (isCounted(config) && this.#hasReached(this.#accountLimits.maxConsumers)) {
+  #refusalOfRestored(
+    config: ConsumerConfig,
+    stream: StreamConfig,
+    state: ConsumerBackup,
+  ): ApiError | null {
+    const [ofTier, isInTier] = this.#tierOf(config, stream);
+    if (isCounted(config) && this.#hasReached(ofTier, isInTier)) {
       return apiErrors.maximumConsumersLimit;
     }
     // An update can remove the filter of a work queue's consumer, although it then overlaps others.
@@ -530,12 +537,24 @@ export class AccountConsumers implements ConsumerChanges {
     return this.#filters;
   }
 
-  /** A `max` of 0 or less means no limit. */
-  #hasReached(max: number): boolean {
+  /** Returns the account's limit in the tier of this consumer, and a test for that tier. */
+  #tierOf(
+    config: ConsumerConfig,
+    stream: StreamConfig,
+  ): readonly [maxConsumers: number, isInTier: (other: ConsumerConfig) => boolean] {
+    const { resources } = this.#deps;
+    const tierOf = (one: ConsumerConfig): number =>
+      resources.consumerTier(replicasOf({ config: stream }, one), stream.replicas);
+    const tier = tierOf(config);
+    const { maxConsumers } = resources.limitsFor(tier) ?? zeroLimits;
+    return [maxConsumers, (other): boolean => tierOf(other) === tier];
+  }
+
+  /** Whether the selected consumers have reached `max`. A `max` of 0 or less means no limit. */
+  #hasReached(max: number, selects: (config: ConsumerConfig) => boolean): boolean {
+    const counts = ({ config }: ApiConsumer): boolean => isCounted(config) && selects(config);
     return (
-      max > 0 &&
-      this.#byName.size >= max &&
-      [...this.#byName.values()].filter(({ config }) => isCounted(config)).length >= max
+      max > 0 && this.#byName.size >= max && [...this.#byName.values()].filter(counts).length >= max
     );
   }
 

@@ -8,6 +8,7 @@ import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { Fields, isJsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 import type { AccountUsage } from "../api/api-context.ts";
+import { replicasOf } from "../api/consumer-info.ts";
 import type { AccountAssets } from "../assets/account-assets.ts";
 import type { AccountStream } from "../assets/account-stream.ts";
 import { localBytesOf } from "../store/store-tier.ts";
@@ -27,9 +28,15 @@ export interface TierUsage {
   readonly storage: number;
   /** Consumers are counted only on their stream's leader. */
   readonly consumers: number;
+  /**
+   * How many of `consumers` belong to streams with more replicas, and count here for their own
+   * replica count. Servers before 1.10.0 count those with their stream.
+   */
+  readonly ofOtherTiers: number;
 }
 
-const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0 };
+const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0, ofOtherTiers: 0 };
+const noOtherTiers: readonly number[] = [];
 
 /** Usage keyed by replica count. */
 type Usage = Readonly<Record<string, TierUsage>>;
@@ -43,6 +50,7 @@ interface LocalUsage {
     readonly config: StreamConfig;
     readonly bytes: number;
     readonly consumers: number;
+    readonly otherTiers: readonly number[];
   }[];
 }
 
@@ -86,7 +94,8 @@ export class ClusterUsage implements Disposable {
       tier: TierUsage,
       some: readonly StreamConfig[],
     ): Omit<AccountUsage, "limits"> => ({
-      ...tier,
+      memory: tier.memory,
+      storage: tier.storage,
       // See `consumersChanged`. Clients that validate replies reject a negative count.
       consumers: Math.max(0, tier.consumers),
       reservedMemory: reservedOf(some, "memory"),
@@ -146,14 +155,19 @@ export class ClusterUsage implements Disposable {
       config: stream.access.config,
       bytes: localBytesOf(stream.access.store),
       consumers: this.#countedConsumers(stream),
+      otherTiers: this.#otherTiers(account, stream),
     }));
     const usage: Record<string, TierUsage> = {};
-    for (const { config, bytes, consumers } of streams) {
+    for (const { config, bytes, consumers, otherTiers } of streams) {
       usage[config.replicas] = added(usage[config.replicas], {
         memory: config.storage === "memory" ? bytes : 0,
         storage: config.storage === "file" ? bytes : 0,
-        consumers,
+        consumers: consumers - otherTiers.length,
+        ofOtherTiers: 0,
       });
+      for (const tier of otherTiers) {
+        usage[tier] = added(usage[tier], { ...noUsage, consumers: 1, ofOtherTiers: 1 });
+      }
     }
     this.#local.set(account, { usage, streams });
     return usage;
@@ -163,10 +177,13 @@ export class ClusterUsage implements Disposable {
     let count = 0;
     for (const stream of account.streams()) {
       const known = streams[count++];
+      const otherTiers = this.#otherTiers(account, stream);
       if (
         known?.config !== stream.access.config ||
         known.bytes !== localBytesOf(stream.access.store) ||
-        known.consumers !== this.#countedConsumers(stream)
+        known.consumers !== this.#countedConsumers(stream) ||
+        known.otherTiers.length !== otherTiers.length ||
+        known.otherTiers.some((tier, at) => tier !== otherTiers[at])
       ) {
         return false;
       }
@@ -177,6 +194,18 @@ export class ClusterUsage implements Disposable {
   #countedConsumers({ access, consumerCount }: AccountStream): number {
     const isLeader = consumerCount > 0 && this.#deps.isLocalLeader(access.account, access.name);
     return isLeader ? consumerCount : 0;
+  }
+
+  /** Returns the tier of each counted consumer that is not in its stream's tier. */
+  #otherTiers({ resources }: AccountAssets, stream: AccountStream): readonly number[] {
+    const { access } = stream;
+    const { replicas } = access.config;
+    if (!resources.isTiered || replicas <= 1 || this.#countedConsumers(stream) === 0) {
+      return noOtherTiers;
+    }
+    return Array.from(stream.consumers(), ({ config }) =>
+      resources.consumerTier(replicasOf(access, config), replicas),
+    ).filter((tier) => tier !== replicas);
   }
 
   #publishUsage(): void {
@@ -262,7 +291,7 @@ function usageWhileDown(usage: Usage): Usage {
   return Object.fromEntries(
     Object.entries(usage).map(([replicas, tier]) => [
       replicas,
-      replicas === "1" ? tier : { ...tier, consumers: 0 },
+      { ...tier, consumers: replicas === "1" ? tier.consumers - tier.ofOtherTiers : 0 },
     ]),
   );
 }
@@ -278,7 +307,8 @@ function isSameUsage(one: Usage, other: Usage): boolean {
       (replicas) =>
         one[replicas]?.memory === other[replicas]?.memory &&
         one[replicas]?.storage === other[replicas]?.storage &&
-        one[replicas]?.consumers === other[replicas]?.consumers,
+        one[replicas]?.consumers === other[replicas]?.consumers &&
+        one[replicas]?.ofOtherTiers === other[replicas]?.ofOtherTiers,
     )
   );
 }
@@ -298,6 +328,7 @@ function readUsage(value: unknown): Usage {
         memory: fields.number("memory", 0),
         storage: fields.number("storage", 0),
         consumers: fields.number("consumers", 0),
+        ofOtherTiers: fields.number("ofOtherTiers", 0),
       };
     }
   }
@@ -319,5 +350,6 @@ function added(one: TierUsage | undefined, other: TierUsage): TierUsage {
     memory: (one?.memory ?? 0) + other.memory,
     storage: (one?.storage ?? 0) + other.storage,
     consumers: (one?.consumers ?? 0) + other.consumers,
+    ofOtherTiers: (one?.ofOtherTiers ?? 0) + other.ofOtherTiers,
   };
 }

@@ -12,6 +12,7 @@ import { errorJson } from "../api/api-call.ts";
 import {
   type AccountUsage,
   type ApiAccount,
+  type ApiConsumer,
   type ApiStream,
   type ChangeResult,
   type OnChange,
@@ -23,6 +24,7 @@ import {
   type StreamRestore,
 } from "../api/api-context.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
+import { replicasOf } from "../api/consumer-info.ts";
 import { errorIn, objectIn } from "../api/internal-request.ts";
 import type {
   CatalogOperation,
@@ -473,11 +475,13 @@ export class MetaCatalog implements StreamCatalog {
       : this.#deps.usage.of(assets, this.configs(account.name));
   }
 
-  consumersChanged({ access }: ApiStream, change: number, consumer: string): void {
+  consumersChanged({ access }: ApiStream, change: number, consumer: ApiConsumer): void {
     const { account, name, config } = access;
-    this.#deps.usage.consumersChanged(account, config.replicas, change);
+    const resources = this.#deps.account(account)?.resources;
+    const tier = resources?.consumerTier(replicasOf(access, consumer.config), config.replicas);
+    this.#deps.usage.consumersChanged(account, tier ?? config.replicas, change);
     if (change > 0) {
-      this.#deps.advisories.consumerCreated(account, name, consumer);
+      this.#deps.advisories.consumerCreated(account, name, consumer.name);
     }
   }
 

@@ -40,7 +40,12 @@ export function accountConfig(limits: AccountLimits, replicas: number): string {
   // The other tier is generous, so a server that consults the wrong one gives other replies.
   const generous = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 };
   const tiers = { R1: generous, R3: generous, [`R${replicas}`]: tier };
-  const own = { ...unlimitedAccount, ...(limits.isTiered ? { tiered_limits: tiers } : tier) };
+  return operatorConfig(limits.isTiered ? { tiered_limits: tiers } : tier);
+}
+
+/** `limits` are the JetStream limits of the account's JWT. */
+export function operatorConfig(limits: Json): string {
+  const own = { ...unlimitedAccount, ...limits };
   return `
 operator: ${token(operator, "operator", operator, { system_account: system.getPublicKey() })}
 default_sentinel: ${token(account, "user", user, { ...unlimited, bearer_token: true })}

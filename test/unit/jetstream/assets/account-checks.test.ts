@@ -107,6 +107,18 @@ test("each tier has its own limits, which apply per replica", () => {
   expect(refusal(limits, [{ replicas: 5 }])).toBe(10120);
 });
 
+test("a stream is not scaled into a tier without storage, but may stay in it or leave it", () => {
+  const none = { ...noAccountLimits, maxStorage: 0 };
+  const [one, three] = [{ name: "A" }, { name: "A", replicas: 3 }];
+  const limits = { tiers: { R1: noAccountLimits, R3: none } };
+  expect(refusal(limits, [one, three])).toBe(10047);
+  expect(refusal(limits, [three, { ...three, description: "changed" }])).toBeNull();
+  expect(refusal(limits, [three, one])).toBeNull();
+  expect(refusal({ tiers: { R1: none, R3: noAccountLimits } }, [three, one])).toBe(10047);
+  const reserved = { tiers: { R1: { ...none, maxStorage: 10 }, R3: noAccountLimits } };
+  expect(refusal(reserved, [{ maxBytes: 10 }, three, one])).toBeNull();
+});
+
 test("the totals of an account follow updates and deletions", () => {
   const index = new ConfigIndex();
   index.set("A", { ...plainConfig, name: "A", subjects: ["a"], maxBytes: 10 });
