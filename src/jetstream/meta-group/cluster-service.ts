@@ -20,7 +20,10 @@ const restTicks = 5;
  * continue unfinished changes.
  */
 const reconcileTicks = 5;
-/** At this interval all assignments are checked, not only the new and unfinished ones. */
+/**
+ * At this interval all assignments are checked, not only the new and unfinished ones, and a changed
+ * meta state is saved.
+ */
 const allTicks = 15;
 
 export interface ClusterServiceDeps
@@ -125,6 +128,7 @@ export class ClusterService {
   async stop(): Promise<void> {
     this.#ticker[Symbol.dispose]();
     await this.replicator.stop();
+    await this.meta.save();
   }
 
   #tick(): void {
@@ -133,6 +137,9 @@ export class ClusterService {
     this.#noticeCurrent();
     if (this.#ticks % reconcileTicks === 0) {
       this.#schedule(this.#ticks % allTicks === 0 ? "all" : "changed");
+    }
+    if (this.#ticks % allTicks === 0 && this.meta.group?.error === null) {
+      this.meta.settle();
     }
   }
 

@@ -251,6 +251,16 @@ export class MetaGroup {
   }
 
   /**
+   * Saves the meta state if it has changed. After a restart the log is not applied until there is a
+   * meta leader, so until then the server opens and reports only the replicas of the saved state.
+   */
+  async save(): Promise<void> {
+    if (this.#group?.error === null) {
+      await this.#replica?.save();
+    }
+  }
+
+  /**
    * Proposes an entry. Returns false if this server is not the leader or the proposal is refused.
    */
   propose(entry: MetaEntry): boolean {

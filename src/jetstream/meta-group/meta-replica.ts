@@ -148,6 +148,13 @@ export class MetaReplica implements ReplicatedState {
     }
   }
 
+  /** Resolves when the current state is durable, or cannot be saved. */
+  async save(): Promise<void> {
+    if (!this.isDurable) {
+      await new Promise((resolve) => this.#save(resolve));
+    }
+  }
+
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     for (const entry of entries.filter((one) => one.index > this.#index)) {
       const fact = readMetaEntry(entry.bytes);
