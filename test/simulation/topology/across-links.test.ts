@@ -200,7 +200,8 @@ describe("back-pressure", () => {
 
   test("reaches the publisher through a server in between", async () => {
     const servers = await started([leafOf(1), `${hub}\n${routed(1)}`, routed(1)], limit);
-    const count = maxIndirectBytes / body.length + 40;
+    // The route and the stuck leaf node link each buffer `maxIndirectBytes`.
+    const count = (2 * maxIndirectBytes) / body.length + 40;
     const one = upload(servers, 0, 2, count);
     await servers.run(100);
     servers.simulation.machine(ip(2)).freeze();
