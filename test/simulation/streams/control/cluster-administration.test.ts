@@ -137,11 +137,9 @@ test("a stream whose server is down is offline, and without a quorum the remaini
     await cluster.pause(15_000);
     const info = await cluster.ask(client, "$JS.API.STREAM.INFO.S", "", done);
     expect(info.cluster?.leader).toBeUndefined();
-    expect(info.cluster?.replicas?.map(({ offline = false }) => offline)).toEqual([
-      false,
-      true,
-      true,
-    ]);
+    expect(info.cluster?.replicas?.map(({ name, offline = false }) => [name, offline])).toEqual(
+      ["one", "three", "two"].map((name) => [name, !cluster.alive.includes(cluster.at(name))]),
+    );
     const unavailable = "10008 JetStream system temporarily unavailable";
     expect(await errorOf(client, "$JS.API.STREAM.NAMES", {})).toBe(unavailable);
     expect(await errorOf(client, "$JS.API.STREAM.LEADER.STEPDOWN.S", {})).toBe(unavailable);
