@@ -54,10 +54,10 @@ export function withConsumerDefaults(
 }
 
 /**
- * Fills in the default inactive threshold. This runs after all other defaults, because a standalone nats-server
- * compares a create request with the existing consumer before applying this one, and so rejects the
- * second of two identical requests. For an update, `former` decides whether the consumer is
- * ephemeral, so one that is made durable keeps a threshold until another is set.
+ * Fills in the default inactive threshold. This runs after all other defaults, because a standalone
+ * nats-server compares a create request with the existing consumer before applying this one, and so
+ * rejects the second of two identical requests. For an update, `former` decides whether the
+ * consumer is ephemeral, so one that is made durable keeps a threshold until another is set.
  */
 export function withLifetime(
   config: ConsumerConfig,
