@@ -69,6 +69,20 @@ test("a new interest stream keeps its messages for a mirror of the same file", a
   expect(await client.streams.getMessage("S", { seq })).toMatchObject({ seq });
 });
 
+test("apply completes the interrupted creation of an interest stream without --force", async () => {
+  await using server = await createServer({ jetStream: true });
+  await using client = await clientOf(server.url);
+  const withReplicas = (num_replicas: number) =>
+    ({
+      streams: [{ name: "S", retention: "interest", consumers: [{ name: "c", num_replicas }] }],
+    }) as const;
+  expect(await apply(server.url, withReplicas(3))).toMatch(/has limits retention.*exit 1$/s);
+  await client.publish("S");
+  expect(await apply(server.url, withReplicas(1))).toMatch(/limits -> interest\n.*exit 0$/s);
+  expect((await client.consumers.info("S", "c")).num_pending).toBe(1);
+  expect(await apply(server.url, withReplicas(1))).toEndWith("2 unchanged\nexit 0");
+});
+
 test("another filter for a consumer of a work queue needs --force", async () => {
   const withFilter = (filter_subject: string) =>
     ({
