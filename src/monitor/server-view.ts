@@ -155,6 +155,12 @@ export type TlsListener =
   | "mqtt"
   | "httpGateway";
 
+/** Why a member of a cluster has not created its definitions yet. */
+export interface DefinitionsDelay {
+  readonly problem: string;
+  readonly advice: string;
+}
+
 export interface ServerView extends SystemView {
   /** Null if gateways are not enabled. */
   gateways(): GatewaysView | null;
@@ -218,6 +224,8 @@ export interface ServerView extends SystemView {
   spaceOutage(): "full" | "resuming" | null;
   /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
+  /** Null unless the creation of this server's definitions is delayed. */
+  definitionsDelay(): DefinitionsDelay | null;
   /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
   accountLoadFailures(): readonly AccountLoadFailure[];

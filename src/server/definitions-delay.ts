@@ -3,13 +3,9 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { AwaitedServer, WantedStreams } from "../jetstream/public/status.ts";
+import type { DefinitionsDelay } from "../monitor/server-view.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { Links } from "./link-services.ts";
-
-export interface DefinitionsDelay {
-  readonly problem: string;
-  readonly advice: string;
-}
 
 export interface DelayDeps {
   readonly jetStream: Pick<JetStreamService, "engine" | "status">;

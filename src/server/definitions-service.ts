@@ -12,7 +12,8 @@ import type { AccountDefinitions, Definition } from "../definitions/definition.t
 import { applySafeUpdates, isReplicated, withOneReplica } from "../definitions/development.ts";
 import type { Requester } from "../definitions/reconciler.ts";
 import type { WantedStreams } from "../jetstream/public/status.ts";
-import { type DefinitionsDelay, type DelayDeps, delayOf } from "./definitions-delay.ts";
+import type { DefinitionsDelay } from "../monitor/server-view.ts";
+import { type DelayDeps, delayOf } from "./definitions-delay.ts";
 import type { Pending, ServerParts, Service } from "./service.ts";
 
 const firstRetryMillis = 100;

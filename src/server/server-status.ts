@@ -29,6 +29,7 @@ import type {
   AccountDetail,
   AccountInterest,
   BuildInfo,
+  DefinitionsDelay,
   GatewayRecord,
   GatewaysView,
   HttpGatewayStatus,
@@ -80,6 +81,7 @@ export interface RunningState extends ServerParts {
   readonly isLameDuck: boolean;
   readonly links: Links | null;
   readonly jetStream: JetStreamService;
+  readonly definitions: { readonly delays: readonly DefinitionsDelay[] } | null;
   readonly accountSource: Pick<
     AccountSource,
     "pinnedFailures" | "operatorsExpiry" | "oidcIssuers" | "loadFailures" | "jwtStatusOf"
@@ -437,6 +439,10 @@ export class ServerStatus implements ServerView {
 
   storeSpace(): DiskSpace | null {
     return this.#from.jetStream.storeSpace;
+  }
+
+  definitionsDelay(): DefinitionsDelay | null {
+    return this.#from.definitions?.delays[0] ?? null;
   }
 
   missedHubs(): readonly LeafnodeRemote[] {

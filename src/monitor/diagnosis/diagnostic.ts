@@ -73,6 +73,7 @@ export const checkNames = [
   "disk_space",
   "disk_slow",
   "set_aside",
+  "definitions_pending",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];

@@ -186,6 +186,11 @@ export class LocalDiagnosis {
     if (lost) {
       yield metaQuorumLost(lost);
     }
+    const delay = view.definitionsDelay();
+    if (delay !== null) {
+      const kind = { check: "definitions_pending", severity: "warning" } as const;
+      yield located({ ...kind, subject: "definitions", ...delay }, where);
+    }
     yield* this.#storeFindings();
     yield* this.#fitnessFindings();
     const isServerMissing = others.length === 0 || others.some(({ state }) => state !== "up");

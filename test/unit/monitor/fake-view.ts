@@ -173,6 +173,10 @@ export class FakeView implements ServerView {
     return [];
   }
 
+  definitionsDelay(): null {
+    return null;
+  }
+
   missedHubs(): readonly LeafnodeRemote[] {
     return this.missed;
   }

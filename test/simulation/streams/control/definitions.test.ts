@@ -254,11 +254,12 @@ describe("a new leaf cluster whose hub is down", () => {
     const world = await started("");
     expect(await world.names(3)).toEqual([]);
     expect(world.delays(3)).toEqual([expect.stringContaining(`for the hub at ${ip(0)}:7422`)]);
+    expect(await world.adviceFor(3, /^definitions_pending .* the hub/)).toContain("set a domain");
     world.definitions = null;
     world.start(0, `${standalone}\nleafnodes { port: 7422 }`);
     await world.run(5000);
     expect(await world.names(3)).toEqual(["LOCKS"]);
-    expect(world.delays(3)).toEqual([]);
+    expect(await world.checks(3)).not.toContain("definitions_pending");
   });
 
   test("joins a hub that is new too, so that a stream exists once", async () => {
