@@ -53,10 +53,15 @@ stop() {
   while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
 }
 
-# start_program NAME: runs app/NAME.mjs in the background, as the user of that name.
+# start_program NAME: runs app/NAME.mjs in the background as the user of that name, and waits until
+# it has connected or failed. Its output is in run/NAME.log.
 start_program() {
-  NATS_USER=$1 NATS_PASSWORD=$(cat "passwords/$1") node "app/$1.mjs" &
-  mkdir -p run && echo $! >"run/$1.pid"
+  mkdir -p run && : >"run/$1.log"
+  NATS_USER=$1 NATS_PASSWORD=$(cat "passwords/$1") node "app/$1.mjs" >>"run/$1.log" 2>&1 &
+  echo $! >"run/$1.pid"
+  until grep -q "is running" "run/$1.log" || ! kill -0 $! 2>/dev/null; do sleep 0.1; done
+  cat "run/$1.log"
+  kill -0 $! 2>/dev/null
 }
 
 # submit NAME: submits a job as the browser would, and waits for its result.

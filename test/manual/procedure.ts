@@ -30,7 +30,7 @@ export interface Step {
 const maxStepMillis = 120_000;
 /** How long one attempt of a retried step waits for its expected output. */
 const maxAttemptMillis = 2000;
-export const maxProcedureMillis = 300_000;
+export const maxProcedureMillis = 600_000;
 
 const markedBlock =
   /^( *)<!-- test: ([\w-]+)(; retry)?(?:; wait for: (.*))? -->\n *```(sh|ts|javascript)\n([\s\S]*?)^ *```/gm;
