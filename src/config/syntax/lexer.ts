@@ -11,7 +11,7 @@ type Expected = "entry" | "value" | "after value" | "block end";
 const nestingLimit = 1000;
 const separator = /[\s\x85]*(?:[=:][\s\x85]*)?/y;
 const whitespace = /[^\S\n]*/y;
-const spaceBeforeBracket = /\s*(?=[[{])/y;
+const spacedBracket = /[ \t\r\n]*[[{]/y;
 const restOfKey = /[^\s\x85=:\0]*/y;
 const singleQuotedKey = /[^'\0]*/y;
 const includedFile = /[^\n \t;}'\0]*/y;
@@ -185,7 +185,9 @@ export class Lexer {
     if (isSeparator(char)) {
       this.#cursor.take();
       // Some JSON formatters put the bracket on a line of its own.
-      this.#cursor.skip(spaceBeforeBracket);
+      if (this.#cursor.takeMatch(spacedBracket) !== "") {
+        this.#cursor.goBack(1);
+      }
     } else if (char === nothing) {
       return this.#cursor.token("end", "", this.#cursor.mark());
     }
