@@ -39,6 +39,7 @@ import { startFileCall } from "./disk-threads.ts";
 import { BunFileLock, type LockOptions } from "./file-lock.ts";
 import { FileRemoval, removeInBackground } from "./file-removal.ts";
 import { syncBlocking, syncsReachDisk } from "./file-sync.ts";
+import { kindOnDisk } from "./path-kind.ts";
 import { preallocation } from "./preallocation.ts";
 import { prefetch } from "./prefetch.ts";
 import { QueuedDisk } from "./queued-disk.ts";
@@ -158,16 +159,7 @@ export class BunDisk implements Disk {
   }
 
   isDirectory(path: string): boolean {
-    try {
-      return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
-    } catch (cause) {
-      const failure = failureOf("stat", path, cause);
-      // A path that leads through a file does not exist either.
-      if (failure.code === "ENOTDIR") {
-        return false;
-      }
-      throw failure;
-    }
+    return kindOnDisk(path) === "directory";
   }
 
   size(path: string): number {

@@ -23,15 +23,9 @@ import type { SystemCall } from "./call-thread.ts";
 import type { ChangeQueue, Steps } from "./change-queue.ts";
 import { checked, diskFailure, failureOf } from "./disk-failure.ts";
 import { emptyInBackground, type FileRemoval } from "./file-removal.ts";
+import type { PathKind } from "./path-kind.ts";
 import { type FileContent, type Opened, QueuedFile } from "./queued-file.ts";
-import {
-  closeOnExec,
-  cText,
-  isWithin,
-  type PathKind,
-  QueuedNames,
-  workingDirectory,
-} from "./queued-names.ts";
+import { closeOnExec, cText, isWithin, QueuedNames, workingDirectory } from "./queued-names.ts";
 
 const { EMFILE, ENFILE, EPERM } = constants.errno;
 /** AT_REMOVEDIR. */

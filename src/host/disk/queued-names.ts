@@ -2,12 +2,13 @@
 // changes had been made. A stalled change keeps its directory locked, so that even looking for a
 // missing name would block. A cached listing answers those lookups.
 
-import { constants, statSync } from "node:fs";
+import { constants } from "node:fs";
 import { basename, dirname } from "node:path";
 import { DiskError } from "../../base/server-error.ts";
 import type { SystemCall } from "./call-thread.ts";
 import type { ChangeQueue, Steps } from "./change-queue.ts";
-import { attempt, diskFailure } from "./disk-failure.ts";
+import { diskFailure } from "./disk-failure.ts";
+import { kindOnDisk, type PathKind } from "./path-kind.ts";
 
 /**
  * The creations, renames and removals that wait for a stalled disk. Beyond it, the event loop waits
@@ -27,8 +28,6 @@ export const workingDirectory = -100;
 export const closeOnExec = 0o2000000;
 /** The offsets in `struct linux_dirent64`. */
 const entry = { length: 16, name: 19 };
-
-export type PathKind = "missing" | "file" | "directory";
 
 /** `kind` is what the path is afterwards. */
 export interface NameChange {
@@ -73,9 +72,9 @@ export class QueuedNames {
       return found;
     }
     for (const stored of found) {
-      const stats = attempt("stat", path, () => statSync(stored, { throwIfNoEntry: false }));
-      if (stats !== undefined) {
-        return stats.isDirectory() ? "directory" : "file";
+      const kind = kindOnDisk(stored);
+      if (kind !== "missing") {
+        return kind;
       }
     }
     return "missing";
