@@ -166,8 +166,9 @@ export class Source implements OriginSink, WantedSource {
   }
 
   /**
-   * Whether this edit must not repeat jobs that workers may have finished. In these cases, nats-server
-   * starts at the time of the stream's last message, or at a new start after the copied messages.
+   * Whether this edit must not repeat jobs that workers may have finished. In these cases,
+   * nats-server starts at the time of the stream's last message, or at a new start after the copied
+   * messages.
    */
   get skipsEarlierJobs(): boolean {
     const { config, store } = this.#core;
