@@ -2,14 +2,14 @@
 // they are known to be missing, because a stream that is created too early displaces the real one.
 
 import { unreachable } from "../base/assert.ts";
+import type { Engine } from "../jetstream/public/engine.ts";
 import type { AwaitedServer, WantedStreams } from "../jetstream/public/status.ts";
 import type { DefinitionsDelay } from "../monitor/server-view.ts";
-import type { JetStreamService } from "./jetstream-service.ts";
-import type { Links } from "./link-services.ts";
+import type { ServiceStatus } from "./service.ts";
 
 export interface DelayDeps {
-  readonly jetStream: Pick<JetStreamService, "engine" | "status">;
-  readonly links: Links | null;
+  readonly jetStream: { readonly engine: Engine | null; status(): ServiceStatus };
+  readonly links: { readonly leafnodes: { readonly undecidedHubs: readonly string[] } } | null;
 }
 
 /** Returns null if nothing delays `names`, which are among the wanted streams. */
