@@ -92,7 +92,8 @@ export const layers: readonly Layer[] = [
   {
     name: "definitions",
     mayImport: ["base", "ports", "formats", "client", "config"],
-    responsibility: "reads a definitions file, and creates or updates its streams through the API",
+    responsibility:
+      "reads and writes definitions files, and creates or updates their streams through the API",
   },
   {
     name: "accounts",
