@@ -80,8 +80,8 @@ export const messageTag = {
   /** The message has `Nats-Stream-Source`, which is needed to recover a source's position. */
   sourced: 4,
   /**
-   * The atomic batch continues with the next message; every message of a batch but the last has
-   * this tag. If the log ends inside a batch, recovery truncates it before the batch's first
+   * The atomic batch continues with the next message; every stored message of a batch but the last
+   * has this tag. If the log ends inside a batch, recovery truncates it before the batch's first
    * message.
    */
   batchContinues: 8,

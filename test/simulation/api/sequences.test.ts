@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { seeds } from "../../support/seeds.ts";
 import { variants } from "../../support/sequences/breaks.ts";
+import type { Script } from "../../support/sequences/script.ts";
 import { failuresOf, playBoth, scriptOf, variantOf } from "../../support/sequences/sequence-run.ts";
 import { simulatedServers } from "./simulated-sequences.ts";
 
@@ -19,4 +20,22 @@ test.each(batches.map(([variant, batch]) => [variant.name, batch, variant] as co
     }
   },
   300_000,
+);
+
+test.each(variants.filter(({ name }) => name === "stop" || name === "kill"))(
+  "an interest stream keeps an atomic batch whose last message no consumer wants ($name)",
+  async (variant) => {
+    const messages = [..."aab"].map((subject, id) => ({ subject, id, headers: {} }));
+    const script: Script = [
+      { kind: "create", settings: { retention: "interest", allow_atomic: true } },
+      { kind: "add", consumer: "x", settings: { filters: ["a"] } },
+      { kind: "batch", messages },
+      { kind: "break" },
+      { kind: "drain" },
+    ];
+    const [player] = await playBoth(simulatedServers(1), [script], variant);
+    expect(player?.findings).toEqual([]);
+    expect(player?.trace[3]).toMatchObject({ stored: "[1,2]", last: "3" });
+  },
+  60_000,
 );

@@ -181,7 +181,8 @@ export class AtomicBatches {
       view.add(draft);
     }
     const { drafts } = view;
-    for (const draft of drafts.slice(0, -1)) {
+    // The batch must end with a stored message, or recovery would truncate it as unfinished.
+    for (const draft of drafts.filter(({ isUnwanted }) => !isUnwanted).slice(0, -1)) {
       draft.tags |= messageTag.batchContinues;
     }
     core.publishing.commitBatch(drafts);
