@@ -279,11 +279,6 @@ export class Engine {
     this.#recover(onReady);
   }
 
-  /** Whether this standalone server's store has the stream as a replica, which it cannot open. */
-  hasDormantReplica(account: string, stream: string): boolean {
-    return this.#dormantReplicas.has(`${account} ${stream}`);
-  }
-
   /** Leaves out replicated streams, whose files are valid only together with their Raft log. */
   #unreplicated(found: readonly FoundStream[]): readonly FoundStream[] {
     const isOwn = ({ location, replica }: FoundStream): boolean =>
@@ -629,7 +624,12 @@ export class Engine {
     return {
       ...this.#deps,
       cluster: this.#cluster,
-      catalog: this.#cluster?.catalog ?? new LocalCatalog(() => this.context),
+      catalog:
+        this.#cluster?.catalog ??
+        new LocalCatalog(
+          () => this.context,
+          (account, stream) => this.#dormantReplicas.has(`${account} ${stream}`),
+        ),
       archives:
         tieredStorage && deletions ? new ArchiveCatalog(tieredStorage, deletions, timers) : null,
       apiLevel,

@@ -104,7 +104,7 @@ export class DefinitionsService implements Service {
   async #create(): Promise<void> {
     const { log } = this.#deps.host;
     const client: Requester = { request: (request) => this.#request(request) };
-    let remaining = this.#withoutReplicas();
+    let remaining: readonly Definition[] = this.#definitions.assets;
     if (this.#isStandalone && this.#deps.options.isDevelopment === true) {
       const replicated = remaining.filter(isReplicated).map(({ label }) => label);
       remaining = remaining.map(withOneReplica);
@@ -129,23 +129,6 @@ export class DefinitionsService implements Service {
         await this.#pause(backoffMillis(firstRetryMillis, maxRetryMillis, attempt));
       }
     }
-  }
-
-  /**
-   * A server that is started without its cluster block does not open its replicas. A new stream of
-   * the same name would write into their files.
-   */
-  #withoutReplicas(): readonly Definition[] {
-    const { engine } = this.#deps.jetStream;
-    const isReplica = ({ stream }: Definition): boolean =>
-      engine?.hasDormantReplica(this.#accountName, stream) === true;
-    const { assets } = this.#definitions;
-    for (const { label } of assets.filter((one) => one.consumer === null && isReplica(one))) {
-      this.#fail(
-        `cannot create ${label}: this store has a replica of it from a cluster (start the server with its cluster block)`,
-      );
-    }
-    return assets.filter((one) => !isReplica(one));
   }
 
   #fail(message: string): void {

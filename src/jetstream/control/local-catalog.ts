@@ -29,17 +29,32 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 
 /** Streams whose subjects are compared in one step, which takes less than a millisecond. */
 const filterBatchSize = 100;
+const dormantReplica =
+  "this store has a replica of the stream from a cluster: start the server with its cluster block, or move the stream's directory out of the store and restart";
 
 export class LocalCatalog implements StreamCatalog {
   readonly admin: null = null;
   readonly #context: () => ApiContext;
+  readonly #hasDormantReplica: (account: string, stream: string) => boolean;
 
-  constructor(context: () => ApiContext) {
+  /**
+   * A server that is started without its cluster block does not open its replicas. A new stream of
+   * the same name would write into their files, and is refused.
+   */
+  constructor(
+    context: () => ApiContext,
+    hasDormantReplica: (account: string, stream: string) => boolean,
+  ) {
     this.#context = context;
+    this.#hasDormantReplica = hasDormantReplica;
   }
 
   create({ account, config, isPedantic }: StreamChange, onDone: OnChange<string>): void {
-    account.createStream(config, isPedantic, this.#withInfo("create", onDone));
+    if (this.#hasDormantReplica(account.name, config.name)) {
+      onDone({ kind: "refused", error: apiErrors.streamCreate(dormantReplica) });
+    } else {
+      account.createStream(config, isPedantic, this.#withInfo("create", onDone));
+    }
   }
 
   update({ account, config, isPedantic }: StreamChange, onDone: OnChange<string>): void {
@@ -63,7 +78,11 @@ export class LocalCatalog implements StreamCatalog {
   }
 
   restore({ account, config }: StreamChange, onReady: OnChange<StreamRestore>): void {
-    account.restoreStream(config, onReady);
+    if (this.#hasDormantReplica(account.name, config.name)) {
+      onReady({ kind: "refused", error: apiErrors.streamRestore(dormantReplica) });
+    } else {
+      account.restoreStream(config, onReady);
+    }
   }
 
   find(account: ApiAccount, stream: string): ApiStream | null {

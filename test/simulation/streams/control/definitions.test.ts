@@ -290,6 +290,7 @@ test("a member that is started without its cluster block leaves its replicas alo
   expect(await world.names(0)).toEqual(["NEW"]);
   expect(world.at(0).definitions?.errors).toEqual([
     expect.stringMatching(/^cannot create stream R3: .*cluster block/),
+    "cannot create consumer R3 > c: its stream was not created",
   ]);
   await world.stop(0);
   expect(files).not.toEqual([]);

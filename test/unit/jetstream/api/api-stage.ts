@@ -405,7 +405,10 @@ export class Stage {
     const endOfTurn = (action: () => void): void => void this.#endings.push(action);
     const scheduler = new Scheduler(clock, { endOfTurn });
     const context: ApiContext = {
-      catalog: new LocalCatalog(() => context),
+      catalog: new LocalCatalog(
+        () => context,
+        () => false,
+      ),
       serverName: "S1",
       serverId: "SID",
       version: "2.14.0",
