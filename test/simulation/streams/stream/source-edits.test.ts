@@ -91,7 +91,7 @@ test.each([...seeds(60), ...pickedSeeds([87, 217])])(
       sources.some(({ start, consumer }) => start !== null || consumer !== ""),
     );
     // A job is the same job under any subject.
-    const idOf = plan.copyRetention === "limits" ? String : bodyIn;
+    const idOf: (text: string) => unknown = plan.copyRetention === "limits" ? String : bodyIn;
     for (const [at, { copied, left }] of outcomes.entries()) {
       const missing = wanted[at]?.filter((text) => !copied.map(idOf).includes(idOf(text)));
       expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
