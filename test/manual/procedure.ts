@@ -90,11 +90,15 @@ export class Shell implements AsyncDisposable {
         AWS_ACCESS_KEY_ID: "test-id",
         AWS_SECRET_ACCESS_KEY: "test-secret",
       },
+      // The shell leads a process group, which includes everything that it starts.
+      detached: true,
       stdin: "pipe",
       stdout: "ignore",
       stderr: "ignore",
     });
     this.#send("exec >>output 2>&1; set -o pipefail; trap 'result=failed' ERR");
+    // If the test runner exits without disposing of the shell, the shell's input ends.
+    this.#send("trap 'kill -9 -- -$$' EXIT");
   }
 
   /** Everything that the commands and their background jobs have printed. */
@@ -145,10 +149,15 @@ export class Shell implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#send("kill -9 $(jobs -p); wait; exit");
+    // After a timeout, the shell may be stuck in a step, or the test runner may have killed it.
+    try {
+      process.kill(-this.#bash.pid, "SIGKILL");
+    } catch {
+      // The whole process group has already exited.
+    }
     await this.#bash.exited;
     this.#s3[Symbol.dispose]();
-    rmSync(this.directory, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
   }
 }
 
