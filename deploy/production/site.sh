@@ -16,26 +16,30 @@ as_user() {
 # monitor HOST PATH: requests a monitoring endpoint. The password is not on the command line.
 monitor() {
   echo "user = monitor:$(cat passwords/monitor)" |
-    curl --config - --cacert "$NATS_CA" --fail --silent --show-error --max-time 5 "https://$1:8222$2"
+    curl --config - --cacert "$NATS_CA" --fail-with-body --silent --show-error --max-time 5 \
+      "https://$1:8222$2"
 }
 
-# Succeeds if every server is healthy and has routes to both others.
+# Succeeds if every server is healthy and has routes to both others. Otherwise prints the reason.
 is_healthy() {
-  local host
+  local host health
   for host in "${HOSTS[@]}"; do
-    monitor "$host" '/healthz?details=1' >/dev/null || return
-    monitor "$host" /varz | jq -en 'input.remotes == 2' >/dev/null || return
+    health=$(monitor "$host" '/healthz?details=1' 2>&1) || { echo "$host: $health"; return 1; }
+    monitor "$host" /varz | jq -en 'input.remotes == 2' >/dev/null ||
+      { echo "$host lacks a route to another server"; return 1; }
   done
 }
 
-# Waits up to about five minutes for is_healthy.
+# Waits up to about five minutes for is_healthy, and prints the reason about every 15 seconds.
 wait_healthy() {
-  local attempt
+  local attempt reason
   for attempt in {1..300}; do
-    is_healthy 2>/dev/null && break
+    reason=$(is_healthy 2>&1) && echo "All three servers are healthy" && return
+    ((attempt % 15)) || echo "Waiting: $reason" >&2
     sleep 1
   done
-  is_healthy && echo "All three servers are healthy"
+  echo "The cluster is NOT healthy" >&2
+  return 1
 }
 
 # start_server NAME: runs a server of the rehearsal on this machine, as the systemd unit would.
@@ -64,7 +68,7 @@ start_program() {
   kill -0 $! 2>/dev/null
 }
 
-# submit NAME: submits a job as the browser would, and waits for its result.
+# submit NAME: submits a job as the browser would, and waits up to a minute for its result.
 submit() {
   NODE_EXTRA_CA_CERTS=$NATS_CA as_user browser node --experimental-websocket app/browser.mjs "$1"
 }

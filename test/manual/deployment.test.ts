@@ -2,7 +2,7 @@
 // denied.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
 import { root } from "../architecture/source-files.ts";
@@ -91,6 +91,9 @@ describe.if(canRun)("the deployment guide", () => {
       const text = shell.withFreePorts(read(source, name));
       writeFileSync(join(shell.directory, "deploy/production", name), text);
     }
+    // The default would add up to 30 seconds to the rolling restart.
+    const config = join(shell.directory, "deploy/production/midge.conf");
+    appendFileSync(config, 'lame_duck_grace_period: "1s"\n');
   });
   afterAll(() => shell[Symbol.asyncDispose]());
 
@@ -103,6 +106,8 @@ describe.if(canRun)("the deployment guide", () => {
       const jobs = ["first", "during-crash", "after-n1", "after-n2", "after-n3", "after-restore"];
       expect([...(shell.output.match(/(?<=^Job )\S+(?= is done$)/gm) ?? [])]).toEqual(jobs);
       expect(shell.output).toContain("4 unchanged");
+      expect(shell.output).not.toContain("FAILED");
+      expect(logs.match(/Entering lame duck mode/g)).toHaveLength(3);
     },
     maxProcedureMillis,
   );

@@ -1,11 +1,17 @@
-// Submits a job over WebSocket, and watches the bucket status for its result. Apart from the lines
-// that use `process`, the same code runs in a web page.
+// Submits a job over WebSocket, and watches the bucket status for its result. Apart from the
+// timeout and the use of `process`, the same code runs in a web page.
 
 import { Kvm } from "@nats-io/kv";
 import { wsconnect } from "@nats-io/nats-core";
 
 const { WEBSOCKET_URL, NATS_USER, NATS_PASSWORD } = process.env;
 const name = process.argv[2];
+
+// A watch waits forever if no worker is running.
+setTimeout(() => {
+  process.stderr.write(`Job ${name} did not finish within a minute\n`);
+  process.exit(1);
+}, 60_000).unref();
 
 const client = await wsconnect({
   servers: WEBSOCKET_URL.split(","),
