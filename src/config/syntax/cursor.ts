@@ -64,6 +64,12 @@ export class Cursor {
     this.skip(whitespace);
   }
 
+  /** Whether a sticky pattern matches at the cursor. Nothing is consumed. */
+  isAt(pattern: RegExp): boolean {
+    pattern.lastIndex = this.#at;
+    return pattern.test(this.#text);
+  }
+
   /** Consumes and returns the match of a sticky pattern at the cursor, or "" if there is none. */
   takeMatch(pattern: RegExp): string {
     const start = this.#at;

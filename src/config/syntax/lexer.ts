@@ -12,6 +12,7 @@ const nestingLimit = 1000;
 const separator = /[\s\x85]*(?:[=:][\s\x85]*)?/y;
 const whitespace = /[^\S\n]*/y;
 const spacedBracket = /[ \t\r\n]*[[{]/y;
+const spacesAndLines = /[ \t\r\n]*/y;
 const restOfKey = /[^\s\x85=:\0]*/y;
 const singleQuotedKey = /[^'\0]*/y;
 const includedFile = /[^\n \t;}'\0]*/y;
@@ -185,8 +186,8 @@ export class Lexer {
     if (isSeparator(char)) {
       this.#cursor.take();
       // Some JSON formatters put the bracket on a line of its own.
-      if (this.#cursor.takeMatch(spacedBracket) !== "") {
-        this.#cursor.goBack(1);
+      if (this.#cursor.isAt(spacedBracket)) {
+        this.#cursor.skip(spacesAndLines);
       }
     } else if (char === nothing) {
       return this.#cursor.token("end", "", this.#cursor.mark());
