@@ -58,7 +58,11 @@ export class Connection implements Disposable {
     return `inbox.${++this.#names}`;
   }
 
-  async api(subject: string, body: object | null = null, maxMillis = timeoutMillis): Promise<Json> {
+  async api(
+    subject: string,
+    body: object | null = null,
+    maxMillis: number = timeoutMillis,
+  ): Promise<Json> {
     const text = body === null ? "" : JSON.stringify(body);
     return decoded(await this.client.request(`$JS.API.${subject}`, text, "", maxMillis));
   }
