@@ -308,11 +308,13 @@ const FAR_CHOICE: u32 = 4;
 const LEAVING_CHOICE: u32 = 5;
 /** The rank of avoided links. */
 const SILENT_CHOICE: u32 = 6;
+/** The rank of a reroute that the next server may drop: see `mayBeDropped`. */
+const UNSAFE_CHOICE: u32 = 7;
 /**
  * The rank of a reroute to a nats-server, which delivers the message to its plain subscribers
  * again.
  */
-const LAST_CHOICE: u32 = 7;
+const LAST_CHOICE: u32 = 8;
 
 function hasPlainInterest(match: Match, slot: Slot): bool {
   for (let index: u32 = 0; index < match.plain; index++) {
@@ -321,6 +323,34 @@ function hasPlainInterest(match: Match, slot: Slot): bool {
     }
   }
   return false;
+}
+
+/**
+ * Whether the member needs a reroute to a leaf cluster that also has plain interest behind the same
+ * route. The next server does not send a rerouted message on a link with plain interest.
+ */
+function mayBeDropped(match: Match, member: Subscription): bool {
+  const slot = member.slot;
+  if (source.kind != KIND_ROUTE || slot == null || slot.kind != KIND_ROUTE) {
+    return false;
+  }
+  const cluster = clusterOf(member);
+  for (let index: u32 = 0; cluster != null && index < match.plain; index++) {
+    const plain = memberAt(matchItems(match), index);
+    if (plain.slot == slot && clusterOf(plain) == cluster) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/** Whether the member has this rank. The usual ranks, 1 and 2, never search the plain interest. */
+function hasChoice(match: Match, member: Subscription, choice: u32): bool {
+  const own = choiceOf(member);
+  if (own < REROUTE_CHOICE || own > choice || !mayBeDropped(match, member)) {
+    return own == choice;
+  }
+  return choice == max(own, UNSAFE_CHOICE);
 }
 
 /** Returns the rank of a queue group member: 1 is tried first, and NEVER is not tried. */
@@ -392,7 +422,7 @@ function isSessionGroup(name: QueueName | null): bool {
  * Chooses the link with the lowest slot. It is the same for all subjects, so one server stores a
  * publisher's messages, in order.
  */
-function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): bool {
+function deliverToFirstLink(match: Match, items: usize, start: u32, count: u32, choice: u32): bool {
   let first: Subscription | null = null;
   let lowest: u32 = u32.MAX_VALUE;
   for (let index = start; index < start + count; index++) {
@@ -402,7 +432,7 @@ function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): 
       slot != null &&
       member.flags & SUB_LINK &&
       slot.index < lowest &&
-      choiceOf(member) == choice
+      hasChoice(match, member, choice)
     ) {
       first = member;
       lowest = slot.index;
@@ -415,18 +445,18 @@ function deliverToFirstLink(items: usize, start: u32, count: u32, choice: u32): 
  * Tries the members of one rank in turn, starting at a random one chosen in proportion to its
  * weight.
  */
-function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): bool {
+function deliverToChoice(match: Match, items: usize, start: u32, count: u32, choice: u32): bool {
   let total: u64 = 0;
   for (let index = start; index < start + count; index++) {
     const member = memberAt(items, index);
-    total += choiceOf(member) == choice ? weightOf(member) : 0;
+    total += hasChoice(match, member, choice) ? weightOf(member) : 0;
   }
   if (total == 0) {
     return false;
   }
   if (
     isSessionGroup(memberAt(items, start).queue) &&
-    deliverToFirstLink(items, start, count, choice)
+    deliverToFirstLink(match, items, start, count, choice)
   ) {
     return true;
   }
@@ -435,7 +465,7 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
   let first = start;
   while (true) {
     const member = memberAt(items, first);
-    const weight: u64 = choiceOf(member) == choice ? weightOf(member) : 0;
+    const weight: u64 = hasChoice(match, member, choice) ? weightOf(member) : 0;
     if (left < weight) {
       break;
     }
@@ -444,7 +474,7 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
   }
   for (let tried: u32 = 0; tried < count; tried++) {
     const member = memberAt(items, start + ((first - start + tried) % count));
-    if (choiceOf(member) == choice && offer(member)) {
+    if (hasChoice(match, member, choice) && offer(member)) {
       return true;
     }
   }
@@ -556,7 +586,7 @@ export function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   return false;
 }
 
-function deliverToGroup(items: usize, start: u32, count: u32): bool {
+function deliverToGroup(match: Match, items: usize, start: u32, count: u32): bool {
   if (deliverToOwnGroup(items, start, count)) {
     return true;
   }
@@ -564,7 +594,7 @@ function deliverToGroup(items: usize, start: u32, count: u32): bool {
     if (
       choice == FAR_CHOICE
         ? deliverFar(items, start, count)
-        : deliverToChoice(items, start, count, choice)
+        : deliverToChoice(match, items, start, count, choice)
     ) {
       return true;
     }
@@ -755,7 +785,7 @@ function deliverToGroups(match: Match): u32 {
     const start = load<u32>(groupEntry);
     const count = load<u32>(groupEntry, 4);
     const before = source.chosenCount;
-    if (isForGroup(match, items, start, count) && deliverToGroup(items, start, count)) {
+    if (isForGroup(match, items, start, count) && deliverToGroup(match, items, start, count)) {
       receivers += source.chosenCount == before ? 1 : 0;
     }
   }

@@ -228,7 +228,7 @@ export class LinkDelivery {
     return (
       [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
       this.#deliverFar(members) ||
-      [5, 6, 7].some((choice) => this.#deliverTo(members, choice))
+      [5, 6, 7, 8].some((choice) => this.#deliverTo(members, choice))
     );
   }
 
@@ -332,6 +332,14 @@ export class LinkDelivery {
     return isAvoided ? Math.max(choice, one.link === undefined ? 5 : 6) : choice;
   }
 
+  /** The next server does not send a rerouted message to a leaf node that has plain interest. */
+  #mayBeDropped({ slot, link }: PlainSubscription): boolean {
+    return (
+      link?.cluster !== "" &&
+      this.#plain.some((one) => one.slot === slot && one.link?.cluster === link?.cluster)
+    );
+  }
+
   #usualChoiceOf(one: PlainSubscription): number {
     if (one.link === undefined) {
       return 1;
@@ -341,7 +349,7 @@ export class LinkDelivery {
       return 0;
     }
     if (this.#from.kind === route && kind === route) {
-      const choice = this.#link(one).isNatsServer === true ? 7 : 3;
+      const choice = this.#link(one).isNatsServer === true ? 8 : this.#mayBeDropped(one) ? 7 : 3;
       return this.#returnsToOrigin(one) ? 0 : choice;
     }
     if (!this.#mayHave(one)) {

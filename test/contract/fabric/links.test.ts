@@ -335,6 +335,48 @@ describeFabrics("links", ({ create }) => {
     expect(nats.received()).toBe("");
   });
 
+  test("a reroute to a leaf cluster with plain interest comes after avoided members, and before a nats-server", () => {
+    const [from, other, nats] = [link(route), link(route), link(route, { isNatsServer: true })];
+    const [silent, leaving] = [link(leaf, { cluster: "near" }), here.client()];
+    leaving.send("SUB a q 1\r\n");
+    want(silent, "a", "q");
+    want(nats, "a", "q");
+    want(other, "a", "q", 1, "far");
+    want(other, "*", "", 1, "far");
+    for (const avoided of [leaving, silent]) {
+      here.fabric.setAvoided(avoided.slot, true);
+    }
+    arrive(from, "a", "1", { queues: ["q"] });
+    expect(leaving.received()).toBe("MSG a 1 1\r\n1\r\n");
+    leaving.close();
+    arrive(from, "a", "2", { queues: ["q"] });
+    expect(silent.received()).toBe("LMSG a | q 1\r\n2\r\n");
+    silent.close();
+    arrive(from, "a", "3", { queues: ["q"] });
+    expect(other.received()).toBe("LMSG $REROUTED A a | $NOLEAF q 0 1\r\n3\r\n");
+    expect(nats.received()).toBe("");
+  });
+
+  test.each([
+    ["", ""],
+    ["", "far"],
+    ["far", ""],
+    ["far", "farther"],
+  ])(
+    "a reroute to origin '%s' comes before a silent link despite plain interest of '%s'",
+    (ofMember, ofPlain) => {
+      const [from, other, silent] = [link(route), link(route), link(leaf, { cluster: "near" })];
+      want(silent, "a", "q");
+      want(other, "a", "q", 1, ofMember);
+      want(other, "a", "", 1, ofPlain);
+      want(from, "a", "", 1, ofMember);
+      here.fabric.setAvoided(silent.slot, true);
+      arrive(from, "a", "x", { queues: ["q"] });
+      expect(other.received()).toBe("LMSG $REROUTED A a | $NOLEAF q 0 1\r\nx\r\n");
+      expect(silent.received()).toBe("");
+    },
+  );
+
   test.each(["in.a", "in.*"])(
     "a standby for %s gets messages only while that subject has no plain subscription",
     (subject) => {

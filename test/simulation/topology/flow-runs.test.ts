@@ -21,5 +21,10 @@ test("undisturbed paths deliver every message once while links change", async ()
 }, 600_000);
 
 // These reach a leaf cluster that loses one server (49) or its routes (2), a paused hub whose name
-// has two addresses (5), and a hub cluster that a starting server renames (30).
-test.each(pickedSeeds([2, 5, 30, 49]))("seed %d, which once found a fault, passes", play, 120_000);
+// has two addresses (5), a hub cluster that a starting server renames (30), and a paused leaf node
+// whose queue group has another member beside a plain subscriber (140).
+test.each(pickedSeeds([2, 5, 30, 49, 140]))(
+  "seed %d, which once found a fault, passes",
+  play,
+  120_000,
+);
