@@ -30,7 +30,7 @@ import type { SourcePositions } from "./source-positions.ts";
 import { SourceReader } from "./source-reader.ts";
 import { keepsPosition, type OriginConsumer } from "./source-request.ts";
 import { SourceSelection } from "./source-selection.ts";
-import { isForward, nextOf, sequenceIn, startOf, withStart } from "./source-start.ts";
+import { isForward, nextOf, sequenceIn, startOf, timeIn, withStart } from "./source-start.ts";
 import { copyStartOf, isAfterStart, type Position } from "./stored-position.ts";
 
 const sourceHeaderName = "Nats-Stream-Source";
@@ -167,13 +167,14 @@ export class Source implements OriginSink, WantedSource {
 
   /**
    * Whether this edit must not repeat jobs that workers may have finished. In these cases,
-   * nats-server starts at the time of the stream's last message, or at a new start after the copied
-   * messages.
+   * nats-server starts at the time of the stream's last message, at a new start after the copied
+   * messages, or at the position of the origin's durable consumer.
    */
   get skipsEarlierJobs(): boolean {
     const { config, store } = this.#core;
     const hasRemoved = store.state.messages < store.state.lastSequence;
-    const skips = this.start === "" ? hasRemoved : sequenceIn(this.start) === 0;
+    const readsAgain = sequenceIn(this.start) > 0 && !this.reader.isDurable;
+    const skips = timeIn(this.start) !== null || (hasRemoved && !readsAgain);
     const isRestart = this.#beginning === "restart";
     return this.isEdited && config.retention !== "limits" && (skips || isRestart);
   }

@@ -414,6 +414,23 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs();
   });
 
+  test.each([
+    ["limits", 2, [2, 2, 3]],
+    ["interest", 2, [2, 3]],
+    ["interest", 1, [2, 1, 2, 3]],
+  ])("a new destination (%s origin, start %d) gives %j", async (retention, start, jobs) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention });
+    const config = { durable_name: "K", ack_policy: "explicit" };
+    await sites.api("CONSUMER.CREATE.S.K", { stream_name: "S", config });
+    const sources = [{ ...movedTo("x"), opt_start_seq: 2 }];
+    await sites.createWorked("Q", { retention: "workqueue", sources });
+    await sites.write(2);
+    await sites.edit("Q", { sources: [{ ...movedTo("y"), opt_start_seq: start }] });
+    await sites.write(1);
+    await sites.expectJobs(jobs);
+  });
+
   test("a bucket that fetches older values ends with the latest", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects });
