@@ -12,6 +12,9 @@ type Delivery = readonly [number, number];
 
 const wholeBatch = 200;
 const maxDrainRounds = 100;
+/** Less than the time after which a server ends a pull request without serving it. */
+const maxPullDelayMillis = 500;
+const maxLatePulls = 5;
 
 function inSequence(deliveries: readonly Delivery[]): Delivery[] {
   return deliveries.toSorted((one, other) => one[0] - other[0] || one[1] - other[1]);
@@ -180,7 +183,30 @@ export class ConsumerSteps {
     return inSequence(await this.#fetch(consumer, wholeBatch, "+WPI"));
   }
 
-  async #pulled({ name, settings, isPaused }: ConsumerModel, batch: number): Promise<Received[]> {
+  /**
+   * A pull request can expire before a busy server serves it, so a short batch is completed if the
+   * server was late. The short batch of a punctual server is final.
+   */
+  async #pulled(consumer: ConsumerModel, batch: number): Promise<Received[]> {
+    const { clock } = this.#connection.host;
+    // A `no_wait` request does not end while the consumer is full or, on nats-server, paused.
+    const mayWait = consumer.isPaused || consumer.settings["max_ack_pending"] < 1000;
+    const messages: Received[] = [];
+    for (let round = 0; round <= maxLatePulls && messages.length < batch; round++) {
+      const start = clock.monotonicMillis();
+      const pull = this.#pull(consumer.name, batch - messages.length, mayWait ? secondNanos : 0);
+      // The duration of a pull that waits does not show a delay, but that of the next request does.
+      await (mayWait ? this.info(consumer.name) : pull);
+      const isLate = clock.monotonicMillis() - start > maxPullDelayMillis;
+      messages.push(...(await pull));
+      if (!isLate) {
+        break;
+      }
+    }
+    return messages;
+  }
+
+  async #pull(name: string, batch: number, expires: number): Promise<Received[]> {
     const connection = this.#connection;
     const inbox = connection.newInbox();
     const messages: Received[] = [];
@@ -191,9 +217,7 @@ export class ConsumerSteps {
         resolve(statusOf(message));
       }
     });
-    // A `no_wait` request does not end while the consumer is full or, on nats-server, paused.
-    const mayWait = isPaused || settings["max_ack_pending"] < 1000;
-    const request = JSON.stringify({ batch, no_wait: true, expires: mayWait ? secondNanos : 0 });
+    const request = JSON.stringify({ batch, no_wait: true, expires });
     connection.client.publish(`$JS.API.CONSUMER.MSG.NEXT.${this.#stream}.${name}`, request, inbox);
     const status = await promise;
     if (!["", "404", "408"].includes(status)) {
