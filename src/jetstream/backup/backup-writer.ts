@@ -69,7 +69,7 @@ export class BackupWriter {
     const counted = {
       ...state,
       consumer_count: this.#consumers.length,
-      midge_origins: stream.access.origins?.backedUp(),
+      midge_origins: stream.access.origins?.backedUp(true),
     };
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
   }

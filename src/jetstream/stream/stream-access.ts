@@ -51,7 +51,7 @@ export interface StreamAccess {
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly protectedMessages?: ProtectedMessages;
   /** Absent if the stream is offline. */
-  readonly origins?: { backedUp(): object | undefined };
+  readonly origins?: { backedUp(withHistory?: boolean): object | undefined };
   /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */
   readonly isMigrationCopy?: boolean;
   /**

@@ -27,7 +27,7 @@ export interface StreamCore extends StreamAccess, PublishedStream {
    */
   readonly ids: Pick<StoredView, "duplicates" | "gone" | "lastId">;
   readonly origins: {
-    backedUp(): object | undefined;
+    backedUp(withHistory?: boolean): object | undefined;
     checkpoint(): boolean;
     encoded(): Uint8Array | null;
     whenDurable(onDurable: () => void): void;

@@ -16,6 +16,7 @@ import { isMigrationCopy, migrationSourcesKey } from "../../../protocol/migratio
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import { sourceKind } from "../config/stream-config-json.ts";
 import { mirrorState, positionIn } from "./mirror-position.ts";
+import { OriginHistory } from "./origin-history.ts";
 import { type HashOf, sourceIndexName } from "./source-header.ts";
 import { startOf } from "./source-start.ts";
 import { detailsOf, newPosition, type Position, positionsState } from "./stored-position.ts";
@@ -28,6 +29,7 @@ const timeRangeMillis = 9e12;
 /** The field `midge_origins` of a backup's state. */
 export interface BackedUpOrigins {
   readonly mirror_offset: number;
+  readonly mirror_history: string;
   readonly sources: readonly {
     readonly name: string;
     readonly seq: number;
@@ -41,6 +43,7 @@ export interface BackedUpOrigins {
 
 export const backedUpOriginsKind: Kind<BackedUpOrigins> = shape("BackedUpOrigins", {
   mirror_offset: sequence,
+  mirror_history: plainText,
   sources: listOf(
     shape("SourcePosition", {
       name: plainText,
@@ -72,12 +75,14 @@ export function backedUpSource(indexName: string, position: Position): object {
 
 /** Returns null if the backup has no position that applies to this configuration. */
 export function restoredOrigins(
-  { mirror_offset: offset, sources }: BackedUpOrigins,
+  { mirror_offset: offset, mirror_history: samples, sources }: BackedUpOrigins,
   config: StreamConfig,
   lastSequence: number,
 ): readonly unknown[] | null {
   if (config.mirror !== null) {
-    return offset > 0 && offset <= lastSequence ? mirrorState({ ...positionIn([]), offset }) : null;
+    const history = new OriginHistory(samples).upTo(lastSequence - offset);
+    const applies = (offset > 0 || history.lastMicros > 0) && offset <= lastSequence;
+    return applies ? mirrorState({ ...positionIn([]), offset, history }) : null;
   }
   const positions = new Map<string, Position>();
   for (const {

@@ -123,11 +123,18 @@ export class Origins {
 
   /**
    * The positions that the stored messages may not show, as the JSON of `BackedUpOrigins`.
-   * Undefined if there are none.
+   * Undefined if there are none. `withHistory` adds the history of an empty mirror, which has no
+   * messages by which to recognize its origin.
    */
-  backedUp(): object | undefined {
-    if (this.#core.config.mirror !== null) {
-      const { offset } = positionIn(this.#openJournal().state);
+  backedUp(withHistory = false): object | undefined {
+    const { config, store } = this.#core;
+    if (config.mirror !== null) {
+      const stored = positionIn(this.#openJournal().state);
+      const { offset } = stored;
+      const { history } = this.#mirror?.record ?? stored;
+      if (withHistory && store.state.messages === 0 && history.lastMicros > 0) {
+        return { mirror_offset: offset, mirror_history: history.encode() };
+      }
       return offset > 0 ? { mirror_offset: offset } : undefined;
     }
     const sources = this.#sources?.backedUp() ?? [];

@@ -549,6 +549,28 @@ test.each([
   },
 );
 
+test.each([
+  [1, "limits"],
+  [3, "limits"],
+  [1, "workqueue"],
+])(
+  "an empty mirror (R%d) that is restored before its %s origin repeats and skips no job",
+  async (replicas, retention) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, retention });
+    await sites.createWorked("Q", { retention: "workqueue", mirror: origin });
+    await sites.write(3);
+    for (const name of ["Q", "S"]) {
+      await sites.restore(await sites.backUp(name), name);
+      await sites.settle();
+    }
+    await sites.write(2);
+    await sites.settle();
+    expect(await sites.api("STREAM.INFO.Q")).toMatchObject({ state: { last_seq: 5 } });
+    await sites.expectJobs();
+  },
+);
+
 test("a reader that keeps requesting its consumer does not fail the origin's restore", async () => {
   const sites = await CopySites.of(1);
   await sites.create("S", { subjects });
