@@ -87,6 +87,7 @@ async function playBatch(variant: Variant, seeds: readonly number[]): Promise<vo
       print([`seed ${seed}:`, ...history].join("\n  "));
     }
   }
+  print(`played ${seeds.length} of ${variant.name}, from seed ${seeds[0]} to ${seeds.at(-1)}`);
 }
 
 const chosen = variants.find(({ name }) => name === flags.variant);
