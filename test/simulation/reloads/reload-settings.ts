@@ -338,7 +338,8 @@ const compression = keyed({
   compression: ["off", "s2_best", "{ mode: s2_auto, rtt_thresholds: [0ms, 50ms] }"],
 });
 
-const routeHello = `${connect({ cluster: "c", name: "P" })}INFO {"server_id":"P","server_name":"p","cluster":"c"}\r\n`;
+/** A peer without an import token would permanently move the server into the cluster's group. */
+const routeHello = `${connect({ cluster: "c", name: "P" })}INFO {"server_id":"P","server_name":"p","cluster":"c","midge_import_token":"z"}\r\n`;
 /** The last two servers know only the first, and discover each other. */
 const cluster = linked(
   (value) =>
