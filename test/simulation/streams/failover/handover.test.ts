@@ -399,6 +399,14 @@ test("a successor that restarts and is elected again does not revive a finished 
         cluster.kill(successor);
         cluster.start(successor);
         cluster.cutOff(scene.leader);
+        if (seed % 2 === 0) {
+          // The restarted server votes at once, so the third one wins unless it is a little late.
+          const third = cluster.machine(3 - scene.leader - successor);
+          await cluster.pause(50);
+          third.freeze("stopped");
+          await cluster.pause(400);
+          third.thaw();
+        }
         await cluster.pause(8000);
         reelections += Number((await leaderOf(cluster, client)) === successor);
         cluster.simulation.network.healAll();
