@@ -39,6 +39,7 @@ export interface CoreOwner extends StreamListener {
     add(sequence: number, reason: DeadLetterReason, description: string): void;
     /** Whether the message's dead letter is still to be stored. */
     isOwed(sequence: number): boolean;
+    readonly isAnyOwed: boolean;
   } | null;
 }
 

@@ -165,6 +165,10 @@ export class DeadLetters implements RemovalGuard {
     return this.#owed.has(sequence);
   }
 
+  get isAnyOwed(): boolean {
+    return this.#owed.size > 0;
+  }
+
   protects(sequence: number): boolean {
     const { ledger, cursor } = this.#core;
     const index = ledger.pending.find(sequence);

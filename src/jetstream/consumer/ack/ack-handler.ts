@@ -183,11 +183,15 @@ export class AckHandler implements AckConfirmer {
     return true;
   }
 
-  /** Leaves out the messages that no client has got yet. */
+  /**
+   * Acknowledges the messages up to this one. It leaves out the earlier ones that no client has got
+   * yet, or whose dead letters are still to be stored.
+   */
   #acknowledgeSent(sequence: number, consumerSequence: number): void {
     const core = this.#core;
-    const { pending, redelivery, deliveredStream } = core.ledger;
-    if (redelivery.queued > 0 && this.#hasUnsentBefore(sequence)) {
+    const { pending, redelivery, exceeded, deliveredStream } = core.ledger;
+    const owesLetters = exceeded.size > 0 && core.owner.deadLetters?.isAnyOwed === true;
+    if (owesLetters || (redelivery.queued > 0 && this.#hasUnsentBefore(sequence))) {
       for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
         const one = pending.sequence(at);
         if (one === sequence || !pending.isUnsent(at)) {
@@ -195,11 +199,13 @@ export class AckHandler implements AckConfirmer {
         }
         at = pending.firstFrom(one + 1);
       }
+      if (exceeded.has(sequence)) {
+        core.acknowledge(sequence);
+      }
       return;
     }
     // The ack floor also passes the later messages that were acknowledged in that way.
-    const isLast =
-      pending.size === 1 && pending.find(sequence) !== -1 && core.ledger.exceeded.size === 0;
+    const isLast = pending.size === 1 && pending.find(sequence) !== -1 && exceeded.size === 0;
     if (isLast && sequence < deliveredStream) {
       core.acknowledge(sequence);
     } else {

@@ -29,9 +29,9 @@ export class Queue {
         : new StreamCluster(seed, [0, 1, 2], options);
   }
 
-  play(story: () => Promise<void>): Promise<unknown> {
+  play(story: () => Promise<void>, retention = "workqueue"): Promise<unknown> {
     return this.cluster.play(async () => {
-      await createBucket(this.cluster, { num_replicas: this.#replicas, retention: "workqueue" });
+      await createBucket(this.cluster, { num_replicas: this.#replicas, retention });
       await story();
     });
   }

@@ -1,0 +1,66 @@
+// Tests that with the ack policy "all", the acknowledgement of a later message does not cancel a
+// dead letter that is still waiting.
+
+import { describe, expect, test } from "bun:test";
+import type { Received } from "../../host/simulated-client.ts";
+import { create, next, Queue, worker } from "../support/work-queue.ts";
+
+const dead = { name: "DEAD", subjects: ["dead"] };
+const consumer = worker("", { ack_policy: "all", ack_wait: 3600e9, max_deliver: 1, dead_letter_subject: "dead" });
+
+/** Takes five messages, and sends these responses without waiting. "" sends none. */
+async function respond(queue: Queue, responses: readonly string[]): Promise<void> {
+  await queue.ask(create, consumer);
+  await queue.publish("abcde");
+  const client = queue.cluster.client(0);
+  const taken: Received[] = [];
+  await client.pull(next, "5", (message) => taken.push(message) === 5);
+  for (const [at, { reply }] of taken.entries()) {
+    const response = responses[at] ?? "";
+    if (response !== "") {
+      client.publish(reply, response);
+    }
+  }
+  await queue.cluster.pause(1000);
+}
+
+async function expectFinished(queue: Queue, letters: string): Promise<void> {
+  const { state } = JSON.parse(await queue.ask("$JS.API.STREAM.INFO.DEAD"));
+  let bodies = "";
+  for (let seq = 1; seq <= state.last_seq; seq++) {
+    const { message } = JSON.parse(await queue.ask("$JS.API.STREAM.MSG.GET.DEAD", { seq }));
+    bodies += atob(message.data);
+  }
+  expect(bodies).toBe(letters);
+  await queue.expectStored([5]);
+  const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
+  expect([info.num_ack_pending, info.ack_floor.stream_seq]).toEqual([1, 4]);
+}
+
+describe.each([1, 3])("an interest stream with %d replicas", (replicas) => {
+  test.each([
+    [["+TERM", "", "", "+ACK"], "a"],
+    [["", "-NAK", "+ACK", "+ACK"], "b"],
+    [["+TERM", "", "", "+TERM"], "ad"],
+  ])("stores the dead letters of the responses %j", async (responses, letters) => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask("$JS.API.STREAM.CREATE.DEAD", dead);
+      await respond(queue, responses);
+      await expectFinished(queue, letters);
+    }, "interest");
+  });
+
+  test("keeps a message across a restart until its dead letter is accepted", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask("$JS.API.STREAM.CREATE.DEAD", { ...dead, max_msg_size: 1 });
+      await respond(queue, ["+TERM", "", "", "+ACK"]);
+      await queue.restart("kill");
+      await queue.expectStored([1, 5]);
+      await queue.ask("$JS.API.STREAM.UPDATE.DEAD", dead);
+      await queue.cluster.pause(11_000);
+      await expectFinished(queue, "a");
+    }, "interest");
+  });
+});
