@@ -14,7 +14,7 @@ import { collectsSchedules, isMigrationCopy } from "../../protocol/migration-cop
 import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
-import type { SubjectFilter } from "../store/subject-filter.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import { StreamTiering, type TieringDeps } from "../tier/upload/stream-tiering.ts";
 import { Apply } from "./apply.ts";
@@ -524,7 +524,14 @@ export class Stream implements StreamCore {
 
   retire(listener: StreamListener, from: number): void {
     this.#retention.loading.finish();
-    if (this.config.retention === "interest") {
+    if (this.config.retention !== "interest") {
+      return;
+    }
+    // The last consumer also releases the messages that it has skipped. In a replicated stream, its
+    // replica is a second listener.
+    if (this.#groups.listenerCount <= (this.isReplicated ? 2 : 1)) {
+      this.#retention.removeUnneeded(1, listener, undefined, SubjectFilter.all);
+    } else {
       this.#retention.removeUnneeded(from, listener);
     }
   }
