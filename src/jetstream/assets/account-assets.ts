@@ -210,7 +210,7 @@ export class AccountAssets implements ApiAccount {
       }
       const checked = inCluster
         ? accepted({ ...wanted, replicas: 1, placement: null })
-        : this.#checkedNew(wanted, false);
+        : this.#checkedNew(wanted, false, true);
       if (!checked.ok) {
         refuse(checked.refusal);
         return;
@@ -263,9 +263,13 @@ export class AccountAssets implements ApiAccount {
 
   // --- checks
 
-  #checkedNew(wanted: StreamConfig, isPedantic: boolean): Result<StreamConfig, ApiError> {
+  #checkedNew(
+    wanted: StreamConfig,
+    isPedantic: boolean,
+    isRestore = false,
+  ): Result<StreamConfig, ApiError> {
     return this.#isEnabled && !this.#isClosed
-      ? validateCreate(this.validationScope, wanted, isPedantic)
+      ? validateCreate(this.validationScope, wanted, isPedantic, isRestore)
       : refused(apiErrors.notEnabledForAccount);
   }
 

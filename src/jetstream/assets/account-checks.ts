@@ -52,6 +52,7 @@ export function validateCreate(
   scope: ValidationScope,
   wanted: StreamConfig,
   isPedantic: boolean,
+  isRestore = false,
 ): Result<StreamConfig, ApiError> {
   if (scope.resources.limitsFor(wanted.replicas) === null) {
     return refused(apiErrors.noLimits);
@@ -59,8 +60,8 @@ export function validateCreate(
   const existing = scope.configOf(wanted.name);
   // nats-server reports an exceeded limit before an invalid configuration.
   const early = existing === null ? limitError(scope, wanted, null) : null;
-  const checked =
-    early === null ? checkNewStream(wanted, contextOf(scope, wanted, isPedantic)) : refused(early);
+  const context = { ...contextOf(scope, wanted, isPedantic), wasInUse: isRestore };
+  const checked = early === null ? checkNewStream(wanted, context) : refused(early);
   if (!checked.ok) {
     return checked;
   }
@@ -87,7 +88,11 @@ export function validateUpdate(
   isPedantic: boolean,
   leaderError: ApiError | null,
 ): Result<StreamConfig, ApiError> {
-  const checked = checkStreamUpdate(former, wanted, contextOf(scope, wanted, isPedantic));
+  // A restore in a cluster ends with an update of the replicas and the placement.
+  const { replicas, placement } = former;
+  const wasInUse = equivalentStreamConfig(former, { ...wanted, replicas, placement });
+  const context = { ...contextOf(scope, wanted, isPedantic), wasInUse };
+  const checked = checkStreamUpdate(former, wanted, context);
   if (!checked.ok) {
     return checked;
   }
@@ -109,7 +114,9 @@ export function missingStreamError(
   wanted: StreamConfig,
   isPedantic: boolean,
 ): ApiError {
-  const checked = checkStreamConfig(wanted, contextOf(scope, wanted, isPedantic));
+  // A restore in a cluster repeats its update while the error is that the stream is missing.
+  const context = { ...contextOf(scope, wanted, isPedantic), wasInUse: true };
+  const checked = checkStreamConfig(wanted, context);
   return checked.ok ? apiErrors.streamNotFound : checked.refusal;
 }
 

@@ -355,8 +355,10 @@ export class AccountConsumers implements ConsumerChanges {
     }
     const keyOrder = keyOrderOf(filled.value);
     const order = keyOrder && { ...keyOrder, store: this.#deps.stream.store };
+    // The consumer may have been saved after the last restored message, and must skip no new one.
+    const resume = Math.min(state.resume ?? 0, this.#deps.stream.store.state.lastSequence);
     const snapshot = snapshotOfBackup(
-      withConfiguredStart(state, wanted),
+      withConfiguredStart({ ...state, resume }, wanted),
       clock.wallMillis(),
       order,
     );

@@ -336,7 +336,7 @@ export class FollowerConsumer implements ApiConsumer {
   }
 
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {
-    return backupOf(this.#replica.ledger, this.#clock, lastSequence, maxListed);
+    return backupOf(this.#replica, this.#clock, lastSequence, maxListed);
   }
 
   unpin(): boolean {

@@ -36,7 +36,8 @@ export interface ConsumerRecord {
 /**
  * nats-server's format has no backlogged messages. A consumer that has any gets an additional
  * `midge_state` with the exact state. nats-server ignores that, and also `midge_tracked_from`,
- * which only the consumer of a work queue has.
+ * which only the consumer of a work queue has, and `midge_initial_up_to`, which a
+ * `last_per_subject` consumer has until it has delivered its initial messages.
  */
 export function consumerRecordJson(
   { config, state }: ConsumerRecord,
@@ -46,6 +47,7 @@ export function consumerRecordJson(
     config: consumerConfigJson(config),
     state: stateJson(withoutBacklogged(state)),
     midge_tracked_from: isOfQueue ? state.trackedFrom : undefined,
+    midge_initial_up_to: state.resume,
   };
   const { backlogged } = state;
   if (backlogged === undefined || backlogged.size === 0) {
@@ -132,6 +134,7 @@ const recordKind = shape("server.SnapshotConsumerState", {
   midge_state: maybe(stateKind),
   midge_held_back: plainText,
   midge_tracked_from: sequence,
+  midge_initial_up_to: sequence,
 });
 
 /** Throws BackupError. */
@@ -149,6 +152,8 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
   }
   const { config, midge_state: exact, midge_held_back: backlogged } = decoded.value;
   const state = exact ?? decoded.value.state;
+  const resume =
+    config.deliverPolicy === "last_per_subject" ? decoded.value.midge_initial_up_to : 0;
   return {
     config,
     state: {
@@ -163,6 +168,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       })),
       redelivered: new Map(state.redelivered),
       trackedFrom: decoded.value.midge_tracked_from || undefined,
+      ...(resume > 0 && { resume }),
       ...(exact === null ? {} : { backlogged: readBacklogged(name, backlogged) }),
     },
   };

@@ -481,7 +481,7 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {
-    return backupOf(this.#core.ledger, this.#core, lastSequence, maxListed);
+    return backupOf(this.#core, this.#core, lastSequence, maxListed);
   }
 
   /** The current state, as the consumer log needs it. */

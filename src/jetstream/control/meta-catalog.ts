@@ -262,7 +262,7 @@ export class MetaCatalog implements StreamCatalog {
       const checked =
         exists || restores.isRestoring(account, stream)
           ? refused(apiErrors.streamNameExistRestoreFailed)
-          : this.#validate(change, null, null);
+          : this.#validate(change, null, null, true);
       if (checked.ok) {
         restores.begin(account, checked.value, change.near, done);
       } else {
@@ -318,13 +318,14 @@ export class MetaCatalog implements StreamCatalog {
     { account: { name }, config, isPedantic }: StreamChange,
     known: DecodedStream | null,
     leaderError: ApiError | null,
+    isRestore = false,
   ): Result<StreamConfig, ApiError> {
     const scope = this.#scopeOf(name);
     if (scope === null) {
       return refused(apiErrors.notEnabledForAccount);
     }
     return known === null
-      ? validateCreate(scope, config, isPedantic)
+      ? validateCreate(scope, config, isPedantic, isRestore)
       : validateUpdate(scope, known.config, config, isPedantic, leaderError);
   }
 

@@ -23,7 +23,7 @@ export function consumerDifference(
   }
   const all = Number.MAX_SAFE_INTEGER;
   const mine = consumer.backup(all);
-  const its = backupOf(replica.ledger, clock, all);
+  const its = backupOf(replica, clock, all);
   const { pending, redelivered, ackPending } = consumer.status();
   const isOnce = consumer.config.maxDeliver === 1;
   const found =

@@ -54,7 +54,7 @@ export interface RestoredOrder {
  * is valid in this turn.
  */
 export function backupOf(
-  ledger: ConsumerLedger,
+  { ledger, resume }: { readonly ledger: ConsumerLedger; readonly resume: number },
   clock: StateClock,
   lastSequence: number,
   maxListed: number = Number.POSITIVE_INFINITY,
@@ -92,6 +92,7 @@ export function backupOf(
     pending: waiting,
     redelivered,
     trackedFrom: ledger.trackedFrom,
+    ...(resume > ledger.deliveredStream && { resume }),
     ...(ledger.order === null ? {} : { backlogged: ledger.order.backlogged }),
   };
 }

@@ -98,7 +98,7 @@ function mirrorExcludes(config: OpenConfig): ApiError | null {
 function visibleMirrorRefusal(
   config: OpenConfig,
   mirror: StreamSourceConfig,
-  { isPedantic, configOf }: StreamCheckContext,
+  { isPedantic, configOf, wasInUse }: StreamCheckContext,
 ): ApiError | null {
   if (!isValidAssetName(mirror.name)) {
     return apiErrors.mirrorInvalidStreamName;
@@ -107,7 +107,7 @@ function visibleMirrorRefusal(
   if (origin === null) {
     return null;
   }
-  if (isSmaller(config, origin)) {
+  if (!wasInUse && isSmaller(config, origin)) {
     return mirrorErrors.tooLarge;
   }
   if (isPedantic && config.mirrorDirect !== origin.allowDirect) {
@@ -133,7 +133,7 @@ function sourceRefusal(
   source: StreamSourceConfig,
   sources: Set<string>,
   consumers: Set<string>,
-  { configOf }: StreamCheckContext,
+  { configOf, wasInUse }: StreamCheckContext,
 ): ApiError | null {
   if (!isValidAssetName(source.name)) {
     return apiErrors.sourceInvalidStreamName;
@@ -155,7 +155,7 @@ function sourceRefusal(
     return apiErrors.sourceDurableConsumerDuplicateDetected;
   }
   const origin = source.external === null ? configOf(source.name) : null;
-  return origin !== null && isSmaller(config, origin) ? sourceErrors.tooLarge : null;
+  return origin !== null && !wasInUse && isSmaller(config, origin) ? sourceErrors.tooLarge : null;
 }
 
 /** Two sources are duplicates if they have the same origin, consumer, filters and destinations. */

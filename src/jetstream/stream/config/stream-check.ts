@@ -14,6 +14,11 @@ export interface StreamCheckContext {
   /** Whether a stream may have more than one replica. */
   readonly isClustered?: boolean;
   /**
+   * A stream has already run with this configuration, as in a restore or an update that at most
+   * scales or moves it. Its origins may have been given a higher `max_msg_size` since its creation.
+   */
+  readonly wasInUse?: boolean;
+  /**
    * Returns the highest `max_bytes` allowed for this storage type. A value of 0 or less means no
    * limit.
    */

@@ -194,12 +194,17 @@ function rollupRefusal(config: OpenConfig): ApiError | null {
     : null;
 }
 
+/** Sealing sets this policy whatever features the stream has, and it must stay valid afterwards. */
+function choosesDiscardNew({ discard, sealed }: OpenConfig): boolean {
+  return discard === "new" && !sealed;
+}
+
 function counterRefusal(config: OpenConfig): ApiError | null {
   if (!config.allowCounter) {
     return null;
   }
   return firstBroken([
-    [config.discard === "new", invalid("counter stream cannot use discard new")],
+    [choosesDiscardNew(config), invalid("counter stream cannot use discard new")],
     [config.allowMessageTtl, invalid("counter stream cannot use message TTLs")],
     [config.allowSchedules, invalid("counter stream cannot use message schedules")],
     [config.retention !== "limits", invalid("counter stream can only use limits retention")],
@@ -242,14 +247,15 @@ function scheduleRefusal(config: OpenConfig, { isPedantic }: StreamCheckContext)
   if (!config.allowSchedules) {
     return null;
   }
-  if (config.discard === "new") {
+  if (choosesDiscardNew(config)) {
     return invalid("message scheduling cannot use discard new");
   }
   return rollupsAllowed(config, isPedantic, "message scheduling");
 }
 
+/** A sealed stream stores no more messages, so it needs no rollups. */
 function rollupsAllowed(config: OpenConfig, isPedantic: boolean, what: string): ApiError | null {
-  if (!config.allowRollup) {
+  if (!(config.allowRollup || config.sealed)) {
     if (isPedantic) {
       return invalid(`${what} cannot be set if roll-ups are disabled`);
     }

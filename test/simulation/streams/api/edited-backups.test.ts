@@ -1,7 +1,7 @@
-// Tests that a stream stays usable after an edit that its consumers or messages predate: each
-// consumer can be sent back as an update, and the backup is restored.
+// Tests that a stream stays usable after an edit that its consumers or messages predate: the
+// stream and each consumer can be sent back as an update, and the backup is restored.
 
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
 import { backUp, restore } from "../support/stream-backup.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
@@ -41,9 +41,11 @@ async function roundTrip(cluster: StreamCluster, meanwhile?: () => void): Promis
 async function expectUsable(cluster: StreamCluster): Promise<Json> {
   const config = await configOf(cluster, "CONSUMER.INFO.S.W");
   expect(await putConsumer(cluster, "W", config)).toEqual(config);
-  const { state } = await api(cluster, "STREAM.INFO.S");
+  const { state, config: stream } = await api(cluster, "STREAM.INFO.S");
+  expect((await api(cluster, "STREAM.UPDATE.S", stream as Json))["config"]).toEqual(stream);
   expect(await roundTrip(cluster)).not.toContain('"error"');
   expect((await api(cluster, "STREAM.INFO.S"))["state"]).toEqual(state);
+  expect(await configOf(cluster, "STREAM.INFO.S")).toEqual(stream as Json);
   expect(await configOf(cluster, "CONSUMER.INFO.S.W")).toEqual(config);
   return config;
 }
@@ -86,6 +88,72 @@ test.each([
     await edit(cluster, changes);
     await expectUsable(cluster);
   });
+});
+
+describe.each([1, 3])("with %d replicas", (replicas) => {
+  const newCluster = (): StreamCluster =>
+    replicas === 1 ? StreamCluster.standalone(1) : new StreamCluster(1);
+
+  test.each([
+    ["counters", { allow_msg_counter: true }],
+    ["schedules", { allow_msg_schedules: true }],
+    ["delete markers", { subject_delete_marker_ttl: 1e9 }],
+  ])("a sealed stream with %s is restored unchanged", async (_, stream) => {
+    const cluster = newCluster();
+    await cluster.play(async () => {
+      await createBucket(cluster, { ...stream, num_replicas: replicas });
+      await putConsumer(cluster, "W", {});
+      const headers = "allow_msg_counter" in stream ? "Nats-Incr: +1\r\n" : "";
+      expect((await cluster.client(0).request("k.a", "", headers))?.body).toContain('"seq":1');
+      await edit(cluster, { sealed: true });
+      await expectUsable(cluster);
+    });
+  });
+
+  test("a restored last_per_subject consumer still skips outdated messages", async () => {
+    const cluster = newCluster();
+    await cluster.play(async () => {
+      await createBucket(cluster, { num_replicas: replicas });
+      for (const body of ["a1", "b1", "b2", "b3"]) {
+        await cluster.ask(0, `k.${body[0]}`, body, success);
+      }
+      const lasts = { deliver_policy: "last_per_subject", filter_subject: "k.*" };
+      await putConsumer(cluster, "W", lasts);
+      for (const body of ["c1", "c2"]) {
+        await cluster.ask(0, "k.c", body, success);
+      }
+      await expectUsable(cluster);
+      const taken: string[] = [];
+      await cluster
+        .client(0)
+        .pull("$JS.API.CONSUMER.MSG.NEXT.S.W", "4", ({ body }) => taken.push(body) === 4);
+      expect(taken).toEqual(["a1", "b3", "c1", "c2"]);
+    });
+  });
+
+  test.each([
+    ["mirror", { mirror: { name: "O" } }],
+    ["source", { sources: [{ name: "O" }] }],
+  ])(
+    "a stream is restored after the origin of its %s has got a higher max_msg_size",
+    async (_, origin) => {
+      const cluster = newCluster();
+      await cluster.play(async () => {
+        const copy = { ...origin, subjects: [], max_msg_size: 1000, num_replicas: replicas };
+        await api(cluster, "STREAM.CREATE.O", { name: "O", max_msg_size: 1000 });
+        await cluster.ask(0, "O", "message", success);
+        await createBucket(cluster, copy);
+        await putConsumer(cluster, "W", {});
+        await api(cluster, "STREAM.UPDATE.O", { name: "O", max_msg_size: 2000 });
+        await expectUsable(cluster);
+        for (const [verb, name] of Object.entries({ CREATE: "T", UPDATE: "S" })) {
+          const request = JSON.stringify({ ...copy, name, max_msg_size: 500 });
+          const reply = await cluster.client(0).request(`$JS.API.STREAM.${verb}.${name}`, request);
+          expect(reply?.body).toContain("must have max message size");
+        }
+      });
+    },
+  );
 });
 
 test("a work queue is restored after an update has removed one consumer's filter", async () => {
