@@ -86,6 +86,7 @@ const unconfirmedPauseMillis = 250;
 const maxPauseSleepMillis = 30_000;
 
 export class Consumer implements StreamListener, CoreOwner {
+  formerFilterUpTo = 0;
   readonly name: string;
   readonly createdNanos: bigint;
   /** Always empty, because an offline consumer is not represented by this class. */
@@ -829,6 +830,7 @@ export class Consumer implements StreamListener, CoreOwner {
       }
       applyMissedRemovals(ledger, store, arePendingStored);
       cursor.moveTo(ledger.nextInStream, this.#recovered);
+      this.formerFilterUpTo = ledger.deliveredStream;
     }
     if (config.replay === "original") {
       core.pacing ??= new Pacing();
@@ -850,6 +852,7 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     const { stream } = this.#deps;
     const former = this.#filter;
+    this.formerFilterUpTo = core.ledger.deliveredStream;
     this.#filter = new SubjectFilter(filtersOf(core.config));
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);

@@ -75,9 +75,11 @@ export class FilterGroups {
   /** The listeners without a filter, and those of mirrors and sources. */
   readonly #sharing: Set<StreamListener> = new Set();
 
-  /** Whether two listeners of a work queue may want the same job. Other filters never overlap. */
-  get mayShareJobs(): boolean {
-    return this.#sharing.size > 0 && this.#members.size > 1;
+  /** Whether another listener of a work queue may want this job. Other filters never overlap. */
+  mayShareJob(listener: StreamListener, sequence: number): boolean {
+    return this.#sharing.size > 0
+      ? this.#members.size > 1
+      : this.#byFilter.size > 1 && sequence <= (listener.formerFilterUpTo ?? 0);
   }
 
   get listenerCount(): number {

@@ -19,6 +19,11 @@ export interface StreamListener {
   /** The listener feeds a mirror or source, so it may share a work queue's jobs with a worker. */
   readonly isSourcing?: boolean;
   /**
+   * The messages up to this sequence may have been delivered under another filter, so another
+   * listener of a work queue may have taken over their subjects.
+   */
+  readonly formerFilterUpTo?: number;
+  /**
    * Messages up to this sequence are durable and may be delivered, and at least one new message
    * matches the filter. Called at most once per turn and listener, however many messages were
    * stored.

@@ -501,7 +501,8 @@ export class Stream implements StreamCore {
       this.#retention.isDone(sequence, listener) &&
       (this.isReplicated || !this.#retention.loading.take(sequence))
     ) {
-      const isShared = this.#groups.mayShareJobs && this.config.retention === "workqueue";
+      const isShared =
+        this.config.retention === "workqueue" && this.#groups.mayShareJob(listener, sequence);
       const entry = isShared ? this.#sharedJob : this.#acknowledged;
       entry.sequence = sequence;
       this.propose(entry);

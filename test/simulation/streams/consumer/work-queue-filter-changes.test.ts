@@ -152,3 +152,36 @@ test("a new leader keeps the passed jobs of an added subject", async () => {
     await queue.expectStored([1, 3]);
   });
 });
+
+test.each([
+  [1, false],
+  [1, true],
+  [3, false],
+  [3, true],
+])(
+  "a consumer that takes over a subject counts no job that its former worker finishes (R%d, restart: %p)",
+  async (replicas, restarts) => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      const patient = { ack_wait: 3600e9 };
+      await queue.ask(create, worker("ab", patient));
+      await queue.publish("bbb");
+      const taken: Received[] = [];
+      await queue.cluster.client(0).pull(next, "2", (message) => taken.push(message) === 2);
+      await queue.ask(create, worker("a", patient));
+      await queue.ask(
+        "$JS.API.CONSUMER.CREATE.S.V",
+        worker("b", { ...patient, durable_name: "V" }),
+      );
+      await queue.cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.S.V", "1", () => true);
+      if (restarts) {
+        await queue.restart("kill");
+      }
+      for (const { reply } of taken) {
+        await queue.cluster.client(0).request(reply, "+ACK");
+      }
+      const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.V"));
+      expect([info.num_ack_pending, info.num_pending]).toEqual([0, 1]);
+    });
+  },
+);
