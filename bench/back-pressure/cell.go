@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	_ "embed"
 	"fmt"
 	"slices"
@@ -27,10 +26,7 @@ type cell struct {
 
 const (
 	megabyte  = 1e6
-	mebibyte  = 1 << 20
 	unlimited = 1e12
-	// Midge closes a link this far above max_pending.
-	linkExcessBytes = 192 * mebibyte
 )
 
 func gridLines() (lines []string) {
@@ -85,20 +81,6 @@ func (c cell) has(company string) bool { return slices.Contains(c.company, compa
 func (c cell) mustPace() bool {
 	isShared := c.has("tap") || c.has("stream") || c.has("progress")
 	return !isShared && c.pauseSeconds == 0 && slices.Min(c.reads) > 0 && slices.Min(c.reads) == slices.Max(c.reads)
-}
-
-// outgrowsLink reports whether a leaf node's backlog exceeds Midge's limit if the tap is delayed by
-// so many seconds. Only a longer delay could then avoid the loss.
-func (c cell) outgrowsLink(delay float64) bool {
-	if c.link == "" || !c.has("tap") {
-		return false
-	}
-	maxPending := must(strconv.ParseFloat(strings.TrimSuffix(cmp.Or(c.limit, "64MB"), "MB"), 64))
-	duration := delay
-	if c.rate > 0 {
-		duration += c.bytes / c.rate
-	}
-	return c.bytes-c.reads[0]*duration > maxPending*mebibyte+linkExcessBytes
 }
 
 // isHopeless reports whether a subscriber is frozen, or reads at most a tenth of a feed.

@@ -93,9 +93,7 @@ type requirement struct {
 func losesNothing(own, _ result) bool { return own.LostPercent == 0 }
 
 var requirements = []requirement{
-	{"1. No loss where nats-server has none", func(c cell, reference result) bool {
-		return reference.LostPercent == 0 && !c.outgrowsLink(reference.Delay)
-	}, losesNothing},
+	{"1. No loss where nats-server has none", func(_ cell, reference result) bool { return reference.LostPercent == 0 }, losesNothing},
 	{"2. At most 1 s more delay than nats-server", func(c cell, _ result) bool { return len(c.company) > 0 },
 		func(own, reference result) bool { return own.Delay <= reference.Delay+1 }},
 	{"3. Lone or equally slow receivers lose nothing", func(c cell, _ result) bool { return c.mustPace() }, losesNothing},
