@@ -71,15 +71,14 @@ async function playBatch(variant: Variant, seeds: readonly number[]): Promise<vo
   const players = await playBoth(deploy, scripts, variant);
   for (const [at, player] of players.entries()) {
     const seed = seeds[at] ?? 0;
-    for (const { kind, isAllowed } of player.findings) {
-      seedsByKind.getOrInsert(`${isAllowed ? "allowed" : "FAILED"}: ${kind}`, []).push(seed);
+    for (const { step, kind, detail, isAllowed } of player.findings) {
+      const label = `${isAllowed ? "allowed" : "FAILED"}: ${kind}`;
+      seedsByKind.getOrInsert(label, []).push(seed);
+      print(`seed ${seed} (${variant.name}), step ${step}: ${label}: ${detail}`);
     }
     const [failure] = failuresOf(player);
     if (failure !== undefined) {
       failed.add(seed);
-      print(
-        `seed ${seed} (${variant.name}), step ${failure.step}: ${failure.kind}: ${failure.detail}`,
-      );
     }
     const isShrunk = flags.shrink && failure !== undefined;
     if (isShrunk || flags.verbose) {

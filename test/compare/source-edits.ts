@@ -88,8 +88,9 @@ function reasonToRepeat({ steps }: EditPlan, ours: readonly EditOutcome[], body:
     .slice(0, at + 1)
     .map(({ sources }) => sources.filter((source) => selects(source, keyOf(body))));
   const [current = [], earlier] = [selecting.at(-1), selecting.slice(0, -1).flat()];
-  if (selecting.some((sources) => sources.length > 1)) {
-    return "two sources read its subject";
+  const copies = ours[at]?.copied.filter((one) => bodyIn(one) === body) ?? [];
+  if (current.length > 1 && new Set(copies).size === copies.length) {
+    return "two sources give it different subjects";
   }
   // The edit that goes back may have been blocked, so it need not be the last.
   const goesBack = [...earlier, ...current].some(

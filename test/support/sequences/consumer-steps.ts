@@ -8,7 +8,7 @@ import { ascending, type ConsumerModel, nthOf, type StreamModel } from "./stream
 import type { StepDeps } from "./stream-steps.ts";
 
 /** A stream sequence and its delivery count. */
-type Delivery = readonly [number, number];
+export type Delivery = readonly [number, number];
 
 const wholeBatch = 200;
 const maxDrainRounds = 100;
@@ -74,7 +74,7 @@ export class ConsumerSteps {
     const { report } = this.#model;
     const { config } = await this.info(name);
     const { error } = await this.#put(name, config, "update");
-    if (error !== undefined && !this.#model.config.sealed) {
+    if (error !== undefined) {
       report("not editable", `${name} rejects its own configuration: ${error.description}`);
     }
     await this.#pause(consumer, false);
@@ -165,6 +165,7 @@ export class ConsumerSteps {
     const reply = await this.#api("RESET", consumer.name, seq > 0 ? { seq } : null);
     if (reply.error === undefined) {
       consumer.reset(seq, reply.reset_seq, this.#model.last);
+      this.#model.noteStart(consumer);
     }
     return [seq, errorOf(reply)];
   }
@@ -291,6 +292,9 @@ export class ConsumerSteps {
     if (word === "+ACK" || word === "+TERM") {
       const earlier = consumer.settings["ack_policy"] === "all" ? consumer.deliveries.keys() : [];
       for (const one of [...earlier, sequence].filter((other) => other <= sequence)) {
+        if (one < sequence && consumer.exhausted.has(one)) {
+          this.#model.lingering.add(one);
+        }
         this.#model.noteAcknowledged(consumer, one);
       }
     } else if (word === "-NAK") {

@@ -2,12 +2,13 @@
 // The model checks each run by itself. A run with breaks must also match the run without them.
 
 import type { Json } from "../nats-stores/api-session.ts";
+import { allowanceFor, lateRedelivery } from "./allowed-differences.ts";
 import type { Breaks } from "./breaks.ts";
 import { type Connection, StuckError } from "./connection.ts";
 import { ConsumerSteps } from "./consumer-steps.ts";
 import type { Script, Step } from "./script.ts";
 import { StreamCopy } from "./stream-copy.ts";
-import { type ConsumerModel, StreamModel } from "./stream-model.ts";
+import { StreamModel } from "./stream-model.ts";
 import { presentIn, StreamSteps } from "./stream-steps.ts";
 
 /** JSON texts by key. The keys that concern one consumer end with `:<name>`. */
@@ -41,7 +42,7 @@ export class Player {
   readonly script: Script;
   readonly trace: Observation[] = [];
   /** The first finding of each kind. */
-  readonly findings: Finding[] = [];
+  findings: Finding[] = [];
   readonly #breaks: Breaks;
   readonly #connection: Connection;
   readonly #name: string;
@@ -52,6 +53,8 @@ export class Player {
   /** Empty after the first difference, because further ones would follow from it. */
   #expected: readonly Observation[];
   #isStuck = false;
+  /** The stream's leader after its creation or the last break. */
+  #leader: string | undefined;
 
   constructor(script: Script, { breaks, name, replicas, expected }: PlayerDeps) {
     const deps = { connection: breaks.connection, model: this.#model, name };
@@ -87,7 +90,7 @@ export class Player {
       // A break must follow its step at once, so the state is read only after the break.
       const isHurried = this.upcoming(1) === "break" && step.kind !== "break";
       const seen = { ...observation(result), ...(!isHurried && (await this.#observe(step))) };
-      this.#compare(step, seen);
+      await this.#compare(step, seen);
       this.trace.push(seen);
     } catch (failure) {
       if (!(failure instanceof StuckError)) {
@@ -136,7 +139,12 @@ export class Player {
     const results: Record<string, unknown> = {};
     const { stored, consumers } = this.#model;
     for (const [seq, { subject, body }] of stored) {
-      const { message } = await this.#connection.required(`STREAM.MSG.GET.${this.#name}`, { seq });
+      const message = await this.#read(seq);
+      if (message === undefined) {
+        const info = await this.#stream.settled();
+        this.#model.check(presentIn(info), info.state.last_seq);
+        continue;
+      }
       const data = atob(message.data ?? "");
       if (message.subject !== `${this.#name}.${subject}` || (body ?? data) !== data) {
         this.#report("changed", `message ${seq} is ${message.subject} ${data.slice(0, 20)}`);
@@ -146,11 +154,28 @@ export class Player {
     for (const consumer of consumers.values()) {
       results[`result:${consumer.name}`] = await this.#consumers.drain(consumer);
     }
+    const refusal = await this.#stream.perform({ kind: "update", settings: {} });
+    if (refusal !== null) {
+      this.#report("not editable", `the stream rejects its own configuration: ${refusal}`);
+    }
     const subject = `dead.${this.#name}`;
     const { state } = await this.#connection.required("STREAM.INFO.DEAD", {
       subjects_filter: subject,
     });
     return { ...results, "dead letters": state.subjects?.[subject] };
+  }
+
+  /**
+   * Returns undefined if a new leader has just removed the message. The model checks that no
+   * consumer needed it.
+   */
+  async #read(seq: number): Promise<Json> {
+    let message: Json;
+    await this.#connection.until(`message ${seq} is read or removed`, async () => {
+      ({ message } = await this.#connection.api(`STREAM.MSG.GET.${this.#name}`, { seq }, 5000));
+      return message !== undefined || !presentIn(await this.#stream.settled()).includes(seq);
+    });
+    return message;
   }
 
   async #observe({ kind }: Step): Promise<Observation> {
@@ -163,6 +188,9 @@ export class Player {
       return wanted === undefined || Object.keys(seen).every((key) => wanted[key] === seen[key]);
     };
     await this.#connection.becomesTrue(isAsExpected, settleMillis);
+    if (kind === "create" || kind === "break") {
+      this.#leader = info.cluster?.leader;
+    }
     const present = presentIn(info);
     if (present.length !== info.state.messages) {
       this.#report("miscounted", JSON.stringify(info.state));
@@ -194,37 +222,32 @@ export class Player {
     return observation(state);
   }
 
-  #compare(step: Step, seen: Observation): void {
+  async #compare(step: Step, seen: Observation): Promise<void> {
     const wanted = this.#expected[this.trace.length];
-    const key = Object.keys(wanted ?? {}).find((one) => wanted?.[one] !== seen[one]);
+    const keys = Object.keys(wanted ?? {}).filter((one) => wanted?.[one] !== seen[one]);
+    // The stored messages decide whether a limit rejects a publish.
+    const key = step.kind === "publish" && keys.includes("stored") ? "stored" : keys[0];
     if (key === undefined) {
       return;
     }
     this.#expected = [];
     const detail = `${key} is ${seen[key]} after a ${step.kind}, but ${wanted?.[key]} without breaks`;
-    const allowance = this.#allowanceFor(key, step, wanted?.[key] ?? "");
+    const allowance = allowanceFor(this.#model, {
+      key,
+      step: step.kind,
+      wanted: wanted?.[key] ?? "",
+      seen: seen[key] ?? "",
+      isRebalanced: (await this.#stream.settled()).cluster?.leader !== this.#leader,
+    });
+    if (allowance === lateRedelivery) {
+      // A drain has also reported the same redeliveries.
+      this.findings = this.findings.filter(({ kind }) => kind !== "undelivered");
+    }
     this.#report(
       allowance || `different ${/^\D[^:\d]*/.exec(key)?.[0].trim()}`,
       detail,
       !!allowance,
     );
-  }
-
-  /** The documented reason why this value may differ from that of the run without breaks, or "". */
-  #allowanceFor(key: string, { kind }: Step, wanted: string): string {
-    const { consumers, stored, config } = this.#model;
-    if (key === "stored" && config.retention === "interest") {
-      // A restart removes the messages that such a consumer has skipped. The model checks that no
-      // consumer wanted them.
-      const last = Math.max(...new Set<number>(JSON.parse(wanted)).symmetricDifference(stored));
-      const skips = ({ settings }: ConsumerModel): boolean =>
-        settings["opt_start_seq"] > last || settings["deliver_policy"] === "last_per_subject";
-      const isFewer = [...stored.keys()].every((sequence) => JSON.parse(wanted).includes(sequence));
-      return isFewer && consumers.values().some(skips) ? "skipped messages are removed" : "";
-    }
-    const [aspect, name = ""] = key.split(":");
-    const isDelivery = aspect !== "result" || ["fetch", "timeout", "drain"].includes(kind);
-    return (isDelivery && consumers.get(name)?.allowance) || "";
   }
 
   /** The steps so far with their results, and the findings. */

@@ -63,12 +63,12 @@ export type Feature = keyof typeof featureShares;
 
 const timed: readonly Feature[] = ["ttl", "age", "schedule", "markers"];
 /** These could reject a message that the server adds, or the consumer of a copy. */
-const obstacles: readonly Feature[] = ["retention", "seal", "settings", "counter"];
+const obstacles: readonly Feature[] = ["retention", "settings", "counter"];
 
 /** A feature turns off those with which the result would depend on timing. */
 const exclusions: readonly (readonly [Feature, readonly Feature[]])[] = [
-  ["source", ["mirror", ...timed, ...obstacles]],
-  ["mirror", [...timed, ...obstacles]],
+  ["source", ["mirror", "seal", ...timed, ...obstacles]],
+  ["mirror", ["seal", ...timed, ...obstacles]],
   ["schedule", ["limits", "bytes", "age", ...obstacles]],
   ["markers", ["limits", "bytes", "age", ...obstacles]],
   ["age", ["ids", "dead"]],

@@ -8,6 +8,8 @@ import { allSubjects, type ConsumerSettings } from "./script.ts";
 
 export type Report = (kind: string, detail: string) => void;
 
+export type Allowance = "changed filter" | "last_per_subject" | "order of redeliveries";
+
 export interface StoredMessage {
   readonly subject: string;
   /** Null if the server computes it. */
@@ -47,8 +49,8 @@ export class ConsumerModel {
   exhausted: Set<number> = new Set();
   /** The messages that wait for redelivery, in the order of their `-NAK`. */
   readonly queued: Set<number> = new Set();
-  /** The documented reason why a restart may change what this consumer delivers, or "". */
-  allowance = "";
+  /** The documented reasons why a restart may change what this consumer delivers. */
+  readonly allowances: Set<Allowance> = new Set();
 
   constructor(name: string, settings: ConsumerSettings, start: number, passed: number) {
     this.name = name;
@@ -72,7 +74,7 @@ export class ConsumerModel {
     this.settings = { ...this.settings, ...changes };
     this.#select(this.passed + 1);
     if (changes.filters !== undefined) {
-      this.allowance = "changed filter";
+      this.allowances.add("changed filter");
       this.initial.clear();
     }
     this.noteExhausted();
@@ -105,7 +107,7 @@ export class ConsumerModel {
 
   noteBreak(): void {
     if (`${[...this.queued]}` !== `${ascending(this.queued)}`) {
-      this.allowance ||= "order of redeliveries";
+      this.allowances.add("order of redeliveries");
     }
   }
 }
@@ -120,6 +122,10 @@ export class StreamModel {
   readonly #excused: Set<number> = new Set();
   /** The messages that any consumer or copy has acknowledged. */
   readonly finished: Set<number> = new Set();
+  /** The messages that had reached `max_deliver` when the ack policy `all` acknowledged them. */
+  readonly lingering: Set<number> = new Set();
+  /** The messages that a consumer's deliver policy may skip. */
+  readonly skipped: Set<number> = new Set();
   readonly report: Report;
 
   constructor(report: Report) {
@@ -172,6 +178,10 @@ export class StreamModel {
     }
     for (const consumer of this.consumers.values()) {
       consumer.initial = consumer.initial.difference(new Set(earlier));
+      const { filters, opt_start_seq: start } = consumer.settings;
+      if (sequence < start && matches(filters, message.subject)) {
+        this.skipped.add(sequence);
+      }
     }
     this.stored.set(sequence, message);
     this.last = sequence;
@@ -215,9 +225,19 @@ export class StreamModel {
     if (policy === "last_per_subject") {
       const lasts = new Map(matching.map((one) => [this.stored.get(one)?.subject, one]));
       consumer.initial = new Set(lasts.values());
-      consumer.allowance = "last_per_subject";
+      consumer.allowances.add("last_per_subject");
     }
     this.consumers.set(name, consumer);
+    this.noteStart(consumer);
+  }
+
+  /** A `last_per_subject` consumer selects its initial messages at its creation and each reset. */
+  noteStart({ settings }: ConsumerModel): void {
+    if (settings["deliver_policy"] === "last_per_subject") {
+      for (const sequence of this.stored.keys()) {
+        this.skipped.add(sequence);
+      }
+    }
   }
 
   /** The stored messages that the consumer must still deliver, or see acknowledged. */

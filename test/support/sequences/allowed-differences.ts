@@ -1,0 +1,66 @@
+// Decides whether docs/compatibility.md allows a difference between a run with breaks and the run
+// without them. The model still checks each of those runs by itself.
+
+import type { Delivery } from "./consumer-steps.ts";
+import type { Step } from "./script.ts";
+import type { Allowance, ConsumerModel, StreamModel } from "./stream-model.ts";
+
+export interface Difference {
+  /** The key of the observation. */
+  readonly key: string;
+  readonly step: Step["kind"];
+  /** The JSON values without breaks and with them. */
+  readonly wanted: string;
+  readonly seen: string;
+  /** The cluster has given the stream another leader since the last break. */
+  readonly isRebalanced: boolean;
+}
+
+export const lateRedelivery = "a new leader redelivers later";
+
+/** Returns the reason why the difference is allowed, or "". */
+export function allowanceFor(model: StreamModel, difference: Difference): string {
+  const { key, step, wanted, seen } = difference;
+  if (key === "stored") {
+    return model.config.retention === "interest" ? forStored(model, JSON.parse(wanted)) : "";
+  }
+  const [aspect, name = ""] = key.split(":");
+  const consumer = model.consumers.get(name);
+  if (consumer === undefined) {
+    return "";
+  }
+  const ifGranted = (reason: Allowance): string => (consumer.allowances.has(reason) ? reason : "");
+  const isLower = Number(seen) < Number(wanted);
+  if (aspect === "pending") {
+    return ifGranted(isLower ? "last_per_subject" : "changed filter");
+  }
+  if (aspect === "unacknowledged") {
+    return isLower ? ifGranted("changed filter") : "";
+  }
+  return ["fetch", "timeout", "drain"].includes(step) ? forDeliveries(consumer, difference) : "";
+}
+
+/** An interest stream keeps some unneeded messages until it next checks them, as at a restart. */
+function forStored({ stored, lingering, skipped }: StreamModel, wanted: readonly number[]): string {
+  const differing = new Set(wanted).symmetricDifference(stored);
+  if (differing.isSubsetOf(lingering)) {
+    return "given-up messages are removed";
+  }
+  return differing.isSubsetOf(skipped.union(lingering)) ? "skipped messages are removed" : "";
+}
+
+function forDeliveries({ settings, allowances }: ConsumerModel, difference: Difference): string {
+  const wanted: readonly Delivery[] = JSON.parse(difference.wanted) ?? [];
+  const seen: readonly Delivery[] = JSON.parse(difference.seen) ?? [];
+  const counts = (all: readonly Delivery[]): string => `${all.map(([, count]) => count)}`;
+  const firsts = (all: readonly Delivery[]): string => `${all.filter(([, count]) => count === 1)}`;
+  // A key is free only when the removal of its message is durable, and others go first meanwhile.
+  const isReordered = counts(wanted) === counts(seen) && firsts(wanted) !== firsts(seen);
+  if (settings.order && difference.step === "fetch" && isReordered) {
+    return "order between keys";
+  }
+  if (difference.isRebalanced && seen.length < wanted.length && firsts(wanted) === firsts(seen)) {
+    return lateRedelivery;
+  }
+  return [...allowances].at(-1) ?? "";
+}
