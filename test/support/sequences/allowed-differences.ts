@@ -1,4 +1,4 @@
-// Decides whether docs/compatibility.md allows a difference between a run with breaks and the run
+// Decides whether the manual allows a difference between a run with breaks and the run
 // without them. The model still checks each of those runs by itself.
 
 import type { Delivery } from "./consumer-steps.ts";
