@@ -300,6 +300,19 @@ describe("a slow leaf node hardly delays", () => {
       expect([scene.slowConsumers(0), scene.slowConsumers(2)]).toEqual([1, 0]);
     });
 
+    test.each([0.25, 1])("that begins after one for it alone, at %d MB/s", async (speed) => {
+      const scene = await startedWithSource(link);
+      await joinByLeaf(scene, speed);
+      const healthy = await scene.connect(fast, subscription("other"));
+      const publisher = await scene.connect(fast, subscription("own"), 2);
+      publisher.sendAll(`PUB feed 8000\r\n${"x".repeat(8000)}\r\n`.repeat(3000));
+      await scene.servers.run(4000);
+      const before = healthy.bytes;
+      await scene.connect(fast, `${subscription("own")}PUB other 99\r\n${"x".repeat(99)}\r\n`, 2);
+      expect(healthy.bytes - before).toBeGreaterThan(99);
+      expect([scene.slowConsumers(0), scene.slowConsumers(2)]).toEqual([1, 0]);
+    });
+
     test("whose healthy subscriber pauses for a moment", async () => {
       const scene = await startedWithSource(link);
       await joinByLeaf(scene, 0.25);
@@ -441,6 +454,15 @@ describe("no message is lost", () => {
     }
     await scene.servers.run(2000);
     expect(peers.map(({ bytes }) => bytes > 102 * megabyte)).toEqual([true, true]);
+  });
+
+  test("by a very slow leaf node behind another's link, with write_timeout: retry", async () => {
+    const scene = await started(`${small}\n${hub.replace("off", "off, write_timeout: retry")}`);
+    await addLeaf(scene, fast, 0, 1);
+    await addLeaf(scene, 1, 0, 2);
+    const peer = await scene.connect(fast, subscription(), 2);
+    await scene.publishTo([peer], { rate: 20, megabytes: 30, server: 1 });
+    expect(peer.bytes).toBeGreaterThan(30 * megabyte);
   });
 
   test("with write_timeout: retry", async () => {
