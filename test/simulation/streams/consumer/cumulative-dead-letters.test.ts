@@ -6,7 +6,12 @@ import type { Received } from "../../host/simulated-client.ts";
 import { create, next, Queue, worker } from "../support/work-queue.ts";
 
 const dead = { name: "DEAD", subjects: ["dead"] };
-const consumer = worker("", { ack_policy: "all", ack_wait: 3600e9, max_deliver: 1, dead_letter_subject: "dead" });
+const consumer = worker("", {
+  ack_policy: "all",
+  ack_wait: 3600e9,
+  max_deliver: 1,
+  dead_letter_subject: "dead",
+});
 
 /** Takes five messages, and sends these responses without waiting. "" sends none. */
 async function respond(queue: Queue, responses: readonly string[]): Promise<void> {
