@@ -21,6 +21,7 @@ var (
 	extra    = flag.String("cell", "", "run this cell instead of the grid")
 	parallel = flag.Int("parallel", 5, "cells at a time")
 	again    = flag.Bool("again", false, "measure the last server again, although it has saved results")
+	jsonPath = flag.String("json", "", "write the results of each cell to this file, instead of the report")
 	isChild  = flag.Bool("child", false, "internal: measure -cell, and print the result as JSON")
 	saved    = flag.String("saved", "../../build/bench/back-pressure-results", "the directory of saved results")
 )
@@ -139,6 +140,18 @@ func report(binaries []string, cells []cell, results [][]result) {
 	fmt.Println()
 }
 
+// writeResults writes a JSON object that maps each cell to its results, in the order of the
+// servers.
+func writeResults(cells []cell, results [][]result) {
+	byCell := map[string][]result{}
+	for _, own := range results {
+		for index, c := range cells {
+			byCell[c.name] = append(byCell[c.name], own[index])
+		}
+	}
+	check(os.WriteFile(*jsonPath, must(json.Marshal(byCell)), 0o644))
+}
+
 func main() {
 	flag.Parse()
 	binaries := flag.Args()
@@ -167,5 +180,9 @@ func main() {
 	for index, binary := range binaries {
 		results = append(results, resultsOf(must(filepath.Abs(binary)), cells, *again && index == len(binaries)-1))
 	}
-	report(binaries, cells, results)
+	if *jsonPath != "" {
+		writeResults(cells, results)
+	} else {
+		report(binaries, cells, results)
+	}
 }

@@ -1,7 +1,7 @@
 // Plays seeded sequences of JetStream administration and work on real processes of any server
 // program, and prints the counts of its findings. It exits with 1 if a sequence fails.
 // Usage: bun test/compare/sequences.ts [--server PROGRAM | --simulated] [--seed 1] [--runs 200]
-// [--variant NAME] [--without FEATURE,...] [--jobs 4] [--shrink] [--verbose]
+// [--variant NAME] [--without FEATURE,...] [--jobs 4] [--shrink] [--verbose] [--json FILE]
 
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -39,6 +39,8 @@ const { values: flags } = parseArgs({
     // Prints the fewest steps with which each sequence still fails.
     shrink: { type: "boolean", default: false },
     verbose: { type: "boolean", default: false },
+    // Writes the failures to this file, for the comparison of releases.
+    json: { type: "string" },
   },
 });
 const host = new BunHost();
@@ -62,6 +64,7 @@ const realServers: Deploy = async (size, use) => {
 };
 
 const failed = new Set<number>();
+const faults: Record<string, string> = {};
 /** The seeds with each kind of finding. */
 const seedsByKind = new Map<string, number[]>();
 
@@ -76,11 +79,11 @@ async function playBatch(variant: Variant, seeds: readonly number[]): Promise<vo
       seedsByKind.getOrInsert(label, []).push(seed);
       print(`seed ${seed} (${variant.name}), step ${step}: ${label}: ${detail}`);
     }
-    const [failure] = failuresOf(player);
-    if (failure !== undefined) {
+    for (const { step, kind, detail } of failuresOf(player)) {
       failed.add(seed);
+      faults[`seed ${seed} (${variant.name}): ${kind}`] ??= `step ${step}: ${detail}`;
     }
-    const isShrunk = flags.shrink && failure !== undefined;
+    const isShrunk = flags.shrink && failed.has(seed);
     if (isShrunk || flags.verbose) {
       const { history } = isShrunk ? await shrink(deploy, player, variant) : player;
       print([`seed ${seed}:`, ...history].join("\n  "));
@@ -108,6 +111,8 @@ async function work(): Promise<void> {
     await playBatch(variant, seeds).catch((failure: Error) => {
       print(`a batch of the variant ${variant.name} did not finish: ${failure.stack}`);
       seedsByKind.getOrInsert("FAILED: unfinished batch", []).push(...seeds);
+      // The name includes the process, so that another run's unfinished batch cannot excuse it.
+      faults[`process ${process.pid} did not finish ${variant.name}`] = failure.message;
       for (const seed of seeds) {
         failed.add(seed);
       }
@@ -122,4 +127,7 @@ for (const kind of [...seedsByKind.keys()].sort()) {
   print(`${kind}: ${seeds.length} (seeds ${seeds.join(", ")})`);
 }
 print(`${failed.size} of ${all.length} sequences failed`);
+if (flags.json !== undefined) {
+  await Bun.write(flags.json, JSON.stringify(faults));
+}
 process.exit(failed.size === 0 ? 0 : 1);

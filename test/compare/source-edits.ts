@@ -2,7 +2,7 @@
 // must have every message of nats-server's, and must lose none that nats-server keeps anywhere.
 // The worker of a work queue or interest copy must get no job twice that it gets once there,
 // except in the documented cases that `reasonToRepeat` names and the summary counts.
-// Usage: bun test/compare/source-edits.ts [--seed 1] [--runs 200] [--verbose]
+// Usage: bun test/compare/source-edits.ts [--seed 1] [--runs 200] [--verbose] [--json FILE]
 
 import { parseArgs } from "node:util";
 import { connect } from "@nats-io/transport-node";
@@ -24,6 +24,7 @@ import { hasReference, referenceCommand } from "./both-servers.ts";
 const quietMillis = 4000;
 const maxSettleRounds = 10;
 const batchSize = 100;
+const referenceStalled = "nats-server stalled";
 
 function print(line: string): void {
   process.stdout.write(`${line}\n`);
@@ -128,7 +129,7 @@ function excuseFor(
   if (text.startsWith("repeated")) {
     return reasonToRepeat(plan, ours, bodyIn(text));
   }
-  return isLate(ours, others, text) ? "nats-server stalled" : "";
+  return isLate(ours, others, text) ? referenceStalled : "";
 }
 
 function differences(plan: EditPlan, ours: EditOutcome, reference: EditOutcome): readonly string[] {
@@ -156,11 +157,14 @@ const { values } = parseArgs({
     seed: { type: "string", default: "1" },
     runs: { type: "string", default: "200" },
     verbose: { type: "boolean", default: false },
+    // Writes the failures and the documented repeats to this file, for the comparison of releases.
+    json: { type: "string" },
   },
 });
 const all = Array.from({ length: Number(values.runs) }, (_, at) => Number(values.seed) + at);
 let [failed, own, theirs] = [0, 0, 0];
 const excusedSeeds = new Map<string, number[]>();
+const faults: Record<string, string> = {};
 for (let first = 0; first < all.length; first += batchSize) {
   const seeds = all.slice(first, first + batchSize);
   const [midge, reference] = await Promise.all([
@@ -171,7 +175,14 @@ for (let first = 0; first < all.length; first += batchSize) {
     const [ours = [], others = []] = [midge[at], reference[at]];
     const [last, lastOther] = [ours.at(-1), others.at(-1)];
     const found = last && lastOther ? differences(editPlan(seed), last, lastOther) : ["no outcome"];
-    const excuses = new Set(found.map((text) => excuseFor(editPlan(seed), ours, others, text)));
+    const excuses = new Set<string>();
+    for (const text of found) {
+      const excuse = excuseFor(editPlan(seed), ours, others, text);
+      excuses.add(excuse);
+      if (excuse !== referenceStalled) {
+        faults[`seed ${seed}: ${text}`] = excuse || "unlike nats-server";
+      }
+    }
     const isFailure = excuses.delete("");
     failed += isFailure ? 1 : 0;
     for (const excuse of excuses) {
@@ -203,4 +214,7 @@ for (const [excuse, seeds] of excusedSeeds) {
 print(
   `${failed} of ${all.length} sequences failed; Midge copied ${own} messages, and nats-server ${theirs}`,
 );
+if (values.json !== undefined) {
+  await Bun.write(values.json, JSON.stringify(faults));
+}
 process.exit(failed === 0 ? 0 : 1);
