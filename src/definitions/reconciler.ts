@@ -279,9 +279,24 @@ function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
     const isDeferred = (change: Change): boolean => waiting.has(change.definition.stream);
     const ready = remaining.filter((change) => !isDeferred(change));
     // Streams that source each other cannot wait for each other.
-    yield ready.length > 0 ? ready : remaining;
-    remaining = ready.length > 0 ? remaining.filter(isDeferred) : [];
+    const deferred = ready.length > 0 ? remaining.filter(isDeferred) : [];
+    yield ready.length > 0 ? [...ready, ...deferred.flatMap(subjectsUpdateOf)] : remaining;
+    remaining = deferred;
   }
+}
+
+/**
+ * Returns the part of a deferred update that cannot wait, because another stream may take over one
+ * of its subjects. The whole update repeats this part, and reports any failure.
+ */
+function subjectsUpdateOf(change: Change): readonly Change[] {
+  if (change.kind === "missing") {
+    return [];
+  }
+  const differences = change.differences.filter(({ field }) => field === "subjects");
+  const given = { subjects: change.definition.given["subjects"] };
+  const definition = { ...change.definition, given };
+  return differences.length === 0 ? [] : [{ ...change, definition, differences, isInterrupted: false }];
 }
 
 function awaitsInterestRetention(change: Change): boolean {

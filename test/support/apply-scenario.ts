@@ -128,4 +128,16 @@ export async function checkApply(url: string, replicas: number): Promise<void> {
     /cannot update stream PLAIN: .*storage type\n1 created, 0 updated, 0 unchanged, 1 failed\nexit 1$/,
   );
   expect(await streams.names().next()).toHaveLength(8);
+  await checkMoveToOrigin(url);
+  expect((await jetstream(client).publish("moving")).stream).toBe("EVENTS");
+}
+
+/** Moves a subject to a new interest stream, which its former stream then sources. */
+async function checkMoveToOrigin(url: string): Promise<void> {
+  const streams: StreamDefinition[] = [
+    { name: "PLAIN", subjects: [], sources: [{ name: "EVENTS" }] },
+    { name: "EVENTS", subjects: ["moving"], retention: "interest", consumers: [{ name: "c" }] },
+  ];
+  expect(await apply(url, { streams })).toEndWith("2 created, 1 updated, 0 unchanged\nexit 0");
+  expect(await apply(url, { streams }, "--dry-run")).toEndWith("exit 0");
 }
