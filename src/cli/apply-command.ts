@@ -68,6 +68,9 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     );
     return 1;
   }
+  for (const warning of await reconciler.checkPermissions(changes)) {
+    deps.fail(printable(`warning: ${warning}`));
+  }
   const outcomes = await reconciler.perform(changes);
   const errors = outcomes.flatMap(errorsOf);
   for (const error of errors) {

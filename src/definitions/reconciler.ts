@@ -58,6 +58,8 @@ export class Reconciler {
   readonly #client: Requester;
   readonly #prefix: string;
   readonly #isMidge: boolean;
+  /** The new interest streams that cannot be created in steps, for lack of a permission. */
+  readonly #createOnly: Set<string> = new Set();
   /**
    * The last failure without a response. After many of them, the remaining requests fail at once
    * instead of timing out one after another.
@@ -93,6 +95,24 @@ export class Reconciler {
   }
 
   /**
+   * Finds the new interest streams with consumers that the user may not update. `perform` then
+   * creates them with interest retention at once. Returns a warning for each.
+   */
+  async checkPermissions(changes: readonly Change[]): Promise<readonly string[]> {
+    const warnings = await inParallel([...createdInSteps(changes)], async (stream) => {
+      // An update without a configuration is invalid, so it changes nothing.
+      const operation = `STREAM.UPDATE.${stream}`;
+      const reply = await this.#request(operation);
+      if (reply.ok || !reply.refusal.description.startsWith("Permissions Violation")) {
+        return [];
+      }
+      this.#createOnly.add(stream);
+      return `stream ${stream} drops any message that arrives before its consumers are created, because the user may not publish to ${this.#prefix}.${operation}`;
+    });
+    return warnings.flat();
+  }
+
+  /**
    * Continues after a failure, except with the consumers of a stream that was not created. The
    * changes must include every missing consumer of their streams.
    */
@@ -109,14 +129,11 @@ export class Reconciler {
   async #performRound(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const outcomes = new Map<Change, Outcome>();
     const absent = new Map<string, ApiFailure>();
-    const newConsumers = Map.groupBy(
-      changes.filter(({ kind, definition }) => kind === "missing" && definition.consumer !== null),
-      ({ definition }) => definition.stream,
-    );
+    const newConsumers = newConsumersIn(changes);
+    const stepwise = createdInSteps(changes).difference(this.#createOnly);
     const isInSteps = (change: Change): boolean =>
       change.kind === "missing"
-        ? change.definition.given["retention"] === "interest" &&
-          newConsumers.has(change.definition.stream)
+        ? change.definition.consumer === null && stepwise.has(change.definition.stream)
         : change.isInterrupted;
     const run = async (change: Change): Promise<void> => {
       const { stream, consumer } = change.definition;
@@ -217,6 +234,20 @@ export class Reconciler {
 
 export function isChange(comparison: Comparison): comparison is Change {
   return comparison.kind === "missing" || comparison.kind === "different";
+}
+
+/** Returns the missing consumers by the name of their stream. */
+function newConsumersIn(changes: readonly Change[]): ReadonlyMap<string, readonly Change[]> {
+  return Map.groupBy(
+    changes.filter(({ kind, definition }) => kind === "missing" && definition.consumer !== null),
+    ({ definition }) => definition.stream,
+  );
+}
+
+/** Returns the names of the missing interest streams that have consumers. */
+function createdInSteps(changes: readonly Change[]): ReadonlySet<string> {
+  const streams = changes.filter((one) => one.kind === "missing" && awaitsInterestRetention(one));
+  return new Set(streams.map((one) => one.definition.stream)).intersection(newConsumersIn(changes));
 }
 
 function failed(change: Change, failure: ApiFailure): Outcome {

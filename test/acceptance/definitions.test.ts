@@ -83,6 +83,18 @@ test("apply completes the interrupted creation of an interest stream without --f
   expect(await apply(server.url, withReplicas(1))).toEndWith("2 unchanged\nexit 0");
 });
 
+test("a user who may not update streams creates an interest stream with its consumer", async () => {
+  await using server = await createServer({
+    jetStream: true,
+    config: `no_auth_user: u, authorization {
+      users: [{ user: u, password: p, permissions { publish { deny: "$JS.API.STREAM.UPDATE.*" } } }]
+    }`,
+  });
+  const streams = [{ name: "S", retention: "interest", consumers: [{ name: "c" }] }] as const;
+  expect(await apply(server.url, { streams })).toMatch(/warning: .*UPDATE\.S.*2 created.*exit 0$/s);
+  expect(await apply(server.url, { streams })).toEndWith("2 unchanged\nexit 0");
+});
+
 test("another filter for a consumer of a work queue needs --force", async () => {
   const withFilter = (filter_subject: string) =>
     ({
