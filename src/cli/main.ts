@@ -14,6 +14,7 @@ import {
   type LoadedOptions,
 } from "../config/load.ts";
 import type { Options } from "../config/options/options.ts";
+import type { AccountDefinitions } from "../definitions/definition.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
 import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
@@ -121,7 +122,10 @@ function check(flags: Flags, reloadTo: string | undefined): number {
     return fail(warnings.join("\n"));
   }
   // Some errors are only detected when the accounts' imports and exports are connected.
-  const server = makeServer(loaded, null, flags.definitions);
+  const definitions = flags.definitions
+    ? loadDefinitionsReader().readDefinitionsFile(flags.definitions, ports)
+    : null;
+  const server = makeServer(loaded, null, definitions);
   const obstacles =
     reloadTo === undefined ? [] : reloadObstacles(server, { ...flags, config: reloadTo });
   if (obstacles.length > 0) {
@@ -157,12 +161,8 @@ function reloadObstacles(server: Server, flags: Flags): readonly string[] {
 function makeServer(
   loaded: LoadedOptions,
   reread: (() => Gradual<Options>) | null,
-  definitionsFile = "",
+  definitions: AccountDefinitions | null = null,
 ): Server {
-  const definitions =
-    definitionsFile === ""
-      ? null
-      : loadDefinitionsReader().readDefinitionsFile(definitionsFile, ports);
   try {
     return new Server(loaded.options, host, reread, definitions);
   } catch (failure) {
@@ -198,7 +198,10 @@ async function serve(flags: Flags): Promise<number> {
     writeToStandardError(`${warning}\n`);
   }
   preloadUnlessCompiled(loadRequestCode);
-  const server = makeServer(loaded, () => readAgain(flags), flags.definitions);
+  const definitions = flags.definitions
+    ? loadDefinitionsReader().readStartupDefinitions(flags.definitions, ports)
+    : null;
+  const server = makeServer(loaded, () => readAgain(flags), definitions);
   openLog(loaded.options.log);
   for (const note of [...loaded.notes, jitWarning()].filter((text) => text !== null)) {
     host.log.warn(note);

@@ -8,6 +8,8 @@ export interface AccountDefinitions {
   readonly account: string | null;
   /** The streams and their consumers. */
   readonly assets: readonly Definition[];
+  /** The errors of the entries that `assets` omits. Only a starting server tolerates any. */
+  readonly skipped: readonly string[];
 }
 
 export interface Definition {

@@ -31,6 +31,8 @@ const none = "none";
 const hoursPerDay = 24;
 const nanosPerDay: bigint = 86_400n * bigNanosPerSecond;
 const nanosPerTenth: bigint = bigNanosPerSecond / 10n;
+const roundNanos: bigint = 25n * bigNanosPerMilli;
+const millisPerHour = 3_600_000n;
 /** Read as milliseconds, the nanoseconds of an hour are more than a century. */
 const maxAmbiguousNanos: bigint = 3600n * bigNanosPerSecond;
 const sizeUnits = ["", "KB", "MB", "GB", "TB"];
@@ -128,9 +130,8 @@ export const duration: FieldKind = {
 };
 
 /**
- * A duration after which the server deletes something, where -1 also means never. Client libraries
- * and other tools take these in milliseconds or seconds, and such numbers are rarely whole tenths
- * of a second when they are read as nanoseconds.
+ * A duration after which the server deletes something, where -1 also means never. A number that was
+ * probably meant in another unit gets a note, for which the reader rejects the entry.
  */
 export const lifetime: FieldKind = {
   ...duration,
@@ -139,16 +140,28 @@ export const lifetime: FieldKind = {
       return 0;
     }
     const plain = isPlainNumber(node) ? quantityOf(node, "whole nanoseconds") : 0n;
-    if (plain > 0n && plain < maxAmbiguousNanos && plain % nanosPerTenth !== 0n) {
+    if (isInAnotherUnit(plain)) {
       const inUnitsOf = (nanos: bigint): string => duration.print(exactInteger(plain * nanos));
-      throw new WrongType(
+      diagnostics.note(
         node,
-        `"${node.key}" would be ${inUnitsOf(1n)}, because a plain number is nanoseconds: add a unit, as in "${inUnitsOf(bigNanosPerMilli)}" for ${plain} milliseconds or "${inUnitsOf(bigNanosPerSecond)}" for ${plain} seconds`,
+        `would be ${inUnitsOf(1n)}, because a plain number is nanoseconds: add a unit, as in "${inUnitsOf(bigNanosPerMilli)}" for ${plain} milliseconds or "${inUnitsOf(bigNanosPerSecond)}" for ${plain} seconds`,
       );
+      return undefined;
     }
     return duration.read(node, diagnostics);
   },
 };
+
+/**
+ * Client libraries and other tools take ages in milliseconds or seconds. Read as nanoseconds, such
+ * numbers are rarely whole milliseconds. The exceptions are multiples of five hours, like 30 days.
+ */
+function isInAnotherUnit(plain: bigint): boolean {
+  if (plain <= 0n || plain >= maxAmbiguousNanos || plain % roundNanos === 0n) {
+    return false;
+  }
+  return plain < nanosPerTenth || plain % bigNanosPerMilli !== 0n || plain % millisPerHour === 0n;
+}
 
 export const time: FieldKind = {
   read: (node) => {

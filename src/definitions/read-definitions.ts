@@ -98,6 +98,21 @@ const streamAdvice =
 
 /** Throws ConfigError, with a line for each error. */
 export function readDefinitionsFile(path: string, ports: Ports): AccountDefinitions {
+  return complete(readStartupDefinitions(path, ports));
+}
+
+function complete(definitions: AccountDefinitions): AccountDefinitions {
+  if (definitions.skipped.length > 0) {
+    throw new ConfigError(definitions.skipped.join("\n"));
+  }
+  return definitions;
+}
+
+/**
+ * Like `readDefinitionsFile`, but skips an entry whose age was probably meant in another unit.
+ * Midge 1.9 accepts such a file, and an upgraded server must still start with it.
+ */
+export function readStartupDefinitions(path: string, ports: Ports): AccountDefinitions {
   if (/\.ya?ml$/i.test(path)) {
     throw new ConfigError(`${path}: YAML is not supported: use JSON or the configuration syntax`);
   }
@@ -123,12 +138,13 @@ function* parseWhole(file: SourceFile, sources: ConfigSources): Gradual<ConfigEn
 /** Throws ConfigError, with a line for each error. */
 export function readDefinitionsObject(object: object, ports: Ports): AccountDefinitions {
   const file = { path: "definitions", text: JSON.stringify(object) };
-  return read(
+  const definitions = read(
     file.path,
     ports,
     () => file.path,
     (sources) => parseText(file, sources),
   );
+  return complete(definitions);
 }
 
 function read(
@@ -175,9 +191,9 @@ function read(
     const lines = diagnostics.errors.map(
       (error) => `${locate(error.node)}: ${reasonWithHint(error)}`,
     );
-    throw new ConfigError(lines.join("\n"));
+    throw new ConfigError([...lines, ...diagnostics.notes].join("\n"));
   }
-  return { account, assets };
+  return { account, assets, skipped: diagnostics.notes };
 }
 
 /** Reads the top level, apart from its lists. */
@@ -243,7 +259,9 @@ function readStream(
 ): readonly Definition[] {
   const node = configIn(item);
   const entries = entriesOf(node);
+  const noted = diagnostics.notes.length;
   const { name: written, first_seq, ...given } = streamFieldsIn(entries, kind, diagnostics);
+  const isSkipped = diagnostics.notes.length > noted;
   const name = nameOf(node, kind.noun, written);
   if (kind.noun !== "stream" && !/^[\w-]+$/.test(name)) {
     throw new WrongType(
@@ -265,14 +283,17 @@ function readStream(
   const definition = { label: `${kind.noun} ${name}`, stream, consumer: null, ...settings };
   claimName(node, definition, names);
   const consumers = valueUnder("consumers", entries) ?? valueUnder("consumers", entriesOf(item));
-  const consumerAt = (one: ConfigNode): Definition =>
-    claimName(one, readConsumer(configIn(one), stream, diagnostics), names);
-  return [
-    definition,
-    ...(consumers ? itemsIn(consumers) : []).flatMap(
-      (one) => diagnostics.guard(() => consumerAt(one)) ?? [],
-    ),
-  ];
+  const consumerAt = (one: ConfigNode): Definition | null => {
+    const before = diagnostics.notes.length;
+    const consumer = claimName(one, readConsumer(configIn(one), stream, diagnostics), names);
+    return diagnostics.notes.length > before ? null : consumer;
+  };
+  const declared = (consumers ? itemsIn(consumers) : []).flatMap(
+    (one) => diagnostics.guard(() => consumerAt(one)) ?? [],
+  );
+  // An interest stream would drop the messages of a skipped consumer.
+  const isIncomplete = given["retention"] === "interest" && diagnostics.notes.length > noted;
+  return isSkipped || isIncomplete ? [] : [definition, ...declared];
 }
 
 function streamFieldsIn(

@@ -327,7 +327,9 @@ function subjectsUpdateOf(change: Change): readonly Change[] {
   const differences = change.differences.filter(({ field }) => field === "subjects");
   const given = { subjects: change.definition.given["subjects"] };
   const definition = { ...change.definition, given };
-  return differences.length === 0 ? [] : [{ ...change, definition, differences, isInterrupted: false }];
+  return differences.length === 0
+    ? []
+    : [{ ...change, definition, differences, isInterrupted: false }];
 }
 
 function awaitsInterestRetention(change: Change): boolean {

@@ -104,6 +104,9 @@ export class DefinitionsService implements Service {
   async #create(): Promise<void> {
     const { log } = this.#deps.host;
     const client: Requester = { request: (request) => this.#request(request) };
+    for (const error of this.#definitions.skipped) {
+      this.#fail(`skipped an entry: ${error}`);
+    }
     let remaining: readonly Definition[] = this.#definitions.assets;
     if (this.#isStandalone && this.#deps.options.isDevelopment === true) {
       const replicated = remaining.filter(isReplicated).map(({ label }) => label);

@@ -150,6 +150,24 @@ test(
   limitMillis,
 );
 
+test("a server starts without the entries whose age was probably meant in another unit", async () => {
+  await using server = await ServerProcess.start({
+    config: "jetstream { store_dir: js }",
+    files: {
+      "d.conf": `buckets: [{ name: b, ttl: 604800000 }]
+        streams: [
+          { name: S, consumers: [{ name: c, inactive_threshold: 3600000 }, { name: d }] }
+          { name: I, retention: interest, consumers: [{ name: c, inactive_threshold: 3600000 }] }
+        ]`,
+    },
+    flags: ["--definitions", "d.conf"],
+  });
+  await using client = await clientOf(server.url);
+  expect(server.log()).toMatch(/\[ERR\] Definitions: skipped an entry: .*d\.conf:1:.*"7d"/);
+  expect(await client.streams.names().next()).toEqual(["S"]);
+  expect(await client.consumers.list("S").next()).toMatchObject([{ name: "d" }]);
+});
+
 test("a server does not start with a file that it cannot read", async () => {
   using directory = temporaryDirectory();
   const { stderr, code } = await runProgram(

@@ -34,6 +34,17 @@ test.each([
   expect(givenIn(fields)).toBe(sent);
 });
 
+test.each([50, 120, 250, 333, 450, 750, 1250])("the nanoseconds of %d ms are an age", (millis) => {
+  expect(givenIn(`max_age: ${millis * 1e6}`)).toBe(`{"max_age":${millis * 1e6}}`);
+});
+
+test("the milliseconds of up to 120 hours or days are not an age", () => {
+  for (let count = 1; count <= 120; count++) {
+    expect(() => givenIn(`max_age: ${count * 3_600_000}`)).toThrow("add a unit");
+    expect(() => givenIn(`max_age: ${count * 86_400_000}`)).toThrow("add a unit");
+  }
+});
+
 test.each([
   [
     "streams: [{ name: S\n max_ag: 1h }]",
