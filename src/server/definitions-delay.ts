@@ -31,16 +31,8 @@ export function delayOf(
       advice: "start more than half of the JetStream servers, or all of them if the cluster is new",
     };
   }
-  // A meta group joins that of its hub only while it has no streams.
-  const [hub] = cluster.identity.isGroupEmpty ? (links?.leafnodes.undecidedHubs ?? []) : [];
-  if (hub !== undefined) {
-    return {
-      problem: `waiting for the hub at ${hub}, whose JetStream this cluster may extend`,
-      advice:
-        "connect every server of this cluster to the hub; to keep JetStream separate, set a domain or extension_hint: no_extend",
-    };
-  }
-  const [server] = cluster.surveyStreams(wanted, names);
+  const hubs = links?.leafnodes.undecidedHubs ?? [];
+  const [server] = cluster.surveyStreams({ ...wanted, hubs }, names);
   return server === undefined ? null : serverDelay(server);
 }
 
@@ -58,6 +50,12 @@ function serverDelay(server: AwaitedServer): DefinitionsDelay {
       return {
         problem: `waiting to join the meta group of server ${server.name}`,
         advice: "check that every server runs with its own volume",
+      };
+    case "hub":
+      return {
+        problem: `waiting for the hub at ${server.name}, whose JetStream this cluster may extend`,
+        advice:
+          "connect every server of this cluster to the hub; to keep JetStream separate, set a domain or extension_hint: no_extend",
       };
     default:
       return unreachable(server);

@@ -16,6 +16,8 @@ const repeatMillis = 500;
 export interface WantedStreams {
   readonly account: string;
   readonly names: readonly string[];
+  /** The addresses of the hubs that may have them, and whose meta group this server may join. */
+  readonly hubs?: readonly string[];
 }
 
 /** A server that may have one of the wanted streams. */
@@ -25,6 +27,8 @@ export type AwaitedServer = { readonly name: string } & (
   | { readonly kind: "unreported"; readonly stream: string }
   /** It belongs to another meta group, which this server may be about to join. */
   | { readonly kind: "rival" }
+  /** It is one of the hubs, and `name` is its address. */
+  | { readonly kind: "hub" }
 );
 
 interface LocalMeta {
@@ -32,6 +36,7 @@ interface LocalMeta {
   readonly state: MetaState | null;
   readonly presentGroup: string;
   readonly lastingGroup: string;
+  readonly isObserver: boolean;
   nameOf(peer: PeerId): string | undefined;
 }
 
@@ -65,6 +70,11 @@ export class StreamSurvey {
     linked: readonly PeerId[],
   ): readonly AwaitedServer[] {
     const { replicator } = this.#deps;
+    const { hubs = [] } = wanted;
+    // A meta group joins that of a hub only while it has no streams. An observer has joined one.
+    if (hubs.length > 0 && this.#meta.state?.isEmpty && !this.#meta.isObserver) {
+      return hubs.map((name) => ({ kind: "hub", name }));
+    }
     const missing = this.#unassigned(wanted.account, names);
     if (missing.length === 0) {
       return [];

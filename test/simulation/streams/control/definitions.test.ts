@@ -273,6 +273,17 @@ describe("a new leaf cluster whose hub is down", () => {
   });
 });
 
+test("a leaf cluster that has joined one hub does not wait for another that is down", async () => {
+  const world = new World();
+  world.startAll(three, hubConfig);
+  expect(await world.becomesHealthy()).toBe(true);
+  world.definitions = declaring(["LOCKS"]);
+  const standby = `{ url: "nats://s:s@${ip(5)}:7422", account: "$SYS" }`;
+  world.startAll(edge, edgeConfig().replace("remotes: [", `remotes: [${standby}, `));
+  await world.run(6000);
+  expect(await world.names(0)).toEqual(["LOCKS"]);
+});
+
 test("a member that is started without its cluster block leaves its replicas alone", async () => {
   const world = new World();
   await formed(world);
