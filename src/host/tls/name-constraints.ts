@@ -8,6 +8,12 @@ import type { NameConstraints } from "./certificate-fields.ts";
 const kinds = ["dNSName", "rfc822Name", "uniformResourceIdentifier", "iPAddress"] as const;
 type Kind = (typeof kinds)[number];
 
+interface Mailbox {
+  /** Null in a constraint that covers every mailbox of the domain. */
+  readonly localPart: string | null;
+  readonly domain: string;
+}
+
 const domainLabel = /^[!-~]+$/;
 const plainMailbox = /^((?:[\w!#$%&'*+/=?^`{|}~.-]|\\[ -~])+)@([^@]+)$/;
 const quotedMailbox = /^"((?:[ !#-[\]-~]|\\[ -~])*)"@([^@]+)$/;
@@ -46,7 +52,7 @@ function isValidConstraint(name: GeneralName): boolean {
     return name.iPAddress.includes("/");
   }
   if (name.rfc822Name?.includes("@")) {
-    return isDomain(mailboxOf(name.rfc822Name)?.domain ?? "");
+    return isDomain(constrainedMailboxOf(name.rfc822Name)?.domain ?? "");
   }
   const text = name.dNSName ?? name.rfc822Name ?? name.uniformResourceIdentifier;
   return text === "" || (text !== undefined && isDomain(text.replace(/^\./, "")));
@@ -74,7 +80,7 @@ function isAllowed(
   }
   const isWithin = (constraint: string): boolean =>
     kind === "rfc822Name" && constraint.includes("@")
-      ? isSameMailbox(name, constraint)
+      ? matchesMailbox(name, constraint)
       : isInDomain(domain, constraint.toLowerCase());
   // A wildcard must not cover an excluded host.
   const covers = (constraint: string): boolean =>
@@ -105,7 +111,7 @@ function parentOf(domain: string): string {
 }
 
 /** Splits an email address, and removes quotes and escapes. Null if it is malformed. */
-function mailboxOf(text: string): { readonly localPart: string; readonly domain: string } | null {
+function mailboxOf(text: string): Mailbox | null {
   const isQuoted = text.startsWith('"');
   const [, written = "", domain] = (isQuoted ? quotedMailbox : plainMailbox).exec(text) ?? [];
   const localPart = written.replace(/\\([ -~])/g, "$1");
@@ -113,10 +119,18 @@ function mailboxOf(text: string): { readonly localPart: string; readonly domain:
   return domain === undefined || hasStrayDot ? null : { localPart, domain: domain.toLowerCase() };
 }
 
+/** RFC 5280 does not define the form `@example.com`, but OpenSSL and Windows CAs use it. */
+function constrainedMailboxOf(constraint: string): Mailbox | null {
+  return constraint.startsWith("@")
+    ? { localPart: null, domain: constraint.slice(1).toLowerCase() }
+    : mailboxOf(constraint);
+}
+
 /** Only the domain is case-insensitive. */
-function isSameMailbox(one: string, other: string): boolean {
-  const [first, second] = [mailboxOf(one), mailboxOf(other)];
-  return first?.localPart === second?.localPart && first?.domain === second?.domain;
+function matchesMailbox(name: string, constraint: string): boolean {
+  const [given, wanted] = [mailboxOf(name), constrainedMailboxOf(constraint)];
+  const isSameLocalPart = wanted?.localPart === null || wanted?.localPart === given?.localPart;
+  return isSameLocalPart && wanted?.domain === given?.domain;
 }
 
 /** Converts an IPv4-mapped IPv6 address or range to IPv4, and returns any other unchanged. */

@@ -363,6 +363,14 @@ const nearestPairs: Readonly<Record<string, readonly [valid: Issued, invalid: Is
     withMailbox(0xa1, "\\u@a.test", "U@a.test"),
     withMailbox(0xa1, "\\u@a.test", "u@A.test"),
   ],
+  "a permitted domain that begins with @": [
+    withMailbox(0xa0, "@A.test", "u@a.test"),
+    withMailbox(0xa0, "@A.test", "u@b.a.test"),
+  ],
+  "an excluded domain that begins with @": [
+    withMailbox(0xa1, "@a.test", "u@b.test"),
+    withMailbox(0xa1, "@a.test", "u@a.test"),
+  ],
   "a permitted mailbox in quotes": [
     withMailbox(0xa0, "u@a.test", '"u"@a.test'),
     withMailbox(0xa0, "u@a.test", '"u@a.test"@b.test'),
