@@ -109,7 +109,9 @@ function checkServer(
       ...Array.from(jetStreamObstacles(server), ({ severity, account, reason }) =>
         diagnosticAt(severity, nodeOf(entries, "accounts", account, "jetstream"), reason),
       ),
-      ...Array.from(server.tls.warnings, (reason) => diagnosticIn("warning", reason, file)),
+      ...Array.from(server.tls.diagnostics, ([reason, severity]) =>
+        diagnosticIn(severity, reason, file),
+      ),
       ...differenceNotes(options, server.accounts.all, entries),
     ];
   } catch (failure) {

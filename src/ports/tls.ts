@@ -48,6 +48,8 @@ export interface CertificateInfo {
 export interface ServerOnlyCertificate {
   readonly link: "route" | "gateway" | "leaf node";
   readonly file: string;
+  /** A note if the configuration can work without the usage. */
+  readonly severity: "warning" | "note";
   readonly problem: string;
   readonly advice: string;
 }

@@ -29,12 +29,16 @@ export function serverOnlyCertificates(
         ? (tls.certificates[0]?.certificate ?? [])
         : [],
     );
+    // A hub may ask for no certificate, and a seed server without routes waits for its peers.
+    const isNeeded =
+      link === "gateway" || (link === "route" && options.cluster?.routes.length !== 0);
     return Array.from(new Set(files), (file) => {
       const peers = link === "leaf node" ? "a hub that verifies certificates" : "every server";
       const orElse = link === "leaf node" ? ", or remove it if the hub needs none" : "";
       return {
         link,
         file,
+        severity: isNeeded ? "warning" : "note",
         problem: `its extended key usage lacks clientAuth, so ${peers} rejects this server's ${link} connections`,
         advice: `reissue it from a private CA with extendedKeyUsage=serverAuth,clientAuth${orElse}`,
       };

@@ -180,10 +180,17 @@ export class ServerTls implements Renewable {
   }
 
   get warnings(): ReadonlySet<string> {
-    return new Set([
-      ...this.#credentials.flatMap(({ warnings }) => warnings),
+    return new Set(this.diagnostics.keys());
+  }
+
+  /** The severity that each of `warnings` has in a configuration check. */
+  get diagnostics(): ReadonlyMap<string, "warning" | "note"> {
+    const ofFiles = this.#credentials.flatMap(({ warnings }) => warnings);
+    return new Map([
+      ...ofFiles.map((text) => [text, "warning"] as const),
       ...this.serverOnlyCertificates.map(
-        ({ file, problem, advice }) => `TLS certificate ${file}: ${problem}; ${advice}`,
+        ({ file, severity, problem, advice }) =>
+          [`TLS certificate ${file}: ${problem}; ${advice}`, severity] as const,
       ),
     ]);
   }

@@ -67,3 +67,21 @@ test("only the certificates with which a server dials need clientAuth", async ()
   );
   expect(diagnosis).toMatch(/error: leaf node.*\n {2}the likely cause/);
 });
+
+test("a leaf node and a seed server can work without clientAuth, so they get only notes", async () => {
+  using held = new HeldPorts();
+  const config = `host: 127.0.0.1
+    cluster { name: own, listen: "127.0.0.1:-1", ${tls("public")} }
+    leafnodes { remotes: [{ url: "tls://127.0.0.1:${held.takeClosing()}", ${tls("public")} }] }`;
+  await using server = await ServerProcess.start({
+    monitoring: true,
+    config,
+    files: { ...files, "own.conf": config },
+  });
+  const options = { cwd: server.directory };
+  const check = Bun.spawn([...serverCommand(), "config", "check", "own.conf", "--strict"], options);
+  expect(linksIn(await check.stdout.text())).toEqual(["route", "leaf node"]);
+  expect(await check.exited).toBe(0);
+  const doctor = Bun.spawn([...serverCommand(), "doctor", `127.0.0.1:${server.monitoringPort}`]);
+  expect((await doctor.stdout.text()).match(/^note: .* lacks clientAuth/gm)).toHaveLength(2);
+});

@@ -229,15 +229,15 @@ export function* checkCertificate(
 
 /**
  * Adds a finding for each certificate, and names it as the likely cause in the findings about
- * missing links of its kind. It is only a warning, because a route also forms if the peer dials.
+ * missing links of its kind. It is never an error, because a route also forms if the peer dials.
  */
 export function* withServerOnlyCertificates(
   findings: Iterable<Finding>,
   certificates: readonly ServerOnlyCertificate[],
 ): Iterable<Finding> {
-  for (const { link, file, problem, advice } of certificates) {
+  for (const { link, file, severity, problem, advice } of certificates) {
     const subject = `${link} certificate ${file}`;
-    yield { check: "certificate_usage", severity: "warning", subject, problem, advice };
+    yield { check: "certificate_usage", severity, subject, problem, advice };
   }
   for (const finding of findings) {
     const missing = missingLinkOf(finding);
