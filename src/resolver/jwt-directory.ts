@@ -19,6 +19,11 @@ const ending = ".jwt";
  */
 const deletedEnding = ".deleted";
 const requestEnding = ".deletion";
+/**
+ * Replaces `requestEnding` with `hard_delete`. Releases before 1.10 would take that file for a soft
+ * delete, and reject the push that restores the account.
+ */
+const hardRequestEnding = ".removal";
 /** How long after a deletion other servers may still have the JWT. */
 const deletionMillis = 10_000;
 /** Readable by owner and group. */
@@ -108,13 +113,21 @@ export class JwtDirectory implements AccountResolver {
 
   /** The accounts for which a delete request is stored. Some may have been issued again since. */
   deletedNames(): readonly string[] {
-    return this.#namesWith(`${ending}${requestEnding}`);
+    const suffixes = [requestEnding, hardRequestEnding];
+    return [...new Set(suffixes.flatMap((suffix) => this.#namesWith(`${ending}${suffix}`)))];
   }
 
   /** The stored request that deleted the account, or null. Throws DiskError. */
   deletionOf(publicKey: string): string | null {
-    const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+    const path = this.#requestPathOf(publicKey);
     return this.#disk.exists(path) ? this.#disk.readText(path).trim() : null;
+  }
+
+  /** The file of the latest delete request. There can be two if `hard_delete` was changed. */
+  #requestPathOf(publicKey: string): string {
+    const path = this.#pathOf(publicKey);
+    const [soft, hard] = [`${path}${requestEnding}`, `${path}${hardRequestEnding}`];
+    return this.#issueTimeIn(hard) > this.#issueTimeIn(soft) ? hard : soft;
   }
 
   #namesWith(suffix: string): readonly string[] {
@@ -166,7 +179,7 @@ export class JwtDirectory implements AccountResolver {
     const path = this.#pathOf(publicKey);
     const deletedAt = Math.max(
       this.#issueTimeIn(`${path}${deletedEnding}`),
-      this.#issueTimeIn(`${path}${requestEnding}`),
+      this.#issueTimeIn(this.#requestPathOf(publicKey)),
     );
     return deletedAt >= 0 && issueTimeOf(jwt, this.#crypto) <= deletedAt;
   }
@@ -194,6 +207,11 @@ export class JwtDirectory implements AccountResolver {
       this.#deleted.delete(name);
     }
     return this.#deleted.has(publicKey);
+  }
+
+  /** Ends the period of `wasJustDeleted` early. */
+  forgetRecentDeletion(publicKey: string): void {
+    this.#deleted.delete(publicKey);
   }
 
   /** Saves a JWT synchronously; used for JWTs preloaded in the configuration. Throws DiskError. */
@@ -231,7 +249,8 @@ export class JwtDirectory implements AccountResolver {
    */
   keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
     return this.#inTurn(async () => {
-      const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+      const suffix = this.isHardDelete ? hardRequestEnding : requestEnding;
+      const path = `${this.#pathOf(publicKey)}${suffix}`;
       if (this.recordsDeletions && !this.hasAppliedDeletion(publicKey, issuedAt)) {
         await this.#replace(path, request);
         await this.#syncDirectory();
@@ -244,7 +263,7 @@ export class JwtDirectory implements AccountResolver {
    * account is restored. Throws DiskError.
    */
   hasAppliedDeletion(publicKey: string, issuedAt: number): boolean {
-    return this.#issueTimeIn(`${this.#pathOf(publicKey)}${requestEnding}`) >= issuedAt;
+    return this.#issueTimeIn(this.#requestPathOf(publicKey)) >= issuedAt;
   }
 
   /** Whether the requests that deleted accounts are kept. */

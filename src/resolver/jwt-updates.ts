@@ -119,8 +119,24 @@ export class JwtUpdates implements ClaimsStore {
       : null;
   }
 
+  undoneDeletionOf(account: string): string | null {
+    const { directory } = this.#target;
+    return directory?.isHardDelete === true && this.lookup(account) !== null
+      ? this.#tolerating(null, () => directory.deletionOf(account))
+      : null;
+  }
+
   merge(account: string, text: string): void {
-    this.#queueMerge(`${account}|${text}`, () => this.#merge(account, text));
+    this.#queueMerge(`${account}|${text}`, async () => {
+      if (!this.#isDeleted(account, text)) {
+        await this.#merge(account, text);
+      }
+    });
+  }
+
+  mergeRestored(account: string, text: string, request: string): void {
+    const work = (): Promise<void> => this.#mergeRestored(account, text, request);
+    this.#queueMerge(`${account}|${text}|${request}`, work);
   }
 
   mergeDeletion(account: string, request: string): void {
@@ -159,8 +175,36 @@ export class JwtUpdates implements ClaimsStore {
     const error = isStored
       ? await this.#removeAccount(account, request, issuedAt)
       : await directory.keepDeletion(account, request, issuedAt).then(() => null, messageOf);
-    if (error !== null && error !== olderRemovalError) {
+    if (error === null && directory.isHardDelete) {
+      // The stored request keeps stale JWTs out, and a third server may know that it was undone.
+      directory.forgetRecentDeletion(account);
+    } else if (error !== null && error !== olderRemovalError) {
       this.#host.log.error(`Cannot apply a deletion from another server: ${error} - ${account}`);
+    }
+  }
+
+  /**
+   * The undone request is stored beside the JWT, so that it has no effect when a server that missed
+   * the restore sends it.
+   */
+  async #mergeRestored(account: string, text: string, request: string): Promise<void> {
+    const { directory } = this.#target;
+    const undone = this.#readRemoval(request);
+    if (directory?.isHardDelete !== true || !undone.ok || !undone.value.names.includes(account)) {
+      return;
+    }
+    const { issuedAt } = undone.value;
+    try {
+      const wasDeletedAgain = directory.hasAppliedDeletion(account, issuedAt + 1);
+      if (!wasDeletedAgain) {
+        await this.#merge(account, text);
+      }
+      if (this.lookup(account) !== null) {
+        await directory.keepDeletion(account, request, issuedAt);
+      }
+    } catch (failure) {
+      const error = messageOf(failure);
+      this.#host.log.error(`Cannot store a JWT from another server: ${error} - ${account}`);
     }
   }
 
@@ -168,12 +212,7 @@ export class JwtUpdates implements ClaimsStore {
     const { directory } = this.#target;
     const there = this.lookup(account);
     const isVain = there === text || directory?.wasJustDeleted(account) === true;
-    if (
-      directory === null ||
-      isVain ||
-      !this.#isNewer(text, there) ||
-      this.#isDeleted(account, text)
-    ) {
+    if (directory === null || isVain || !this.#isNewer(text, there)) {
       return;
     }
     // An expired JWT replaces an older one, which would otherwise keep the account open.

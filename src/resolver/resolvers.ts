@@ -7,7 +7,7 @@ import {
   MemoryResolver,
   ResolverUnavailable,
 } from "../auth/jwt/account-resolver.ts";
-import { maxJwtBytes } from "../auth/jwt/jwt.ts";
+import { issueTimeOf, maxJwtBytes } from "../auth/jwt/jwt.ts";
 import { messageOf } from "../base/server-error.ts";
 import { withoutLogin } from "../config/options/link-url.ts";
 import type {
@@ -47,6 +47,8 @@ export class Resolvers {
   readonly #deps: ResolverDeps;
   /** Null if the resolver does not store JWTs. */
   readonly directory: JwtDirectory | null;
+  /** The preloaded JWTs of the previous configuration, by account; null at the start. */
+  #formerPreload: ReadonlyMap<string, string> | null = null;
 
   constructor(host: Host, deps: ResolverDeps) {
     const { resolver } = deps;
@@ -65,7 +67,8 @@ export class Resolvers {
 
   /**
    * Creates the resolver. With a directory, preloaded JWTs are saved to it unless the stored one
-   * takes precedence or the account was deleted since.
+   * takes precedence or the account was deleted without `hard_delete`. Like a push, a JWT that a
+   * reload has changed wins against one of the same second.
    */
   jwtsWith({ preload, resolver: reloaded }: OperatorModeOptions): AccountResolver {
     const resolver = reloaded?.kind === "url" ? reloaded : this.#deps.resolver;
@@ -82,14 +85,20 @@ export class Resolvers {
     }
     for (const [name, text] of byId) {
       const there = directory.fetch(name);
+      const isEdited = this.#formerPreload !== null && this.#formerPreload.get(name) !== text;
+      const replaces = (stored: string): boolean =>
+        isEdited
+          ? issueTimeOf(text, crypto) >= issueTimeOf(stored, crypto)
+          : compareJwts(text, stored, crypto) >= 0;
       const isWanted =
         there === null
-          ? !directory.isDeleted(name, text)
-          : there !== text && compareJwts(text, there, crypto) >= 0;
+          ? directory.isHardDelete || !directory.isDeleted(name, text)
+          : there !== text && replaces(there);
       if (isWanted) {
         directory.saveNow(name, text);
       }
     }
+    this.#formerPreload = new Map(byId);
     return resolver.kind === "cache"
       ? new CacheResolver(directory, resolver, this.#deps, this.#host.clock)
       : new FullResolver(directory, resolver.timeoutMillis, this.#deps);

@@ -50,6 +50,8 @@ const packName = "PACK";
  * the line as an invalid account.
  */
 const deletedPrefix = "-";
+/** Likewise marks `account|JWT|delete request`, for an account restored after that hard delete. */
+const restoredPrefix = "+";
 
 export class ClaimsExchange implements Disposable {
   readonly #deps: ClaimsExchangeDeps;
@@ -214,9 +216,11 @@ export class ClaimsExchange implements Disposable {
   /** Merges a PACK reply, which has one `account|JWT` per line. The final message is empty. */
   #mergePack(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
-      const [account = "", token = ""] = line.split("|", 2);
+      const [account = "", token = "", request = ""] = line.split("|", 3);
       if (account.startsWith(deletedPrefix)) {
         this.#deps.store.mergeDeletion(account.slice(deletedPrefix.length), token.trim());
+      } else if (account.startsWith(restoredPrefix)) {
+        this.#deps.store.mergeRestored(account.slice(restoredPrefix.length), token, request.trim());
       } else {
         this.#deps.store.merge(account, token.trim());
       }
@@ -244,11 +248,9 @@ export class ClaimsExchange implements Disposable {
       : [...store.list(), ...store.listDeleted().map((name) => deletedPrefix + name)];
     const sendFrom = (start: number): void => {
       for (const name of names.slice(start, start + packBatchSize)) {
-        const token = name.startsWith(deletedPrefix)
-          ? store.deletionOf(name.slice(deletedPrefix.length))
-          : store.lookup(name);
-        if (token) {
-          channel.publish(reply, `${name}|${token}`);
+        const line = packLineOf(store, name);
+        if (line !== null) {
+          channel.publish(reply, line);
         }
       }
       const next = start + packBatchSize;
@@ -260,6 +262,21 @@ export class ClaimsExchange implements Disposable {
     };
     sendFrom(0);
   }
+}
+
+/** `name` is an account, with `deletedPrefix` for the line about its stored delete request. */
+function packLineOf(store: ClaimsStore, name: string): string | null {
+  if (!name.startsWith(deletedPrefix)) {
+    const token = store.lookup(name);
+    return token ? `${name}|${token}` : null;
+  }
+  const account = name.slice(deletedPrefix.length);
+  const undone = store.undoneDeletionOf(account);
+  if (undone) {
+    return `${restoredPrefix}${account}|${store.lookup(account) ?? ""}|${undone}`;
+  }
+  const request = store.deletionOf(account);
+  return request ? `${name}|${request}` : null;
 }
 
 function endIfUnknown({ asked, notFoundCount, finish }: PendingLookup): void {

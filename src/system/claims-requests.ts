@@ -34,7 +34,7 @@ export interface ClaimsStore {
   readonly catchUpMillis: number;
   /** Stores a JWT received from another server, if it is newer than the local one. */
   merge(account: string, token: string): void;
-  /** The accounts for which `deletionOf` may return a request. */
+  /** The accounts for which `deletionOf` or `undoneDeletionOf` may return a request. */
   listDeleted(): readonly string[];
   /**
    * The operator's request that deleted the account, or null if the account exists or no request is
@@ -43,6 +43,10 @@ export interface ClaimsStore {
   deletionOf(account: string): string | null;
   /** Applies a deletion that another server has stored, unless the account's JWT is newer. */
   mergeDeletion(account: string, request: string): void;
+  /** The request of a hard delete after which the account was restored, or null. */
+  undoneDeletionOf(account: string): string | null;
+  /** Like `merge`, for a JWT that another server has stored after it applied this hard delete. */
+  mergeRestored(account: string, token: string, request: string): void;
 }
 
 export interface ClaimsRequestDeps extends Pick<SystemParts, "channel" | "replies"> {

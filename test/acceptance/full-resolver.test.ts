@@ -356,6 +356,47 @@ test("a preloaded JWT does not undo a stored revocation of the same second", asy
   await (await login(server, account.credentials())).close();
 });
 
+test("a preloaded JWT that a reload has changed lifts a revocation of the same second", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const issued = secondsAgo(10);
+  const revoking = account.token({ revocations: { "*": issued.iat } }, issued);
+  const resolver = `{ type: full, dir: "${join(home, "lifted")}" }`;
+  const config = operator.config({ [account.id]: revoking }, resolver);
+  await using server = await ServerProcess.start({ config });
+  const edited = config.replace(revoking, account.token({}, issued));
+  writeFileSync(join(server.directory, "server.conf"), edited);
+  server.signal("SIGHUP");
+  await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
+  await (await login(server, account.credentials({}, issued))).close();
+});
+
+test("a preloaded JWT restores a hard-deleted account, also on a server that was down", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const preload = { [account.id]: account.token({}, secondsAgo(10)) };
+  const [first, second] = [join(home, "restoring"), join(home, "returning")];
+  const start = (directory: string, jwts = {}, routes = ""): Promise<ServerProcess> => {
+    const resolver = `{ type: full, dir: "${directory}", allow_delete: true, hard_delete: true, interval: "1s" }`;
+    const cluster = `cluster { name: c, listen: "127.0.0.1:-1", routes: [${routes}] }`;
+    return ServerProcess.start({ config: `${operator.config(jwts, resolver)}\n${cluster}` });
+  };
+  const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+  const request = signToken(operator.keys, { kind: "generic", ...parts });
+  for (const directory of [first, second]) {
+    await using server = await start(directory, preload);
+    const system = await login(server, operator.system.credentials());
+    await ask(system, "$SYS.REQ.CLAIMS.DELETE", request);
+    // Earlier releases must find no file that they take for a soft delete.
+    const files = readdirSync(directory).filter((file) => file.startsWith(account.id));
+    expect(files).toEqual([`${account.id}.jwt.removal`]);
+  }
+  await using restoring = await start(first, preload);
+  await using returning = await start(second, {}, `"nats://127.0.0.1:${restoring.clusterPort}"`);
+  await waitUntil("the sync", () => existsSync(join(second, `${account.id}.jwt`)));
+  await (await login(returning, account.credentials())).close();
+});
+
 test("an account can import its own system requests under another name, but not those of another account", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");

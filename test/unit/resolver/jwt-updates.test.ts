@@ -196,6 +196,31 @@ describe("JWTs received from other servers", () => {
     },
   );
 
+  test.each([
+    "deleted restored",
+    "restored deleted",
+    "stored deleted restored deleted",
+    "stored restored deleted",
+    "restored again restored stored",
+    "deleted again restored",
+  ])("undo a hard delete, but not a later one, in any order: %s", async (order) => {
+    const text = tokenOf(20);
+    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+    const requestOf = (age: number): string =>
+      signToken(operator.keys, { kind: "generic", ...parts, more: { iat: issuedAt - age } });
+    const steps: Record<string, () => void> = {
+      stored: () => tokens.merge(account.id, text),
+      deleted: () => tokens.mergeDeletion(account.id, requestOf(10)),
+      restored: () => tokens.mergeRestored(account.id, text, requestOf(10)),
+      again: () => tokens.mergeDeletion(account.id, requestOf(9)),
+    };
+    for (const step of order.split(" ")) {
+      steps[step]?.();
+      await settle();
+    }
+    expect(directory.fetch(account.id)).toBe(order.includes("again") ? null : text);
+  });
+
   test("need no exchange between equal directories, which have equal digests", async () => {
     const other = openDirectory();
     const empty = directory.digest;

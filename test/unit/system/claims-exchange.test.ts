@@ -51,6 +51,14 @@ class FakeStore implements ClaimsStore {
     return null;
   }
 
+  undoneDeletionOf(): null {
+    return null;
+  }
+
+  mergeRestored(): never {
+    throw new Error("nothing is deleted here");
+  }
+
   mergeDeletion(): never {
     throw new Error("nothing is deleted here");
   }
