@@ -486,7 +486,14 @@ export class AccountConsumers implements ConsumerChanges {
       this.#make(name, config, this.#deps.accountDeps.clock.wallNanos(), null, onDone);
     } else if (consumer === undefined) {
       onDone(apiErrors.consumerOfflineReason(former.offlineReason), null);
-    } else if (sameConsumerConfig(consumer.config, config)) {
+    } else {
+      // The requested replicas are stored, not the adapted ones, so that the request stays valid.
+      this.#update(consumer, { ...config, replicas: wanted.replicas }, onDone);
+    }
+  }
+
+  #update(consumer: Consumer, config: ConsumerConfig, onDone: OnConsumer): void {
+    if (sameConsumerConfig(consumer.config, config)) {
       onDone(null, consumer);
     } else {
       this.#change(consumer, config, (failure) => onDone(failure, failure ? null : consumer));

@@ -73,7 +73,7 @@ export function withLifetime(
 
 /**
  * Adapts a consumer's own `num_replicas` to a stream that has since been scaled or given another
- * retention policy. The stored configuration keeps its number until the consumer is updated.
+ * retention policy. The stored configuration keeps its number until an update gives another one.
  */
 export function withStreamReplicas(config: ConsumerConfig, stream: StreamConfig): ConsumerConfig {
   const { replicas } = config;

@@ -70,6 +70,20 @@ test.each([
   });
 });
 
+test("a consumer's creation can be repeated while its stream is scaled down, and afterwards", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createBucket(cluster, { num_replicas: 3 });
+    const config = { durable_name: "W", ack_policy: "explicit", num_replicas: 3 };
+    const request = JSON.stringify({ stream_name: "S", action: "create", config });
+    for (const replicas of [3, 1, 1, 3]) {
+      await edit(cluster, { num_replicas: replicas });
+      const reply = await cluster.client(0).request("$JS.API.CONSUMER.CREATE.S.W", request);
+      expect(JSON.parse(reply?.body ?? "")).toMatchObject({ config: { num_replicas: replicas } });
+    }
+  });
+});
+
 const push = { deliver_subject: "out", filter_subject: "k.a", ack_policy: "none" };
 
 test.each([
