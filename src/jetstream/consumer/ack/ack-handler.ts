@@ -192,16 +192,7 @@ export class AckHandler implements AckConfirmer {
     const { pending, redelivery, exceeded, deliveredStream } = core.ledger;
     const owesLetters = exceeded.size > 0 && core.owner.deadLetters?.isAnyOwed === true;
     if (owesLetters || (redelivery.queued > 0 && this.#hasUnsentBefore(sequence))) {
-      for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
-        const one = pending.sequence(at);
-        if (one === sequence || !pending.isUnsent(at)) {
-          core.acknowledge(one);
-        }
-        at = pending.firstFrom(one + 1);
-      }
-      if (exceeded.has(sequence)) {
-        core.acknowledge(sequence);
-      }
+      this.#acknowledgeEach(sequence);
       return;
     }
     // The ack floor also passes the later messages that were acknowledged in that way.
@@ -210,6 +201,33 @@ export class AckHandler implements AckConfirmer {
       core.acknowledge(sequence);
     } else {
       this.#acknowledgeAll(sequence, consumerSequence);
+    }
+  }
+
+  /** Acknowledges this message, and the earlier pending ones that have been sent. */
+  #acknowledgeEach(sequence: number): void {
+    const core = this.#core;
+    const { ledger } = core;
+    const { pending, floorStream } = ledger;
+    const { stream } = core.deps;
+    const isInterest = stream.config.retention === "interest";
+    let count = 0;
+    for (let at = pending.first(); at !== -1 && pending.sequence(at) <= sequence; ) {
+      const one = pending.sequence(at);
+      if (one === sequence || !pending.isUnsent(at)) {
+        if (isInterest && ++count > maxRemovedAtOnce) {
+          ledger.acknowledge(one);
+        } else {
+          core.acknowledge(one);
+        }
+      }
+      at = pending.firstFrom(one + 1);
+    }
+    if (ledger.exceeded.has(sequence)) {
+      core.acknowledge(sequence);
+    }
+    if (count > maxRemovedAtOnce) {
+      stream.reconcile(floorStream + 1, sequence);
     }
   }
 

@@ -450,6 +450,31 @@ test.each([
 );
 
 test.each([1, 3])(
+  "with %d replicas, a large acknowledgement removes messages in steps while a dead letter waits",
+  async (replicas) => {
+    const size = 24_000;
+    const stream = new LargeStream(new StreamCluster(1), size, { num_replicas: replicas });
+    const { cluster } = stream;
+    await cluster.play(async () => {
+      await stream.fill();
+      await stream.api("STREAM.CREATE.DEAD", { name: "DEAD", max_msg_size: 1 });
+      const config = { ack_policy: "all", max_ack_pending: -1, dead_letter_subject: "DEAD" };
+      await stream.consumer("C", config);
+      await stream.api("STREAM.UPDATE.S", { ...stream.config, retention: "interest" });
+      await stream.fetch("C", size);
+      await cluster.client(0).request("$JS.ACK.S.C.1.1.1.0.0", "+TERM");
+      // The ledger still drops its entries at once, which is much cheaper than a removal.
+      using removedAtOnce = spyOn(Stream.prototype, "acknowledged");
+      await cluster.client(0).request(`$JS.ACK.S.C.1.${size - 1}.${size - 1}.0.0`, "");
+      await cluster.pause(2000);
+      expect(stream.leader?.store.state).toMatchObject({ messages: 2, firstSequence: 1 });
+      expect(removedAtOnce.mock.calls.length).toBeLessThan(maxVisits);
+    });
+  },
+  300_000,
+);
+
+test.each([1, 3])(
   "with %d replicas, the total work of large acknowledgements and of deleted consumers does not multiply by the backlog",
   async (replicas) => {
     const [size, batch, rounds] = [48_000, 3000, 6];
