@@ -56,6 +56,19 @@ describe.each([1, 3])("an interest stream with %d replicas", (replicas) => {
     }, "interest");
   });
 
+  test("continues after the acknowledged messages if it is reset while a dead letter waits", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask("$JS.API.STREAM.CREATE.DEAD", { ...dead, max_msg_size: 1 });
+      await respond(queue, ["+TERM", "", "", "+ACK"]);
+      expect(JSON.parse(await queue.ask("$JS.API.CONSUMER.RESET.S.W")).reset_seq).toBe(5);
+      await queue.cluster.client(0).pull(next, "1", () => true);
+      await queue.ask("$JS.API.STREAM.UPDATE.DEAD", dead);
+      await queue.cluster.pause(11_000);
+      await expectFinished(queue, "a");
+    }, "interest");
+  });
+
   test("keeps a message across a restart until its dead letter is accepted", async () => {
     const queue = new Queue(replicas);
     await queue.play(async () => {
