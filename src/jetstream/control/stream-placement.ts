@@ -137,10 +137,8 @@ export class StreamPlacement {
       return resourcesExceeded(config.storage);
     }
     if (staying.length !== config.replicas || config.replicas !== known.config.replicas) {
-      const formerTags = known.config.placement?.tags ?? [];
-      const hasNewTag = config.placement?.tags.some((tag) => !formerTags.includes(tag));
       const request = { staying, excluded: [] };
-      const failure = hasNewTag
+      const failure = isMoveByTag(known, config, staying)
         ? this.moveToTags({ ...known, config }, request, near)
         : this.relocate({ ...known, config }, request);
       if (failure !== null) {
@@ -366,6 +364,23 @@ export class StreamPlacement {
     );
     return chosen.ok ? accepted(state.replicasAt(group, chosen.value, storage.random)) : chosen;
   }
+}
+
+/**
+ * Whether an update asks for a move: it has a new tag, and a present server no longer fits. An
+ * update that scales the stream does not, so that a lack of servers is reported as an error.
+ */
+function isMoveByTag(
+  known: DecodedStream,
+  config: StreamConfig,
+  staying: readonly PeerId[],
+): boolean {
+  const formerTags = known.config.placement?.tags ?? [];
+  return (
+    config.replicas === known.config.replicas &&
+    staying.length < known.placed.replicas.length &&
+    (config.placement?.tags ?? []).some((tag) => !formerTags.includes(tag))
+  );
 }
 
 /**

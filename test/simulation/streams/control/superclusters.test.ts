@@ -137,6 +137,33 @@ test("a stream leaves its cluster only for a new tag that too few of its servers
   });
 }, 60_000);
 
+test("a stream that lacks servers stays in its cluster, however its tags are edited", async () => {
+  const servers = new StreamCluster(7, [], {}, regions);
+  for (const at of regions.keys()) {
+    servers.start(at, { serverTags: at === 2 ? ["prod"] : ["prod", "ssd"] });
+  }
+  await servers.play(async () => {
+    const request = (verb: string, name: string, replicas: number, tags: readonly string[]) => {
+      const config = { name, num_replicas: replicas, placement: { tags } };
+      return servers.ask(0, `$JS.API.STREAM.${verb}.${name}`, config, ({ body }) => body);
+    };
+    await servers.pause(5000);
+    for (const [name, former] of Object.entries({ A: [], B: ["ssd"], C: ["!ssd"] })) {
+      expect(await request("CREATE", name, 1, former)).not.toContain("error");
+      for (const tags of [["ssd"], ["SSD"], ["ssd", "prod"]]) {
+        expect(await request("UPDATE", name, 3, tags)).toContain("no suitable peers");
+      }
+    }
+    expect(await request("CREATE", "D", 3, [])).not.toContain("error");
+    servers.kill(2);
+    await servers.pause(8000);
+    const admin = servers.administrator(0);
+    await servers.ask(admin, "$JS.API.SERVER.REMOVE", { peer: "three" }, success);
+    await servers.pause(5000);
+    expect(await request("UPDATE", "D", 3, ["prod"])).toContain("no suitable peers");
+  });
+}, 60_000);
+
 test.each(seeds(1))(
   "a mirror in another cluster answers for its origin there (seed %d)",
   async (seed) => {
