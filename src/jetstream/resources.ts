@@ -139,10 +139,15 @@ export class AccountResources {
 
   /**
    * The replica count whose limits a consumer counts towards: its own, or its stream's if the
-   * account has no such tier.
+   * account has no such tier or that tier allows fewer consumers. A consumer is therefore not
+   * refused for having fewer replicas than its stream.
    */
   consumerTier(replicas: number, streamReplicas: number): number {
-    return this.isTiered && this.limitsFor(replicas) !== null ? replicas : streamReplicas;
+    const own = this.isTiered ? this.limitsFor(replicas) : null;
+    const ofStream = this.limitsFor(streamReplicas)?.maxConsumers ?? 0;
+    const allowsAsMany =
+      own !== null && (own.maxConsumers <= 0 || (ofStream > 0 && own.maxConsumers >= ofStream));
+    return allowsAsMany ? replicas : streamReplicas;
   }
 
   /** Each stream has its own budget, so that deleting the stream releases exactly what it used. */

@@ -82,6 +82,20 @@ describe("with limits per tier", () => {
     expect(await fill(scene)).toEqual([0, 0, 0, 0, 10026]);
   });
 
+  test.each([1, 4, -1].flatMap((one) => [3, 4, -1].map((three) => [one, three])))(
+    "an R1 limit of %d refuses no consumer that the stream's tier admits with %d",
+    async (one, three) => {
+      const codes = await fill(
+        await started({ tiered_limits: { R1: tier(one), R3: tier(three) } }),
+      );
+      const admitted = three < 0 ? codes.length : three;
+      expect(codes.slice(0, admitted)).not.toContain(10026);
+      if (one === 1) {
+        expect(codes.slice(admitted)).not.toContain(0);
+      }
+    },
+  );
+
   test("the stream's limit counts the consumers of all tiers", async () => {
     const limits = { tiered_limits: { R1: tier(5), R3: tier(5) } };
     expect(await fill(await started(limits, { max_consumers: 4 }))).toEqual([0, 0, 0, 0, 10026]);
