@@ -55,15 +55,32 @@ export function beginningOf(
     }
     return isSameSelection ? "continue" : "derive";
   }
-  const others = inheritable(wanted, removed).filter(({ isOwn }) => !isOwn);
-  // A position under another name may be that of a renamed domain, or precede a promoted mirror.
-  const related = others.map(({ position }) => position);
+  const candidates = inheritable(wanted, removed);
+  const others = candidates.filter(({ isOwn }) => !isOwn);
+  const related = relatedPositions(candidates, isEmpty);
   const isNew = start !== "" && ![own, ...related].some((one) => one?.starts.includes(start));
   if (own === undefined) {
     return others.length === 0 ? "continue" : derivedUnless(isNew && isSequence);
   }
   const beginning = beginningAfterRemoval(start, own, isNew, isEmpty);
   return beginning === "continue" && (others.length > 0 || !isSameSelection) ? "derive" : beginning;
+}
+
+/**
+ * The positions whose starts the source has had before. One under another name may be that of a
+ * renamed domain, or precede a promoted mirror. It does not count if the source's origin is already
+ * known as a different stream, or if the user has removed it and emptied the stream for a refill.
+ */
+function relatedPositions(
+  candidates: readonly SourceCandidate[],
+  isEmpty: boolean,
+): readonly Position[] {
+  const known = new Set(candidates.filter((one) => one.isSameName).map((one) => one.identity));
+  const mayBeRenamed = ({ identity, isWithdrawn }: Position): boolean =>
+    (known.size === 0 || (identity !== "" && known.has(identity))) && !(isWithdrawn && isEmpty);
+  return candidates
+    .filter(({ isSameName, position }) => isSameName || mayBeRenamed(position))
+    .map(({ position }) => position);
 }
 
 /** For a source that is added again. `isNew` means that no related position has had this start. */

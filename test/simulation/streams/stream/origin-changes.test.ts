@@ -431,6 +431,33 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs(jobs);
   });
 
+  test.each([origin, withKeys("a")])(
+    "%j goes back to a start that another origin had",
+    async (source) => {
+      const sites = await CopySites.of(replicas);
+      await sites.create("OTHER", { subjects: ["s.b"] });
+      await sites.create("S", { subjects: ["s.a"] });
+      await sites.createWorked("Q", { sources: [{ name: "OTHER", opt_start_seq: 1 }, origin] });
+      await sites.write(1, "b");
+      await sites.write(2);
+      await sites.edit("Q", { sources: [] });
+      await sites.edit("Q", { sources: [{ ...source, opt_start_seq: 1 }] });
+      await sites.expectJobs([1, 2, 3, 2, 3]);
+    },
+  );
+
+  test("an emptied stream is refilled from its origin's mirror under the same start", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.create("M", { mirror: origin });
+    await sites.createWorked("Q", { sources: [{ ...origin, opt_start_seq: 1 }] });
+    await sites.write(2);
+    await sites.edit("Q", { sources: [] });
+    await sites.api("STREAM.PURGE.Q");
+    await sites.edit("Q", { sources: [{ name: "M", opt_start_seq: 1 }] });
+    await sites.expectJobs([1, 2, 1, 2]);
+  });
+
   test("a bucket that fetches older values ends with the latest", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects });
