@@ -23,7 +23,7 @@ export interface WantedSource {
   /** See `startOf`. */
   readonly start: string;
   /** A message that was copied counts as copied even if it now has another destination. */
-  readonly skipsEarlierJobs?: boolean;
+  readonly ignoresDestinations?: boolean;
 }
 
 /**
@@ -133,7 +133,7 @@ export function candidateOf(
   position: Position,
   copied: SourceSelection,
 ): SourceCandidate {
-  const selection = wanted.skipsEarlierJobs
+  const selection = wanted.ignoresDestinations
     ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
     : copied;
   const { sequence, identity, history, seenMillis } = position;

@@ -41,6 +41,8 @@ export interface SourceDeps {
   readonly positions: SourcePositions;
   /** Called whenever the origin has a consumer for this source. */
   readonly onConsumer: (source: Source) => void;
+  /** Whether another configured source reads some of the same subjects from the same origin. */
+  readonly isFannedOut: (source: Source) => boolean;
 }
 
 export class Source implements OriginSink, WantedSource {
@@ -170,13 +172,33 @@ export class Source implements OriginSink, WantedSource {
    * nats-server starts at the time of the stream's last message, at a new start after the copied
    * messages, or at the position of the origin's durable consumer.
    */
-  get skipsEarlierJobs(): boolean {
+  get #skipsEarlierJobs(): boolean {
     const { config, store } = this.#core;
     const hasRemoved = store.state.messages < store.state.lastSequence;
     const readsAgain = sequenceIn(this.start) > 0 && !this.reader.isDurable;
     const skips = timeIn(this.start) !== null || (hasRemoved && !readsAgain);
     const isRestart = this.#beginning === "restart";
     return this.isEdited && config.retention !== "limits" && (skips || isRestart);
+  }
+
+  /**
+   * Several sources can turn one message into several jobs, so that the progress of one says
+   * nothing about the others. The same holds for a source that is added again after a pause, which
+   * nats-server continues from its stored messages.
+   */
+  get #ignoresDestinations(): boolean {
+    const { isWithdrawn, sequence, selection } = this.record;
+    const isResumed =
+      isWithdrawn &&
+      sequence > 0 &&
+      this.#core.store.state.messages > 0 &&
+      selection?.equals(this.selection) === true;
+    return this.#skipsEarlierJobs && !isResumed && !this.#deps.isFannedOut(this);
+  }
+
+  get #wanted(): WantedSource {
+    const { indexName, selection, start } = this;
+    return { indexName, selection, start, ignoresDestinations: this.#ignoresDestinations };
   }
 
   get #own(): Position | undefined {
@@ -227,12 +249,12 @@ export class Source implements OriginSink, WantedSource {
 
   current(): SourceCandidate {
     const { indexName, record, selection } = this;
-    return candidateOf(this, indexName, record, selection);
+    return candidateOf(this.#wanted, indexName, record, selection);
   }
 
   candidates(): readonly SourceCandidate[] {
     // A durable consumer may begin before a new start, so positions before that start still count.
-    const removed = inheritable(this, this.#positions.all).filter(
+    const removed = inheritable(this.#wanted, this.#positions.all).filter(
       ({ position }) =>
         this.#beginning !== "restart" ||
         (this.reader.isDurable && sequenceIn(this.start) > position.sequence),
@@ -268,7 +290,7 @@ export class Source implements OriginSink, WantedSource {
     // A dropped start does not bring back the history that it skipped, unless the origin may
     // delete the messages that it delivers. An origin without an identity does not say if it does.
     const mayDelete = origin.isDurable || origin.identity === "";
-    const keepsStart = this.skipsEarlierJobs && start === "" && !mayDelete;
+    const keepsStart = this.#skipsEarlierJobs && start === "" && !mayDelete;
     const mayContinue = ({ range, position, isOwn }: SourceCandidate): boolean =>
       isEdited
         ? beginning === "derive" &&

@@ -134,9 +134,10 @@ export class Sources {
     }
     const added: Source[] = [];
     const onConsumer = (source: Source): void => this.#deleteObsolete(source);
+    const isFannedOut = (source: Source): boolean => this.#isFannedOut(source);
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
-        const deps = { core: this.#core, positions: this.#positions, onConsumer };
+        const deps = { core: this.#core, positions: this.#positions, onConsumer, isFannedOut };
         const source = new Source(config, indexName, deps);
         this.#sources.set(indexName, source);
         added.push(source);
@@ -146,6 +147,16 @@ export class Sources {
       this.#retire(source, added);
     }
     return added;
+  }
+
+  #isFannedOut(source: Source): boolean {
+    const { origin, selection } = source;
+    return this.#sources
+      .values()
+      .some(
+        (one) =>
+          one !== source && one.origin === origin && one.selection.sharesSubjectsWith(selection),
+      );
   }
 
   /** An interest stream deletes messages with their last consumer, so an edit keeps it for now. */

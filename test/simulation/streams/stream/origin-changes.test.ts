@@ -458,6 +458,27 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     await sites.expectJobs([1, 2, 1, 2]);
   });
 
+  const [mail, sms] = [movedTo("mail"), movedTo("sms")];
+  const [editedMail, editedSms] = [movedTo("mail", "a"), movedTo("sms", "a")];
+  test.each([
+    ["is added after the other was edited", [[mail], [editedMail], [editedMail, sms]]],
+    ["is behind when both are edited", [[mail, sms], [mail], [editedMail, editedSms]]],
+    ["is resumed with the other", [[mail, sms], [mail], [], [mail, sms]]],
+    ["is resumed before the other", [[mail, sms], [mail], [], [sms], [mail, sms]]],
+  ])("a second destination gets every job if it %s", async (_, edits) => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.create("Q", { retention: "workqueue" });
+    for (const sources of edits) {
+      await sites.edit("Q", { sources });
+      await sites.write(1);
+      await sites.api("STREAM.PURGE.Q", { filter: "mail.*" });
+    }
+    await sites.settle();
+    const { state } = await sites.api("STREAM.INFO.Q");
+    expect(state).toMatchObject({ messages: edits.length, last_seq: 2 * edits.length });
+  });
+
   test("a bucket that fetches older values ends with the latest", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects });

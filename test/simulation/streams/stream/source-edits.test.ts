@@ -79,7 +79,25 @@ function owed({ steps, retention, copyRetention }: EditPlan): readonly (readonly
   });
 }
 
-test.each([...seeds(60), ...pickedSeeds([87, 217])])(
+/** A copy of jobs owes each destination its history if several sources read the same subjects. */
+function owedToFanOut({ steps, retention }: EditPlan, at: number): readonly string[] {
+  const { sources = [], isBlocked = true } = steps[at] ?? {};
+  const earlier = steps.slice(0, at).flatMap((step) => step.sources);
+  const isPlain = [...earlier, ...sources].every(
+    (one) => one.start === null && one.consumer === "",
+  );
+  if (isBlocked || retention !== "limits" || !isPlain) {
+    return [];
+  }
+  return range(1, (at + 2) * writesPerStep).flatMap((sequence) => {
+    const selecting = sources.filter((source) => selects(source, keyOf(sequence)));
+    return selecting
+      .filter(({ prefix }) => selecting.length > 1 && earlier.every((one) => one.prefix !== prefix))
+      .map(({ prefix }) => `${prefix || "s"}.${keyOf(sequence)} ${sequence}`);
+  });
+}
+
+test.each([...seeds(60), ...pickedSeeds([87, 217, 105, 423])])(
   "edits of sources skip and delete no message (seed %d)",
   async (seed) => {
     const plan = editPlan(seed);
@@ -95,6 +113,7 @@ test.each([...seeds(60), ...pickedSeeds([87, 217])])(
     for (const [at, { copied, left }] of outcomes.entries()) {
       const missing = wanted[at]?.filter((text) => !copied.map(idOf).includes(idOf(text)));
       expect(missing, `after step ${at} of ${JSON.stringify(plan)}`).toEqual([]);
+      expect(owedToFanOut(plan, at).filter((text) => !copied.includes(text))).toEqual([]);
       if (plan.retention === "workqueue") {
         const kept = new Set([...left, ...copied.map(bodyIn)]);
         expect([...kept].toSorted((one, other) => one - other)).toEqual(
