@@ -21,6 +21,8 @@ export interface StreamCore extends StreamAccess, PublishedStream {
   readonly committer: Committer;
   readonly publishing: Publishing;
   readonly isReplicated: boolean;
+  /** 0 if the stream has no consumer. */
+  readonly listenerCount: number;
   /**
    * The message IDs in the duplicate window, the last message's ID, and the journal for IDs that no
    * local message has.

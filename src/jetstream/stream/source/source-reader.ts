@@ -200,9 +200,9 @@ export class SourceReader {
 
   start(isStale = false): void {
     this.#isStale = isStale;
-    const { config, store, clock, isReplicated } = this.#core;
+    const { config, store, clock, isReplicated, listenerCount } = this.#core;
     const isUnused = store.state.lastSequence < Math.max(1, config.firstSequence);
-    if (config.retention === "interest" && isUnused) {
+    if (config.retention === "interest" && isUnused && listenerCount === 0) {
       const waitMillis = isReplicated ? newReplicatedInterestWaitMillis : newInterestWaitMillis;
       this.#opensAt = clock.monotonicMillis() + waitMillis;
     }

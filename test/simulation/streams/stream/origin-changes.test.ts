@@ -479,6 +479,16 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     expect(state).toMatchObject({ messages: edits.length, last_seq: 2 * edits.length });
   });
 
+  test("an interest stream that has its consumer reads an added source at once", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects, max_msgs: 1 });
+    await sites.createWorked("Q", { retention: "interest" });
+    await sites.edit("Q", { sources: [origin] });
+    await sites.write(1, "a", 0, 150);
+    await sites.write(1);
+    await sites.expectJobs();
+  });
+
   test("a bucket that fetches older values ends with the latest", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects });
