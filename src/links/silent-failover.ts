@@ -28,11 +28,16 @@ const graceMillis = 2200;
  */
 const deadPathMillis = 5000;
 /**
- * The time allowed for a connection, and again for its INFO. The round-trip time of the old link is
- * added, up to `maxRoundTripMillis`.
+ * The time allowed for a connection, and again for its INFO, before the next address is tried. The
+ * round-trip time of the old link is added, up to `maxRoundTripMillis`.
  */
 const dialTimeoutMillis = 1000;
 const maxRoundTripMillis = 2000;
+/**
+ * A connection stays open for this long, because a proxy, a distant line or a busy server can delay
+ * its INFO. About one such connection is added per second.
+ */
+const lateInfoMillis = 10_000;
 /** The wait before the addresses are tried again, or the link's host name is resolved again. */
 const retryMillis = 1000;
 
@@ -52,6 +57,8 @@ export class SilentFailover implements Disposable {
   readonly #deps: SilentFailoverDeps;
   /** The timer or the connection attempt in progress. */
   #pending: Disposable | null = null;
+  /** The connections whose INFO has not arrived yet. */
+  readonly #readers: Set<FirstInfoReader> = new Set();
   /**
    * An address has accepted a connection in this round. The next connection to a load balancer or a
    * host name may reach another server, so the round is repeated.
@@ -68,8 +75,7 @@ export class SilentFailover implements Disposable {
   readonly #onChange = ({ links, isSilent }: SilenceChange): void => {
     const link = this.#deps.link();
     if (link !== null && links.includes(link.connection)) {
-      this.#pending?.[Symbol.dispose]();
-      this.#pending = null;
+      this.#cancel();
       this.#greetedMillis = null;
       if (isSilent) {
         this.#beginRound(link, graceMillis);
@@ -142,15 +148,21 @@ export class SilentFailover implements Disposable {
         return ignoringHandlers;
       }
       this.#isWorthRepeating = true;
+      const wait = timers.after(timeoutMillis, again);
+      this.#pending = wait;
       const decide = (info: LinkInfo | null): SocketHandlers | null => {
+        this.#readers.delete(reader);
         if (info !== null && !connection.isClosed && this.#isBetter(link, info)) {
           return this.#replace(link, socket, to);
         }
-        again();
+        if (this.#pending === wait) {
+          wait[Symbol.dispose]();
+          again();
+        }
         return null;
       };
-      const reader = new FirstInfoReader(socket, { timers, timeoutMillis, decide });
-      this.#pending = reader;
+      const reader = new FirstInfoReader(socket, { timers, timeoutMillis: lateInfoMillis, decide });
+      this.#readers.add(reader);
       return reader;
     };
     const address = { host: to.host, port: to.port, timeoutMillis };
@@ -169,7 +181,7 @@ export class SilentFailover implements Disposable {
 
   #replace({ connection, remoteName }: LinkSession, socket: Socket, to: DialUrl): SocketHandlers {
     const { log, open } = this.#deps;
-    this.#pending = null;
+    this.#cancel();
     log.notice(`${connection.label} - Replacing the link to silent server ${goQuote(remoteName)}`);
     connection.closeFor(closedReason.staleConnection);
     // A reset discards what is still unsent, which would otherwise arrive after the messages of the
@@ -178,9 +190,18 @@ export class SilentFailover implements Disposable {
     return open(socket, to);
   }
 
+  #cancel(): void {
+    this.#pending?.[Symbol.dispose]();
+    this.#pending = null;
+    for (const reader of this.#readers) {
+      reader[Symbol.dispose]();
+    }
+    this.#readers.clear();
+  }
+
   [Symbol.dispose](): void {
     this.#deps.silentPeers.listeners.delete(this.#onChange);
-    this.#pending?.[Symbol.dispose]();
+    this.#cancel();
     this.#pending = null;
   }
 }
