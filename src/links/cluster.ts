@@ -66,7 +66,7 @@ export interface ClusterDeps {
   readonly onServerLost: (serverId: string) => void;
   /** Whether this server runs JetStream with other servers. */
   readonly isJetStreamMember: () => boolean;
-  readonly onImportGroupRenamed: () => void;
+  readonly onImportGroupRenamed: (isNew: boolean) => void;
   readonly identities: PeerIdentities;
   readonly gateways: GatewayGossip;
   readonly stores: () => JetStreamInfo;
@@ -261,6 +261,9 @@ export class Cluster {
   }
 
   applyRoutes(added: readonly LinkUrl[], removed: readonly LinkUrl[]): void {
+    this.importGroup.isDetached = this.#options.routes.every(({ host, port }) =>
+      this.#isOwnListener(host, port),
+    );
     this.mesh.forget(removed);
     // Two URLs may share an address, as when they have the old and the new password.
     const touched = new Set([...added, ...removed].map(hostAndPort));

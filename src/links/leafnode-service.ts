@@ -287,9 +287,10 @@ export class LeafnodeService {
     this.#resendInfo();
   }
 
-  onImportGroupRenamed(): void {
+  /** `isNew`: the group has no other member that a hub could serve meanwhile. */
+  onImportGroupRenamed(isNew: boolean): void {
     for (const session of this.leafnodes.toHubs) {
-      session.followImportGroup();
+      session.followImportGroup(isNew);
     }
   }
 

@@ -131,7 +131,7 @@ function openCluster(deps: LinkDeps, gateways: Gateways, identities: PeerIdentit
     },
     onServerLost: (serverId) => deps.system?.onServerLost(serverId),
     isJetStreamMember: () => isJetStreamMember(deps),
-    onImportGroupRenamed: () => deps.leafnodes.onImportGroupRenamed(),
+    onImportGroupRenamed: (isNew) => deps.leafnodes.onImportGroupRenamed(isNew),
     onChanged: () => clientInfo.broadcast(),
     gateways,
     identities,

@@ -352,17 +352,30 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   /**
    * Moves the link into the server's current import group. The hub has sent the messages in flight
-   * for the old group, and the members of the new group got these messages too.
+   * for the old group. If the new group has other members, they got these messages too. If it
+   * `isNew`, this server must still apply them, until a PONG shows that the hub knows the new name.
    */
-  followImportGroup(): void {
-    const [imports, former, name] = [this.#imports, this.#importGroup, this.own.importGroup()];
-    if (imports === null || former === "" || name === former || this.connection.isClosed) {
+  followImportGroup(isNew: boolean): void {
+    const [imports, name] = [this.#imports, this.own.importGroup()];
+    if (imports === null || this.#importGroup === "" || this.connection.isClosed) {
       return;
     }
-    this.#importGroup = name;
-    this.deps.broker.fabric.links.nameImportGroup(this.connection.slot, name);
+    const { links } = this.deps.broker.fabric;
+    const former = this.#importGroup;
+    links.nameImportGroup(this.connection.slot, name);
     imports.advertiseGroup();
-    imports.withdrawGroup(former);
+    if (isNew) {
+      links.nameImportGroup(this.connection.slot, former);
+      this.flush(() => {
+        this.followImportGroup(false);
+        if (name !== this.#importGroup) {
+          imports.withdrawGroup(name);
+        }
+      });
+    } else if (name !== former) {
+      this.#importGroup = name;
+      imports.withdrawGroup(former);
+    }
   }
 
   /** The other links that this server has dialled to the same cluster. */

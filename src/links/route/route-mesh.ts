@@ -670,6 +670,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#isStopped = true;
     this.#missingTimer.close();
     this.#stalledTimer.close();
+    this.#deps.importGroup[Symbol.dispose]();
     this.#deps.dials[Symbol.dispose]();
   }
 }

@@ -112,6 +112,40 @@ test("a server that a reload moves to another cluster gets its own copy", async 
   await fleet.expectAll([1, 2, 3], 50);
 });
 
+test.each([
+  ["first", [1, 2, 3]],
+  ["last", [3, 2, 1]],
+])("a server whose routes are removed %s by reloads gets its own copy", async (_, order) => {
+  const fleet = new Fleet([1, 2, 3].map(() => [1, 2, 3]));
+  await fleet.servers.run(1000);
+  for (const index of order) {
+    fleet.servers.reload(index, edge(index === 1 ? [] : [2, 3]));
+    await fleet.servers.run(100);
+  }
+  await fleet.servers.run(5000);
+  await fleet.expectAll([1, 2, 3], 50);
+});
+
+test("a pair whose routes are removed during an outage becomes two sites", async () => {
+  const fleet = new Fleet([[2], [1]]);
+  const { servers } = fleet;
+  await servers.run(1000);
+  servers.simulation.network.breakConnections(ip(1), ip(2));
+  servers.simulation.network.cut(ip(1), ip(2));
+  await servers.run(5000);
+  servers.reload(1, edge([1]));
+  await servers.run(4000);
+  await fleet.expectAll([1, 2], 50);
+});
+
+test("a server misses nothing when a reload removes the route to its stopped peer", async () => {
+  const fleet = new Fleet([[2], [1]]);
+  await fleet.servers.run(1000);
+  fleet.servers.kill(2);
+  await fleet.servers.run(200);
+  await fleet.expectAll([1], 4000, () => fleet.servers.reload(1, edge([])));
+});
+
 test("the remaining server of a pair misses nothing while the other is away and returns", async () => {
   const fleet = new Fleet([[2], [1]]);
   await fleet.servers.run(1000);
