@@ -83,8 +83,25 @@ export function hasFasterReceiver(publisher: Publisher, receiver: Receiver, now:
     !recent?.isKnown ||
     publisher.linkKind === "mesh" ||
     now - recent.storedAt < recentMillis ||
-    fastestSpeed(recent, now) > fasterFactor * speedOf(receiver, recent.backlogSince, now)
+    isOutrun(recent, receiver, now)
   );
+}
+
+/**
+ * Whether a stream or a faster connection also got the messages that have just met this full
+ * receiver. One that gets only an occasional message of the publisher rarely does.
+ */
+export function sharesFeed(publisher: Publisher, receiver: Receiver, now: number): boolean {
+  const recent = publisher.recentReceivers;
+  return (
+    !recent?.isKnown ||
+    recent.storedAt >= recent.stalledAt ||
+    (recent.fastestAt >= recent.stalledAt && isOutrun(recent, receiver, now))
+  );
+}
+
+function isOutrun(recent: RecentReceivers, receiver: Receiver, now: number): boolean {
+  return fastestSpeed(recent, now) > fasterFactor * speedOf(receiver, recent.backlogSince, now);
 }
 
 export class ReceiverRecorder {

@@ -433,6 +433,25 @@ describe("no message is lost", () => {
     expect([scene.slowConsumers(0), scene.slowConsumers(1)]).toEqual([0, 0]);
   });
 
+  test.each([
+    ["client", 500_000],
+    ["leaf node", 10_000],
+    ["route", 10_000],
+  ])("by a leaf node at 20 MB/s, if a %s also reports its burst's progress", async (from, size) => {
+    const scene = await started(`max_pending: 8MB\n${hub.replace("64MB", "128MB")}\n${routed}`);
+    await (from === "route" ? scene.start(2, routed) : addLeaf(scene, fast, 0, 2));
+    await addLeaf(scene, 20);
+    const reader = await scene.connect(fast, subscription(), 1);
+    await scene.connect(fast, subscription("progress"));
+    const publisher = await scene.connect(fast, subscription("own"), from === "client" ? 0 : 2);
+    const part = `PUB feed ${size}\r\n${"x".repeat(size)}\r\n`.repeat((10 * megabyte) / size);
+    scene.limitInput(publisher.address, 100);
+    scene.limitInput(ip(2), 100);
+    publisher.sendAll(`${part}PUB progress 0\r\n\r\n`.repeat(8));
+    await scene.servers.run(5000);
+    expect([reader.bytes > 80 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
+  });
+
   test("by a subscriber on a gigabit line, however large the messages are", async () => {
     const scene = await started("max_pending: 8MB");
     const peers = [await scene.connect(70), await scene.connect(fast)];
