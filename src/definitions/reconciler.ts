@@ -118,15 +118,27 @@ export class Reconciler {
    */
   async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const outcomes = new Map<Change, Outcome>();
-    for (const round of roundsOf(changes)) {
-      for (const outcome of await this.#performRound(round)) {
+    const origins = new Set(changes.flatMap(originsOf));
+    const run = async (round: readonly Change[]): Promise<void> => {
+      for (const outcome of await this.#performRound(round, origins)) {
         outcomes.set(outcome.change, outcome);
       }
+    };
+    const rounds = [...roundsOf(changes)];
+    for (const round of rounds) {
+      await run(round);
+    }
+    if (rounds.length > 1) {
+      await run(awaitingDeadLetterStream(changes.flatMap((change) => outcomes.get(change) ?? [])));
     }
     return changes.flatMap((change) => outcomes.get(change) ?? []);
   }
 
-  async #performRound(changes: readonly Change[]): Promise<readonly Outcome[]> {
+  /** `origins` names the streams from which a stream of any round copies. */
+  async #performRound(
+    changes: readonly Change[],
+    origins: ReadonlySet<string>,
+  ): Promise<readonly Outcome[]> {
     const outcomes = new Map<Change, Outcome>();
     const absent = new Map<string, ApiFailure>();
     const newConsumers = newConsumersIn(changes);
@@ -162,7 +174,10 @@ export class Reconciler {
       const outcome = required(outcomes.get(change), "the outcome of the first step");
       // A rejected update does not keep an interrupted creation from being completed.
       if (outcome.failure === null || change.kind === "different") {
-        const consumers = newConsumers.get(change.definition.stream) ?? [];
+        const { stream } = change.definition;
+        // An origin cannot wait for a failed consumer, because its copies connect in the next
+        // round.
+        const consumers = origins.has(stream) ? [] : (newConsumers.get(stream) ?? []);
         const last = await this.#complete(
           change,
           consumers.flatMap((one) => outcomes.get(one) ?? []),
@@ -311,21 +326,41 @@ function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
     const ready = remaining.filter((change) => !isDeferred(change));
     // Streams that source each other cannot wait for each other.
     const deferred = ready.length > 0 ? remaining.filter(isDeferred) : [];
-    yield ready.length > 0 ? [...ready, ...deferred.flatMap(subjectsUpdateOf)] : remaining;
+    yield ready.length > 0 ? [...ready, ...deferred.flatMap(earlyUpdateOf)] : remaining;
     remaining = deferred;
   }
 }
 
 /**
- * Returns the part of a deferred update that cannot wait, because another stream may take over one
- * of its subjects. The whole update repeats this part, and reports any failure.
+ * Returns the failed changes of each stream with a consumer whose dead letter subject was rejected.
+ * A later round may have created the stream for that subject.
  */
-function subjectsUpdateOf(change: Change): readonly Change[] {
-  if (change.kind === "missing") {
+function awaitingDeadLetterStream(outcomes: readonly Outcome[]): readonly Change[] {
+  const failures = outcomes.filter(({ failure }) => failure !== null);
+  return [...Map.groupBy(failures, ({ change }) => change.definition.stream).values()]
+    .filter((group) => group.some(({ failure }) => failure?.description.includes("dead letter")))
+    .flatMap((group) => group.map(({ change }) => change));
+}
+
+/**
+ * The retention waits for the stream's consumers. A server can reject the second update of a stream
+ * that is sealed, moving or scaling.
+ */
+const deferredFields = ["sources", "retention", "sealed", "placement", "num_replicas"];
+
+/**
+ * Returns the part of a deferred update that cannot wait, because a new stream may need the
+ * subjects or the storage that it frees. The whole update repeats this part, and reports any
+ * failure.
+ */
+function earlyUpdateOf(change: Change): readonly Change[] {
+  if (change.kind === "missing" || change.definition.consumer !== null) {
     return [];
   }
-  const differences = change.differences.filter(({ field }) => field === "subjects");
-  const given = { subjects: change.definition.given["subjects"] };
+  const differences = change.differences.filter(({ field }) => !deferredFields.includes(field));
+  const given = Object.fromEntries(
+    Object.entries(change.definition.given).filter(([field]) => !deferredFields.includes(field)),
+  );
   const definition = { ...change.definition, given };
   return differences.length === 0
     ? []

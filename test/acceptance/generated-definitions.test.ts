@@ -1,6 +1,7 @@
 // Tests `midge definitions` and the safe updates of `midge apply` with generated streams.
 
 import { test } from "bun:test";
+import { checkPlainAges, checkSplits } from "../support/definitions/file-edits.ts";
 import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
 import { checkUpdates } from "../support/definitions/update-run.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -23,5 +24,17 @@ test(
 test(
   "updates that pass without --force lose and repeat no message, and can be undone",
   () => checkUpdates(serverCommand(), seeds(8)),
+  limitMillis,
+);
+
+test(
+  "one apply moves a subject and storage to a new stream, whatever depends on that stream",
+  () => checkSplits(serverCommand(), seeds(40)),
+  limitMillis,
+);
+
+test(
+  "a server starts with any plain ages, and stores only those that are nanoseconds",
+  () => checkPlainAges(serverCommand(), seeds(40)),
   limitMillis,
 );

@@ -1,0 +1,106 @@
+// Generates whole definitions files: edits whose entries depend on each other, and ages that are
+// written as plain numbers.
+
+import { expect } from "bun:test";
+import { Dice, hashOf } from "../../fuzz/delivery-dice.ts";
+import { apply } from "../apply-scenario.ts";
+import { ApiSession, type Json } from "../nats-stores/api-session.ts";
+import { ServerProcess } from "../server-process.ts";
+import { waitUntil } from "../wait-until.ts";
+import { exported, startAccounts, waitMillis } from "./accounts.ts";
+
+/**
+ * Moves a subject from a full stream to a new one, which the full stream or an archive may copy.
+ */
+export async function checkSplits(
+  command: readonly string[],
+  seeds: readonly number[],
+): Promise<void> {
+  const limits = Object.fromEntries(seeds.map((seed) => [`A${seed}`, { max_file: 100 * 2 ** 20 }]));
+  await using accounts = await startAccounts(command, limits);
+  const failures: string[] = [];
+  for (const seed of seeds) {
+    await using session = await ApiSession.open(accounts.url, `A${seed}`);
+    await checkSplit(new Dice(hashOf(`split ${seed}`)), session, accounts.urlOf(`A${seed}`)).catch(
+      (error) => failures.push(`seed ${seed}: ${error}`),
+    );
+  }
+  expect(failures.join("\n\n")).toBe("");
+}
+
+function drawSplit(dice: Dice): Json[] {
+  const copy = dice.pick(["OLD", "OLD", "ARCHIVE", "ARCHIVE", null]);
+  const consumed = (): Json => ({
+    retention: dice.pick(["limits", "interest", "interest"]),
+    consumers: [
+      { name: "c", max_deliver: 3, ...(dice.onceIn(2) && { dead_letter_subject: "dead" }) },
+    ],
+  });
+  return [
+    { name: "NEW", subjects: ["moved"], max_bytes: dice.pick(["1MB", "40MB"]), ...consumed() },
+    { name: "OLD", subjects: ["kept", "added"], max_bytes: "50MB", max_msgs: -1 },
+    { name: "ARCHIVE", subjects: ["dead"] },
+    { name: "OTHER", ...consumed() },
+  ].map((stream) => (stream.name === copy ? { ...stream, sources: [{ name: "NEW" }] } : stream));
+}
+
+async function checkSplit(dice: Dice, session: ApiSession, url: string): Promise<void> {
+  const infoOf = (name: string): Promise<Json> => session.require(`STREAM.INFO.${name}`);
+  const full = { name: "OLD", subjects: ["kept", "moved"], max_bytes: "90MB", max_msgs: 1 };
+  expect(await apply(url, { streams: [full] })).toEndWith("exit 0");
+  await session.publish("kept", "first");
+  // The added subject gets a message after each step of the update.
+  session.connection.subscribe("$JS.EVENT.ADVISORY.STREAM.UPDATED.OLD", {
+    callback: () => session.connection.publish("added"),
+  });
+  await session.connection.flush();
+
+  const streams = drawSplit(dice);
+  const [origin, ...others] = streams;
+  const copy = others.find(({ sources }) => sources !== undefined);
+  if (dice.onceIn(4)) {
+    const consumers = [{ name: "c", max_deliver: 1, backoff: ["1s", "2s"] }];
+    const mistaken = [{ ...origin, consumers }, ...others];
+    expect(await apply(url, { streams: mistaken }, "--force")).toEndWith("exit 1");
+    const { retention } = (await infoOf("NEW")).config;
+    expect(retention, "the retention after a rejected consumer").toBe(
+      copy ? origin.retention : "limits",
+    );
+  }
+  expect(await apply(url, { streams }, "--force")).toEndWith("exit 0");
+  expect(await apply(url, { streams }, "--dry-run")).toEndWith("exit 0");
+  expect((await infoOf("OLD")).state.first_seq, "the oldest message").toBe(1);
+  if (copy && origin.retention === "interest") {
+    const isCopied = async () => (await session.require("CONSUMER.NAMES.NEW")).total === 2;
+    await waitUntil("the durable consumer of the source", isCopied, waitMillis);
+  }
+  await session.publish("moved", "second");
+  expect((await session.next("NEW", "c"))?.string()).toBe("second");
+}
+
+/** Each seed declares one age in nanoseconds, and one in the milliseconds of hours or days. */
+export async function checkPlainAges(
+  command: readonly string[],
+  seeds: readonly number[],
+): Promise<void> {
+  const drawn = seeds.map((seed) => {
+    const dice = new Dice(hashOf(`ages ${seed}`));
+    const nanos = (4 + dice.below(60)) * dice.pick([25e6, 250e6, 1e9]);
+    const millis = (1 + dice.below(120)) * dice.pick([3_600_000, 86_400_000]);
+    return {
+      genuine: { name: `N${seed}`, max_age: nanos },
+      mistaken: { name: `M${seed}`, max_age: millis },
+    };
+  });
+  await using server = await ServerProcess.start({
+    command,
+    config: "jetstream { store_dir: store }",
+    files: { "d.json": JSON.stringify({ streams: drawn.flatMap(Object.values) }) },
+    flags: ["--definitions", "d.json"],
+    limitMillis: waitMillis,
+  });
+  expect(await apply(server.url, { streams: drawn.map(({ genuine }) => genuine) })).toBe(
+    `0 created, 0 updated, ${seeds.length} unchanged\nexit 0`,
+  );
+  expect(JSON.parse(await exported(server.url)).streams).toHaveLength(seeds.length);
+}
