@@ -75,6 +75,7 @@ export class EngineCluster {
   #onReady: (() => void) | null = null;
   readonly #streams: StreamIndex = new StreamIndex();
   #unfit: UnfitLeader | null = null;
+  #reportedTags: readonly string[] | null = null;
   #isStarted = false;
   #isReconcileDue = false;
   #missingServers = "";
@@ -395,6 +396,19 @@ export class EngineCluster {
     }
   }
 
+  /**
+   * Reports the tags after a start or a reload, ahead of the periodic report. With outdated tags,
+   * the meta leader would move a stream that gets one of the new ones to another cluster.
+   */
+  #reportTags(): void {
+    const { meta } = this.#service;
+    const tags = this.#deps.tags();
+    if (tags !== this.#reportedTags && meta.group !== null && meta.group.leader !== "") {
+      this.#reportedTags = tags;
+      meta.introduce();
+    }
+  }
+
   #maintain(): void {
     this.#replicas.maintain();
     this.#replicas.unassigned.reclaims.repeatGrants();
@@ -504,6 +518,7 @@ export class EngineCluster {
   readonly #endReplicasTurn = (): void => this.#replicas.turnEnded();
 
   turnEnded(): void {
+    this.#reportTags();
     this.#service.replicator.endTurn(this.#endReplicasTurn);
   }
 

@@ -164,6 +164,39 @@ test("a stream that lacks servers stays in its cluster, however its tags are edi
   });
 }, 60_000);
 
+test.each(["reload", "restart"])(
+  "a stream stays on a server that has just got its new tag by a %s",
+  async (how) => {
+    const servers = new StreamCluster(7, [], {}, regions);
+    const names = ["a", "b", "c", "d"];
+    for (const [at, region] of regions.entries()) {
+      servers.start(at, { serverTags: region === "west" ? names : [`at:${at}`] });
+    }
+    await servers.play(async () => {
+      for (const name of names) {
+        const tagged = (tag: string): object => ({ name, placement: { tags: [tag] } });
+        await servers.ask(0, `$JS.API.STREAM.CREATE.${name}`, tagged("at:1"), success);
+        const change = { serverTags: ["at:1", name] };
+        if (how === "reload") {
+          servers.reload(1, change);
+          // The tags are reported at the end of the next turn that handles a message.
+          await servers.ask(1, `$JS.API.STREAM.INFO.${name}`, "", success);
+        } else {
+          await servers.stop(1);
+          servers.start(1, change);
+          await servers.ask(1, `$JS.API.STREAM.INFO.${name}`, "", success);
+        }
+        await servers.pause(20);
+        await servers.ask(0, `$JS.API.STREAM.UPDATE.${name}`, tagged(name), success);
+        await servers.pause(3130);
+        const { cluster } = await servers.ask(0, `$JS.API.STREAM.INFO.${name}`, "", success);
+        expect(cluster.leader).toBe("two");
+      }
+    });
+  },
+  60_000,
+);
+
 test.each(seeds(1))(
   "a mirror in another cluster answers for its origin there (seed %d)",
   async (seed) => {
