@@ -450,6 +450,9 @@ export class JetStreamService implements Service {
       this.#switchByReload();
     } else if (kind === "jetstream-limits" || kind === "feature-flags" || kind === "max-payload") {
       this.#applySettings();
+    } else if (kind === "tags") {
+      // The engine reports new tags to the meta leader at the end of a turn.
+      this.#wake();
     }
   }
 

@@ -179,8 +179,6 @@ test.each(["reload", "restart"])(
         const change = { serverTags: ["at:1", name] };
         if (how === "reload") {
           servers.reload(1, change);
-          // The tags are reported at the end of the next turn that handles a message.
-          await servers.ask(1, `$JS.API.STREAM.INFO.${name}`, "", success);
         } else {
           await servers.stop(1);
           servers.start(1, change);
