@@ -1,14 +1,19 @@
 // Computes the permissions that two sets have in common. A connection has those of its former and
 // its new configuration while its password is checked again after a reload.
 
+import { sameValue } from "../config/diff/same-value.ts";
 import type { PermissionOptions, SubjectLists } from "../config/options/user-options.ts";
-import { intersection } from "../subjects/overlap.ts";
-import { parseQueuePattern } from "../subjects/subscribe-rules.ts";
+import { collide, intersection } from "../subjects/overlap.ts";
+import { parseQueuePattern, type QueuePattern } from "../subjects/subscribe-rules.ts";
 import { publishAllow } from "./permissions.ts";
+
+/** The results by new and then by former set. All connections of a user share these objects. */
+const results = new WeakMap<PermissionOptions, WeakMap<PermissionOptions, PermissionOptions>>();
 
 /**
  * Null allows everything. Response permissions cannot be limited to subjects, so the result errs on
- * the side of allowing replies.
+ * the side of allowing replies. If one of the two sets is equivalent to the result, that set is
+ * returned, because each change of a connection's permissions discards its pending reply subjects.
  */
 export function commonPermissions(
   former: PermissionOptions | null,
@@ -17,6 +22,26 @@ export function commonPermissions(
   if (former === null || next === null) {
     return former ?? next;
   }
+  const byFormer = results.get(next) ?? new WeakMap<PermissionOptions, PermissionOptions>();
+  let result = byFormer.get(former);
+  if (result === undefined) {
+    const common = intersect(former, next);
+    const isEquivalent = (one: PermissionOptions): boolean =>
+      sameValue(comparable(intersect(one, one)), comparable(common));
+    result = [former, next].find(isEquivalent) ?? common;
+    results.set(next, byFormer.set(former, result));
+  }
+  return result;
+}
+
+/** A publish deny list has no effect beside an empty allow list. */
+function comparable(options: PermissionOptions): PermissionOptions {
+  const { allow } = options.publish;
+  return allow?.length === 0 ? { ...options, publish: { allow, deny: [] } } : options;
+}
+
+/** The lists of the result are sorted, so that results can be compared. */
+function intersect(former: PermissionOptions, next: PermissionOptions): PermissionOptions {
   const nextAllow = publishAllow(next);
   const publish = commonLists(
     { ...former.publish, allow: publishAllow(former) },
@@ -41,25 +66,33 @@ function commonSubscribeLists(former: SubjectLists, next: SubjectLists): Subject
 }
 
 function commonLists(former: SubjectLists, next: SubjectLists): SubjectLists {
-  const deny = [...new Set([...former.deny, ...next.deny])];
+  const deny = [...new Set([...former.deny, ...next.deny])].sort();
   if (former.allow === null || next.allow === null) {
-    return { allow: former.allow ?? next.allow, deny };
+    return { allow: (former.allow ?? next.allow)?.toSorted() ?? null, deny };
   }
   const before = new Set(former.allow);
-  const allow = next.allow.flatMap((entry) =>
-    before.has(entry) ? entry : [...before].flatMap((other) => commonEntry(entry, other) ?? []),
-  );
-  return { allow: [...new Set(allow)], deny };
+  const allow = next.allow.filter((entry) => before.has(entry));
+  const added = patternsOf(next.allow.filter((entry) => !before.has(entry)));
+  for (const other of added.length === 0 ? [] : patternsOf(former.allow)) {
+    for (const one of added) {
+      const entry = collide(one.subject, other.subject) ? commonEntry(one, other) : null;
+      if (entry !== null) {
+        allow.push(entry);
+      }
+    }
+  }
+  return { allow: [...new Set(allow)].sort(), deny };
 }
 
-/** An entry is a subject pattern, which a queue pattern may follow. Null if they are disjoint. */
-function commonEntry(one: string, other: string): string | null {
-  const [first, second] = [parseQueuePattern(one), parseQueuePattern(other)];
-  if (!first.ok || !second.ok) {
-    return null;
-  }
-  const subject = intersection(first.value.subject, second.value.subject);
-  const [left, right] = [first.value.queue, second.value.queue];
+/** An entry is a subject pattern, which a queue pattern may follow. */
+function patternsOf(entries: readonly string[]): readonly QueuePattern[] {
+  return entries.map(parseQueuePattern).flatMap((parsed) => (parsed.ok ? parsed.value : []));
+}
+
+/** Null if the two are disjoint. */
+function commonEntry(first: QueuePattern, second: QueuePattern): string | null {
+  const subject = intersection(first.subject, second.subject);
+  const [left, right] = [first.queue, second.queue];
   const queue = left === null || right === null ? (left ?? right ?? "") : intersection(left, right);
   return subject === null || queue === null ? null : `${subject} ${queue}`.trim();
 }

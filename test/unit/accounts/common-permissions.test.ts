@@ -50,3 +50,27 @@ test("a service keeps replying unless the new permissions only withdraw that", (
   expect(responsesOf(service, allPermissions)).toBe(responses);
   expect(responsesOf({ ...allowing("a"), responses }, allowing("a"))).toBeNull();
 });
+
+test("a set that the other includes is returned itself, so that pending replies stay permitted", () => {
+  const service = { ...allPermissions, responses: { max: 1, millis: 1000 } };
+  const allowing = (...allow: string[]): PermissionOptions => ({
+    ...service,
+    publish: { allow, deny: [] },
+  });
+  for (const [narrow, wide] of [
+    [service, allowing("a")],
+    [allowing("a", "b.c"), allowing("b.*", "a")],
+  ] as const) {
+    expect(commonPermissions(narrow, wide)).toBe(narrow);
+    expect(commonPermissions(wide, narrow)).toBe(narrow);
+  }
+  expect(commonPermissions(service, { ...allowing("_INBOX.>"), responses: null })).toBe(service);
+  const denying = { ...allPermissions, publish: { allow: null, deny: ["a"] } };
+  expect(commonPermissions(service, denying)).toBe(service);
+});
+
+test("the connections of one user share one result", () => {
+  const former = { ...allPermissions, publish: { allow: ["a.*"], deny: [] } };
+  const next = { ...allPermissions, publish: { allow: ["*.b"], deny: [] } };
+  expect(commonPermissions(former, next)).toBe(commonPermissions(former, next));
+});
