@@ -17,6 +17,7 @@ import { hasValidChain } from "../../../../src/host/tls/certificate-chain.ts";
 import type { Socket, SocketHandlers } from "../../../../src/ports/network.ts";
 import type { Handshake, TlsSettings } from "../../../../src/ports/tls.ts";
 import type { TlsSession } from "../../../../src/ports/tls-session.ts";
+import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import {
   type CertificateRequest,
   der,
@@ -27,6 +28,7 @@ import {
   objectId,
   sequence,
 } from "../../../support/certificate-authority.ts";
+import { seeds } from "../../../support/seeds.ts";
 import { lacks } from "../../../support/system-features.ts";
 
 type Version = "TLSv1.2" | "TLSv1.3";
@@ -379,6 +381,29 @@ const nearestPairs: Readonly<Record<string, readonly [valid: Issued, invalid: Is
 
 test.each(Object.entries(nearestPairs))("the second validation understands %s", (_, pair) => {
   expect(pair.map(isValid)).toEqual([true, false]);
+});
+
+test.each(seeds(6))("a constraint of any form affects only its own names, seed %d", (seed) => {
+  const random = new SimulatedRandom(seed);
+  const forms = [
+    [0x81, "", "email:u@"],
+    [0x81, "@", "email:u@"],
+    [0x81, "u+v@", "email:u+v@"],
+    [0x81, ".", "email:u@sub."],
+    [0x82, "", "DNS:"],
+    [0x82, ".", "DNS:sub."],
+    [0x86, "", "URI:spiffe://"],
+  ] as const;
+  const domains = ["a.test", "A.Test", "ba.test"];
+  for (const [tag, constraintStart, nameStart] of forms) {
+    const [listed, used] = [random.pick(domains), random.pick(domains)];
+    const [constraint, name] = [constraintStart + listed, nameStart + used];
+    const isCovered = listed.toLowerCase() === used.toLowerCase();
+    const results = [0xa0, 0xa1].map((list) =>
+      isValid(peer({ issuer: constrained(list, tag, constraint), names: [name] })),
+    );
+    expect([constraint, name, results]).toEqual([constraint, name, [isCovered, !isCovered]]);
+  }
 });
 
 test("DNS name constraints do not apply to a client's common name", async () => {
