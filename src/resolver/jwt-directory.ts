@@ -127,7 +127,11 @@ export class JwtDirectory implements AccountResolver {
   #requestPathOf(publicKey: string): string {
     const path = this.#pathOf(publicKey);
     const [soft, hard] = [`${path}${requestEnding}`, `${path}${hardRequestEnding}`];
-    return this.#issueTimeIn(hard) > this.#issueTimeIn(soft) ? hard : soft;
+    // A request can list thousands of accounts, so it is decoded only if there is a choice.
+    const isHard =
+      this.#disk.exists(hard) &&
+      (!this.#disk.exists(soft) || this.#issueTimeIn(hard) > this.#issueTimeIn(soft));
+    return isHard ? hard : soft;
   }
 
   #namesWith(suffix: string): readonly string[] {

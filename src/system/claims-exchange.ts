@@ -45,9 +45,11 @@ const accountToken = 3;
 const allName = "ALL";
 const digestName = "DIGEST";
 const packName = "PACK";
+/** How the reply subject of a Midge server's PACK request ends. A gateway may add a prefix. */
+const serverReplyEnding = `.CLAIMS.${allName}`;
 /**
- * Marks a line of a PACK reply that contains a delete request. Servers that do not know it reject
- * the line as an invalid account.
+ * Marks a line of a PACK reply that contains a delete request. Only Midge servers receive such
+ * lines, because `nsc pull` fails on them and nats-server logs an error for each.
  */
 const deletedPrefix = "-";
 /** Likewise marks `account|JWT|delete request`, for an account restored after that hard delete. */
@@ -243,9 +245,9 @@ export class ClaimsExchange implements Disposable {
     if (reply === "") {
       return;
     }
-    const names = equalBytes(body, store.digest())
-      ? []
-      : [...store.list(), ...store.listDeleted().map((name) => deletedPrefix + name)];
+    const differs = !equalBytes(body, store.digest());
+    const deleted = differs && reply.endsWith(serverReplyEnding) ? store.listDeleted() : [];
+    const names = differs ? [...store.list(), ...deleted.map((name) => deletedPrefix + name)] : [];
     const sendFrom = (start: number): void => {
       for (const name of names.slice(start, start + packBatchSize)) {
         const line = packLineOf(store, name);
