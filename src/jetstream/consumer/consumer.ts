@@ -880,15 +880,11 @@ function sortedPatterns(filter: SubjectFilter): string {
 /**
  * A reset without a sequence continues after the ack floor. On a work queue it also passes the jobs
  * that were given up before the first pending one, which the floor may not have passed yet. With
- * ordering per key, it has. With the ack policy "all", a waiting dead letter is passed too, because
- * it holds the floor below messages that are acknowledged.
+ * ordering per key, it has.
  */
-function startOfPlainReset({ ledger, deps, config, owner }: OwnedCore): number {
+function startOfPlainReset({ ledger, deps }: OwnedCore): number {
   const { pending, exceeded, order } = ledger;
-  const passesGivenUp =
-    deps.stream.config.retention === "workqueue" ||
-    (config.ackPolicy === "all" && owner.deadLetters?.isAnyOwed === true);
-  if (!passesGivenUp || exceeded.size === 0 || order !== null) {
+  if (deps.stream.config.retention !== "workqueue" || exceeded.size === 0 || order !== null) {
     return ledger.floorStream + 1;
   }
   return pending.size === 0 ? ledger.nextInStream : pending.sequence(pending.first());

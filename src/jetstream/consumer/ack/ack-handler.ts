@@ -190,9 +190,20 @@ export class AckHandler implements AckConfirmer {
   #acknowledgeSent(sequence: number, consumerSequence: number): void {
     const core = this.#core;
     const { pending, redelivery, exceeded, deliveredStream } = core.ledger;
-    const owesLetters = exceeded.size > 0 && core.owner.deadLetters?.isAnyOwed === true;
-    if (owesLetters || (redelivery.queued > 0 && this.#hasUnsentBefore(sequence))) {
+    if (redelivery.queued > 0 && this.#hasUnsentBefore(sequence)) {
       this.#acknowledgeEach(sequence);
+      return;
+    }
+    if (exceeded.size > 0 && core.owner.deadLetters?.isAnyOwed === true) {
+      const { floorStream, floorConsumer } = core.ledger;
+      this.#acknowledgeEach(sequence);
+      if (
+        sequence > floorStream &&
+        sequence <= deliveredStream &&
+        consumerSequence > floorConsumer
+      ) {
+        core.ledger.setFloor(sequence, consumerSequence);
+      }
       return;
     }
     // The ack floor also passes the later messages that were acknowledged in that way.

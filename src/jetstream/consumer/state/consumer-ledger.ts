@@ -28,8 +28,8 @@ export interface LedgerRecorder {
   forgotten(sequence: number): void;
   waitsFrom(sequence: number, time: number): void;
   /**
-   * A consumer with ack policy "none" has advanced. All sequences may have changed, and nothing is
-   * pending.
+   * The delivered sequences or the ack floor have moved, as with the ack policy "none". The pending
+   * messages are unchanged.
    */
   advanced(): void;
   /** The highest delivered sequence has changed without being recorded. */
@@ -253,6 +253,19 @@ export class ConsumerLedger {
     this.floorStream = sequence;
     this.recorder?.acknowledgedAll(sequence, consumerSequence);
     return true;
+  }
+
+  /**
+   * Sets the ack floor as `acknowledgeAll` does, but keeps the messages that were given up. No
+   * message up to `sequence` may be pending.
+   */
+  setFloor(sequence: number, consumerSequence: number): void {
+    if (this.#isAudited) {
+      this.#auditFloor(this.floorStream, sequence);
+    }
+    this.floorConsumer = consumerSequence;
+    this.floorStream = sequence;
+    this.recorder?.advanced();
   }
 
   /**

@@ -2,7 +2,10 @@
 // dead letter that is still waiting.
 
 import { describe, expect, test } from "bun:test";
-import type { Received } from "../../host/simulated-client.ts";
+import { allSeeds } from "../../../support/seeds.ts";
+import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
+import { SimulatedRandom } from "../../host/simulated-random.ts";
+import { backUp, restore } from "../support/stream-backup.ts";
 import { create, next, Queue, worker } from "../support/work-queue.ts";
 
 const dead = { name: "DEAD", subjects: ["dead"] };
@@ -82,3 +85,65 @@ describe.each([1, 3])("an interest stream with %d replicas", (replicas) => {
     }, "interest");
   });
 });
+
+/** Kills the servers, restores the stream from a backup, or does nothing. */
+async function disturb(queue: Queue, random: SimulatedRandom): Promise<void> {
+  if (random.isOne(3)) {
+    await queue.restart("kill");
+  } else if (random.isOne(2)) {
+    const backup = await backUp(queue.cluster, 0);
+    await queue.ask("$JS.API.STREAM.DELETE.S");
+    expect(await restore(queue.cluster, 0, backup)).not.toContain('"error"');
+  }
+}
+
+test.each(allSeeds(16))(
+  "waiting dead letters change neither the ack floor nor the start of a reset (seed %d)",
+  async (seed) => {
+    const random = new SimulatedRandom(seed);
+    const queue = new Queue(random.pick([1, 3]), seed);
+    const client = (): SimulatedClient => queue.cluster.client(0);
+    const givenUp: Set<number> = new Set();
+    let floor = 0;
+    const work = async (): Promise<void> => {
+      const taken: Received[] = [];
+      const first = floor + 1;
+      await queue.publish("abcdef");
+      await client().pull(next, "6", (message) => taken.push(message) === 6);
+      for (let step = 0; step < 6; step++) {
+        const sequence = first + random.below(6);
+        const response = random.pick(["+ACK", "-NAK", "-NAK"]);
+        if (sequence <= floor || givenUp.has(sequence)) {
+          continue;
+        }
+        await client().request(taken[sequence - first]?.reply ?? "", response);
+        if (response === "+ACK") {
+          floor = sequence;
+        } else {
+          givenUp.add(sequence);
+        }
+      }
+    };
+    const story = async (): Promise<void> => {
+      await queue.ask("$JS.API.STREAM.CREATE.DEAD", { ...dead, max_msg_size: 1 });
+      await queue.ask(create, consumer);
+      for (let round = 0; round < 3; round++) {
+        await work();
+        await disturb(queue, random);
+        const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
+        const reset = JSON.parse(await queue.ask("$JS.API.CONSUMER.RESET.S.W"));
+        expect([info.ack_floor.stream_seq, reset.reset_seq]).toEqual([floor, floor + 1]);
+        for (const retried of [...givenUp].filter((sequence) => sequence > floor)) {
+          givenUp.delete(retried);
+        }
+      }
+      await disturb(queue, random);
+      await queue.ask("$JS.API.STREAM.UPDATE.DEAD", dead);
+      await queue.cluster.pause(31_000);
+      const { state } = JSON.parse(await queue.ask("$JS.API.STREAM.INFO.DEAD"));
+      expect(state.messages).toBe(givenUp.size);
+    };
+    await queue.play(story, random.pick(["limits", "interest"]));
+  },
+  60_000,
+);
