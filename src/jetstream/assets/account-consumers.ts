@@ -461,7 +461,7 @@ export class AccountConsumers implements ConsumerChanges {
     const current = former && withStreamReplicas(former.config, stream);
     if (consumer && current && sameConsumerConfig(current, requested)) {
       // The stream or the limits may have changed, so that this would not be valid for a new one.
-      onDone(null, consumer);
+      this.#update(consumer, { ...consumer.config, replicas: wanted.replicas }, onDone);
       return;
     }
     const filled = withConsumerDefaults(requested, stream, limits, isPedantic);

@@ -84,6 +84,18 @@ test("a consumer's creation can be repeated while its stream is scaled down, and
   });
 });
 
+test("an update to the reported replicas lasts when the stream is scaled up again", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    await createBucket(cluster, { num_replicas: 3 });
+    const config = await putConsumer(cluster, "W", { num_replicas: 3 });
+    await edit(cluster, { num_replicas: 1 });
+    await putConsumer(cluster, "W", { ...config, num_replicas: 1 });
+    await edit(cluster, { num_replicas: 3 });
+    expect(await configOf(cluster, "CONSUMER.INFO.S.W")).toMatchObject({ num_replicas: 1 });
+  });
+});
+
 const push = { deliver_subject: "out", filter_subject: "k.a", ack_policy: "none" };
 
 test.each([
