@@ -39,3 +39,22 @@ test.each(variants.filter(({ name }) => name === "stop" || name === "kill"))(
   },
   60_000,
 );
+
+test("a consumer's creation can be repeated after every scaling and restore", async () => {
+  const script: Script = [
+    { kind: "create", settings: { retention: "workqueue" } },
+    { kind: "add", consumer: "x", settings: { namesReplicas: true } },
+    { kind: "break" },
+    { kind: "break" },
+    { kind: "break" },
+    { kind: "drain" },
+  ];
+  const variant = {
+    name: "",
+    servers: 3,
+    replicas: 3,
+    breaks: ["scale", "scale", "restore"],
+  } as const;
+  const [player] = await playBoth(simulatedServers(1), [script], variant);
+  expect(player?.findings).toEqual([]);
+}, 60_000);

@@ -89,6 +89,11 @@ export class Breaks implements Disposable {
     this.#all = Array.from({ length: variant.servers }, (_, index) => index);
   }
 
+  /** The kind of the current break. */
+  get kind(): BreakKind {
+    return this.#kind;
+  }
+
   async start(): Promise<void> {
     await this.#deployment.start(this.#all);
     await this.#connect();

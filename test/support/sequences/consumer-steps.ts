@@ -24,6 +24,8 @@ export class ConsumerSteps {
   readonly #connection: Connection;
   readonly #model: StreamModel;
   readonly #stream: string;
+  /** The configuration that was last sent and accepted for each consumer. */
+  readonly #requested: Map<string, object> = new Map();
 
   constructor({ connection, model, name }: StepDeps) {
     this.#connection = connection;
@@ -68,6 +70,25 @@ export class ConsumerSteps {
     return this.#connection.required(`CONSUMER.INFO.${this.#stream}.${name}`, null, fits);
   }
 
+  /**
+   * Repeats the request for a consumer that states its replicas, as two instances of an application
+   * do when they start. The stream may have been scaled since the first request.
+   */
+  async repeatCreation({ name, settings }: ConsumerModel, isRestored: boolean): Promise<void> {
+    if (!settings.namesReplicas) {
+      return;
+    }
+    const { num_replicas } = (await this.info(name)).config;
+    // A restored consumer has the number that was adapted to its stream.
+    const config = { ...this.#requested.get(name), ...(isRestored && { num_replicas }) };
+    for (const repeated of [config, config]) {
+      const { error } = await this.#put(name, repeated, "create");
+      if (error !== undefined) {
+        this.#model.report("not repeatable", `${name} rejects its creation: ${error.description}`);
+      }
+    }
+  }
+
   /** Finishes the consumer's work. It must deliver all that it is owed. */
   async drain(consumer: ConsumerModel): Promise<readonly Delivery[]> {
     const { name, settings } = consumer;
@@ -106,8 +127,12 @@ export class ConsumerSteps {
     return this.#connection.api(`CONSUMER.${verb}.${this.#stream}.${name}`, body);
   }
 
-  #put(name: string, config: object, action: string): Promise<Json> {
-    return this.#api("CREATE", name, { stream_name: this.#stream, config, action });
+  async #put(name: string, config: object, action: string): Promise<Json> {
+    const reply = await this.#api("CREATE", name, { stream_name: this.#stream, config, action });
+    if (reply.error === undefined) {
+      this.#requested.set(name, config);
+    }
+    return reply;
   }
 
   #configOf(name: string, settings: ConsumerSettings): object {

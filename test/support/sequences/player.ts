@@ -112,6 +112,7 @@ export class Player {
         }
         for (const consumer of this.#model.consumers.values()) {
           consumer.noteBreak();
+          await this.#consumers.repeatCreation(consumer, this.#breaks.kind === "restore");
         }
         return {};
       case "drain":
