@@ -3,6 +3,7 @@
 // configured start. A stream of jobs skips the copied messages regardless of their destination.
 
 import { microsPerMilli } from "../../../base/time-units.ts";
+import type { SubjectFilter } from "../../store/subject-filter.ts";
 import type { Agreement, Candidate, SeenMessage } from "./history-search.ts";
 import { type Likeness, OriginHistory } from "./origin-history.ts";
 import { originInName, selectionInName } from "./source-header.ts";
@@ -24,6 +25,8 @@ export interface WantedSource {
   readonly start: string;
   /** A message that was copied counts as copied even if it now has another destination. */
   readonly ignoresDestinations?: boolean;
+  /** The exception to `ignoresDestinations`: subjects that become one job per destination. */
+  readonly shared?: SubjectFilter | null;
 }
 
 /**
@@ -133,7 +136,8 @@ export function candidateOf(
   position: Position,
   copied: SourceSelection,
 ): SourceCandidate {
-  const selection = wanted.ignoresDestinations
+  const shared = wanted.ignoresDestinations ? wanted.selection.overlapWith([wanted.shared, position.shared]) : null;
+  const selection = wanted.ignoresDestinations && shared === null
     ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
     : copied;
   const { sequence, identity, history, seenMillis } = position;
@@ -141,7 +145,7 @@ export function candidateOf(
   const seenMicros = history.lastMicros === 0 ? seenMillis * microsPerMilli : 0;
   const byContact = (timeMicros: number): Likeness =>
     timeMicros < seenMicros ? "same" : "unknown";
-  const range = { selection, ...copyStartOf(position), upTo: sequence };
+  const range = { selection, ...copyStartOf(position), upTo: sequence, shared };
   return {
     sequence,
     identity,
@@ -153,19 +157,19 @@ export function candidateOf(
     filter: selection.filter,
     compare: (at, micros) => (seenMicros > 0 ? byContact(micros) : history.compare(at, micros)),
     covers: (message) =>
-      isAfterStart(range, message) && isSelectedAlike(selection, wanted.selection, message),
+      isAfterStart(range, message) && isSelectedAlike(range, wanted.selection, message),
   };
 }
 
-/** Whether `copied` has the message's subject, with the destination that `wanted` gives it. */
+/** Whether the range has the message's subject, with the wanted destination if that matters. */
 export function isSelectedAlike(
-  copied: SourceSelection,
+  { selection: copied, shared }: CopiedRange,
   wanted: SourceSelection,
   { subject }: Pick<SeenMessage, "subject">,
 ): boolean {
   return (
     copied.filter.matches(subject) &&
-    (copied === wanted || copied.destinationOf(subject) === wanted.destinationOf(subject))
+    (copied === wanted || shared?.matches(subject) === false || copied.destinationOf(subject) === wanted.destinationOf(subject))
   );
 }
 

@@ -73,6 +73,14 @@ export class SourceSelection {
     );
   }
 
+  /** The patterns of these filters that overlap this selection, or null if there are none. */
+  overlapWith(filters: readonly (SubjectFilter | null | undefined)[]): SubjectFilter | null {
+    const patterns = filters
+      .flatMap((filter) => filter?.patterns ?? [])
+      .filter((theirs) => this.filter.patterns.some((ours) => collide(ours, theirs)));
+    return patterns.length === 0 ? null : new SubjectFilter([...new Set(patterns)]);
+  }
+
   /** True only if this selection has every subject of the other, with the same destination. */
   includes(other: SourceSelection): boolean {
     return other.filter.patterns.every(

@@ -4,6 +4,7 @@
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import type { ApiError } from "../../api-error.ts";
+import type { SubjectFilter } from "../../store/subject-filter.ts";
 import type { StreamSourceConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
@@ -41,8 +42,8 @@ export interface SourceDeps {
   readonly positions: SourcePositions;
   /** Called whenever the origin has a consumer for this source. */
   readonly onConsumer: (source: Source) => void;
-  /** Whether another configured source reads some of the same subjects from the same origin. */
-  readonly isFannedOut: (source: Source) => boolean;
+  /** The filters of the other configured sources of the same origin. */
+  readonly siblingFilters: (source: Source) => readonly SubjectFilter[];
 }
 
 export class Source implements OriginSink, WantedSource {
@@ -101,7 +102,7 @@ export class Source implements OriginSink, WantedSource {
     }
     // Another source may have taken the consumer's name while this one was removed.
     const consumer = own.isRemoved ? "" : own.consumer;
-    this.#update({ isRemoved: false, consumer, starts: withStart(own.starts, this.start) });
+    this.#update({ isRemoved: false, shared: null, consumer, starts: withStart(own.starts, this.start) });
     if (this.source.consumer === null) {
       this.#adoptSelection();
     }
@@ -182,9 +183,8 @@ export class Source implements OriginSink, WantedSource {
   }
 
   /**
-   * Several sources can turn one message into several jobs, so that the progress of one says
-   * nothing about the others. The same holds for a source that is added again after a pause, which
-   * nats-server continues from its stored messages.
+   * A source that is added again after a pause takes no progress from other destinations, because
+   * nats-server continues it from its stored messages.
    */
   get #ignoresDestinations(): boolean {
     const { isWithdrawn, sequence, selection } = this.record;
@@ -193,12 +193,18 @@ export class Source implements OriginSink, WantedSource {
       sequence > 0 &&
       this.#core.store.state.messages > 0 &&
       selection?.equals(this.selection) === true;
-    return this.#skipsEarlierJobs && !isResumed && !this.#deps.isFannedOut(this);
+    return this.#skipsEarlierJobs && !isResumed;
   }
 
   get #wanted(): WantedSource {
     const { indexName, selection, start } = this;
-    return { indexName, selection, start, ignoresDestinations: this.#ignoresDestinations };
+    if (!this.#ignoresDestinations) {
+      return this;
+    }
+    // Several sources can turn one message into several jobs. For those subjects, the progress of
+    // one source says nothing about the others.
+    const shared = selection.overlapWith([this.record.shared, ...this.#deps.siblingFilters(this)]);
+    return { indexName, selection, start, ignoresDestinations: true, shared };
   }
 
   get #own(): Position | undefined {
@@ -318,6 +324,7 @@ export class Source implements OriginSink, WantedSource {
       seenMillis: 0,
       isRemoved: false,
       isWithdrawn: false,
+      shared: null,
     });
     this.#positions.save(onReady);
   }
@@ -400,8 +407,7 @@ export class Source implements OriginSink, WantedSource {
   #wasCopied(message: SeenMessage): boolean {
     const { copied } = this.record;
     const ranges = copied.filter(
-      ({ upTo, selection }) =>
-        message.sequence <= upTo && isSelectedAlike(selection, this.selection, message),
+      (range) => message.sequence <= range.upTo && isSelectedAlike(range, this.selection, message),
     );
     if (ranges.some((range) => isAfterStart(range, message))) {
       return true;

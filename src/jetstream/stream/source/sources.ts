@@ -4,6 +4,7 @@
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { ReadRetry } from "../../store/read-waits.ts";
+import type { SubjectFilter } from "../../store/subject-filter.ts";
 import type { StreamConfig, StreamSourceConfig } from "../config/stream-config.ts";
 import type { StreamCore } from "../stream-core.ts";
 import { backedUpSource } from "./carried-positions.ts";
@@ -74,11 +75,7 @@ export class Sources {
   #begin(added: readonly Source[]): void {
     // A migration removes sources to close a stream, and puts them back if it is interrupted.
     if (this.#core.config.metadata?.[extensionKeys.migration.closed] === undefined) {
-      for (const [name, { isRemoved }] of [...this.#positions.all]) {
-        if (!isRemoved && !this.#sources.has(name)) {
-          this.#positions.update(name, { isRemoved: true, isWithdrawn: added.length === 0 });
-        }
-      }
+      this.#markRemoved(added.length === 0);
     }
     const removed = this.#removed;
     for (const source of added) {
@@ -87,6 +84,18 @@ export class Sources {
     this.#nameConsumers(added);
     for (const { reader, change } of added) {
       reader.start(change.isStale);
+    }
+  }
+
+  /** Marks the positions whose sources are no longer configured. */
+  #markRemoved(isWithdrawn: boolean): void {
+    const hasJobs = this.#core.config.retention !== "limits";
+    const running = [...this.#positions.all].filter(([, { isRemoved }]) => !isRemoved);
+    const byOrigin = Map.groupBy(hasJobs ? running : [], ([name]) => nameInHeaders(name));
+    for (const [name, { selection }] of running.filter(([one]) => !this.#sources.has(one))) {
+      const siblings = byOrigin.get(nameInHeaders(name))?.filter(([one]) => one !== name) ?? [];
+      const shared = selection?.overlapWith(siblings.map(([, one]) => one.selection?.filter));
+      this.#positions.update(name, { isRemoved: true, isWithdrawn, shared: shared ?? null });
     }
   }
 
@@ -134,10 +143,10 @@ export class Sources {
     }
     const added: Source[] = [];
     const onConsumer = (source: Source): void => this.#deleteObsolete(source);
-    const isFannedOut = (source: Source): boolean => this.#isFannedOut(source);
+    const siblingFilters = (source: Source): readonly SubjectFilter[] => this.#siblingFilters(source);
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
-        const deps = { core: this.#core, positions: this.#positions, onConsumer, isFannedOut };
+        const deps = { core: this.#core, positions: this.#positions, onConsumer, siblingFilters };
         const source = new Source(config, indexName, deps);
         this.#sources.set(indexName, source);
         added.push(source);
@@ -149,14 +158,10 @@ export class Sources {
     return added;
   }
 
-  #isFannedOut(source: Source): boolean {
-    const { origin, selection } = source;
-    return this.#sources
-      .values()
-      .some(
-        (one) =>
-          one !== source && one.origin === origin && one.selection.sharesSubjectsWith(selection),
-      );
+  #siblingFilters(source: Source): readonly SubjectFilter[] {
+    return [...this.#sources.values()]
+      .filter((one) => one !== source && one.origin === source.origin)
+      .map(({ selection }) => selection.filter);
   }
 
   /** An interest stream deletes messages with their last consumer, so an edit keeps it for now. */

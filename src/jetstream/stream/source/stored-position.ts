@@ -1,10 +1,11 @@
 // Defines the position of one source, and its stored form. A position proves only what was copied:
 // these subjects, to these destinations, from this start to this sequence.
 
-import { bytesAsLatin1 } from "../../../base/latin1-text.ts";
+import { bytesAsLatin1, textOfLatin1 } from "../../../base/latin1-text.ts";
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { omitEmpty } from "../../../formats/go-json.ts";
 import type { Fields } from "../../../formats/json-fields.ts";
+import { SubjectFilter } from "../../store/subject-filter.ts";
 import { type MessageStamp, maxSamples, OriginHistory } from "./origin-history.ts";
 import { fieldsOf, type OriginRecord, recordIn, recordJson } from "./origin-record.ts";
 import { formerSourceIn } from "./source-header.ts";
@@ -37,6 +38,8 @@ export interface CopyStart {
 export interface CopiedRange extends Readonly<CopyStart> {
   readonly selection: SourceSelection;
   readonly upTo: number;
+  /** If set, the destination matters only for these subjects, which several sources read. */
+  readonly shared: SubjectFilter | null;
 }
 
 export interface Position extends OriginRecord, CopyStart {
@@ -64,6 +67,8 @@ export interface Position extends OriginRecord, CopyStart {
   isRemoved: boolean;
   /** With `isRemoved`: a user removed the source without putting another in its place. */
   isWithdrawn: boolean;
+  /** With `isRemoved`, in a stream of jobs: the overlapping filters of the sources beside it. */
+  shared: SubjectFilter | null;
   /** The messages after `sequence` that were copied before an edit, in the order of `upTo`. */
   copied: readonly CopiedRange[];
 }
@@ -83,6 +88,7 @@ export function newPosition(sequence = 0, identity = "", details: unknown = null
       selection: SourceSelection.in(range),
       ...startIn(range),
       upTo: range.integer("up_to", 0),
+      shared: sharedIn(range),
     }));
   const consumer = fields.string("consumer", "");
   const earlier = fields.array("earlier_starts").filter((one) => typeof one === "string");
@@ -99,9 +105,19 @@ export function newPosition(sequence = 0, identity = "", details: unknown = null
     consumer: /[\s.*>]/.test(consumer) ? "" : consumer,
     isRemoved: fields.boolean("removed", false),
     isWithdrawn: fields.boolean("withdrawn", false),
+    shared: sharedIn(fields),
     copied,
     ...recordIn(fields),
   };
+}
+
+function sharedIn(fields: Fields): SubjectFilter | null {
+  const patterns = textOfLatin1(fields.string("shared", ""));
+  return patterns === "" ? null : new SubjectFilter(patterns.split(" "));
+}
+
+function sharedJson(shared: SubjectFilter | null): string | undefined {
+  return shared === null ? undefined : bytesAsLatin1(shared.patterns.join(" "));
 }
 
 function startIn(fields: Fields): CopyStart {
@@ -139,6 +155,7 @@ export function detailsOf(position: Position, samples?: number): object {
     ...range.selection.json,
     ...startJson(range),
     up_to: range.upTo,
+    shared: sharedJson(range.shared),
   }));
   return {
     ...recordJson(position, samples),
@@ -149,6 +166,7 @@ export function detailsOf(position: Position, samples?: number): object {
     consumer: omitEmpty(position.consumer),
     removed: omitEmpty(position.isRemoved),
     withdrawn: omitEmpty(position.isRemoved && position.isWithdrawn),
+    shared: sharedJson(position.shared),
     copied: omitEmpty(copied),
   };
 }

@@ -479,6 +479,43 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     expect(state).toMatchObject({ messages: edits.length, last_seq: 2 * edits.length });
   });
 
+  test("partly overlapping sources repeat no job of a subject that only one reads", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.createWorked("Q", { retention: "workqueue", sources: [mail] });
+    await sites.write(2, "ab");
+    await sites.edit("Q", { sources: [editedMail, sms] });
+    await sites.write(1, "b");
+    await sites.expectJobs([1, 2, 1, 3]);
+  });
+
+  test("a second destination that is resumed alone into an empty queue gets every job", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    await sites.createWorked("Q", { retention: "workqueue", sources: [mail, sms] });
+    await sites.write(1);
+    await sites.edit("Q", { sources: [mail] });
+    await sites.write(1);
+    await sites.edit("Q", { sources: [] });
+    await sites.restartHub();
+    await sites.edit("Q", { sources: [sms] });
+    await sites.expectJobs([1, 1, 2, 2]);
+  });
+
+  test("a second destination that lags keeps its backlog when it is edited alone", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects });
+    const limit = { discard: "new", discard_new_per_subject: true, max_msgs_per_subject: 1 };
+    await sites.create("Q", { retention: "workqueue", ...limit, sources: [mail, sms] });
+    for (let job = 1; job <= 3; job++) {
+      await sites.write(1);
+      await sites.api("STREAM.PURGE.Q", { filter: "mail.*" });
+    }
+    await sites.edit("Q", { max_msgs_per_subject: 9, sources: [editedSms] });
+    await sites.settle();
+    expect(await sites.api("STREAM.INFO.Q")).toMatchObject({ state: { messages: 3 } });
+  });
+
   test("an interest stream that has its consumer reads an added source at once", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects, max_msgs: 1 });
