@@ -23,6 +23,8 @@ export interface WantedSource {
   readonly selection: SourceSelection;
   /** See `startOf`. */
   readonly start: string;
+  /** The stream has `limits` retention, so no worker has emptied it. */
+  readonly keepsMessages?: boolean;
   /** A message that was copied counts as copied even if it now has another destination. */
   readonly ignoresDestinations?: boolean;
   /** The exception to `ignoresDestinations`: subjects that become one job per destination. */
@@ -60,7 +62,7 @@ export function beginningOf(
   }
   const candidates = inheritable(wanted, removed);
   const others = candidates.filter(({ isOwn }) => !isOwn);
-  const related = relatedPositions(candidates, isEmpty);
+  const related = relatedPositions(wanted, candidates, isEmpty);
   const isNew = start !== "" && ![own, ...related].some((one) => one?.starts.includes(start));
   if (own === undefined) {
     return others.length === 0 ? "continue" : derivedUnless(isNew && isSequence);
@@ -72,15 +74,18 @@ export function beginningOf(
 /**
  * The positions whose starts the source has had before. One under another name may be that of a
  * renamed domain, or precede a promoted mirror. It does not count if the source's origin is already
- * known as a different stream, or if the user has removed it and emptied the stream for a refill.
+ * known as a different stream, or if the user has emptied the stream for a refill. A stream of jobs
+ * is often empty, so there the user must also have removed the source first.
  */
 function relatedPositions(
+  { keepsMessages }: WantedSource,
   candidates: readonly SourceCandidate[],
   isEmpty: boolean,
 ): readonly Position[] {
   const known = new Set(candidates.filter((one) => one.isSameName).map((one) => one.identity));
   const mayBeRenamed = ({ identity, isWithdrawn }: Position): boolean =>
-    (known.size === 0 || (identity !== "" && known.has(identity))) && !(isWithdrawn && isEmpty);
+    (known.size === 0 || (identity !== "" && known.has(identity))) &&
+    !(isEmpty && (isWithdrawn || keepsMessages));
   return candidates
     .filter(({ isSameName, position }) => isSameName || mayBeRenamed(position))
     .map(({ position }) => position);

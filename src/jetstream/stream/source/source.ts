@@ -160,6 +160,10 @@ export class Source implements OriginSink, WantedSource {
     return startOf(this.source);
   }
 
+  get keepsMessages(): boolean {
+    return this.#core.config.retention === "limits";
+  }
+
   get consumerName(): string {
     return this.change.name;
   }

@@ -446,13 +446,15 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     },
   );
 
-  test("an emptied stream is refilled from its origin's mirror under the same start", async () => {
+  test.each([1, 2])("%d updates refill an emptied stream from a mirror", async (updates) => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects });
     await sites.create("M", { mirror: origin });
     await sites.createWorked("Q", { sources: [{ ...origin, opt_start_seq: 1 }] });
     await sites.write(2);
-    await sites.edit("Q", { sources: [] });
+    if (updates === 2) {
+      await sites.edit("Q", { sources: [] });
+    }
     await sites.api("STREAM.PURGE.Q");
     await sites.edit("Q", { sources: [{ name: "M", opt_start_seq: 1 }] });
     await sites.expectJobs([1, 2, 1, 2]);
