@@ -127,6 +127,25 @@ export function editPlan(seed: number): EditPlan {
   return { seed, retention, copyRetention, isKept, steps };
 }
 
+export interface StartEdit {
+  readonly origin: "A" | "B";
+  readonly start: number;
+  readonly isFiltered: boolean;
+  /** A separate update removes the former source first. */
+  readonly isPaused: boolean;
+}
+
+/** Switches between two origins with so few starts that most equal that of a removed source. */
+export function reusedStarts(seed: number): readonly StartEdit[] {
+  const random = new SimulatedRandom(seed);
+  return Array.from({ length: editsPerPlan }, () => ({
+    origin: random.pick(["A", "B"] as const),
+    start: 1 + random.below(writesPerStep),
+    isFiltered: random.isOne(2),
+    isPaused: random.isOne(2),
+  }));
+}
+
 export class EditPlayer {
   readonly #server: EditedServer;
   readonly #plan: EditPlan;

@@ -141,10 +141,13 @@ export function candidateOf(
   position: Position,
   copied: SourceSelection,
 ): SourceCandidate {
-  const shared = wanted.ignoresDestinations ? wanted.selection.overlapWith([wanted.shared, position.shared]) : null;
-  const selection = wanted.ignoresDestinations && shared === null
-    ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
-    : copied;
+  const shared = wanted.ignoresDestinations
+    ? wanted.selection.overlapWith([wanted.shared, position.shared])
+    : null;
+  const selection =
+    wanted.ignoresDestinations && shared === null
+      ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
+      : copied;
   const { sequence, identity, history, seenMillis } = position;
   // Backups of earlier releases have only the time of the last contact, and rely on it.
   const seenMicros = history.lastMicros === 0 ? seenMillis * microsPerMilli : 0;
@@ -174,8 +177,14 @@ export function isSelectedAlike(
 ): boolean {
   return (
     copied.filter.matches(subject) &&
-    (copied === wanted || shared?.matches(subject) === false || copied.destinationOf(subject) === wanted.destinationOf(subject))
+    (copied === wanted ||
+      shared?.matches(subject) === false ||
+      copied.destinationOf(subject) === wanted.destinationOf(subject))
   );
+}
+
+export function isOfSameOrigin({ common, candidate }: Agreement): boolean {
+  return common > 0 || candidate.isSameName;
 }
 
 export interface Inheritance
@@ -194,7 +203,7 @@ export function inherit(
   mayContinue: (candidate: SourceCandidate) => boolean,
 ): Inheritance {
   const ranked = agreements
-    .filter(({ common, candidate }) => common > 0 || candidate.isSameName)
+    .filter(isOfSameOrigin)
     .map(({ candidate, settled, history }) => ({
       candidate,
       history,

@@ -16,6 +16,7 @@ import {
   candidateOf,
   inherit,
   inheritable,
+  isOfSameOrigin,
   isSelectedAlike,
   type SourceCandidate,
   type WantedSource,
@@ -102,7 +103,12 @@ export class Source implements OriginSink, WantedSource {
     }
     // Another source may have taken the consumer's name while this one was removed.
     const consumer = own.isRemoved ? "" : own.consumer;
-    this.#update({ isRemoved: false, shared: null, consumer, starts: withStart(own.starts, this.start) });
+    this.#update({
+      isRemoved: false,
+      shared: null,
+      consumer,
+      starts: withStart(own.starts, this.start),
+    });
     if (this.source.consumer === null) {
       this.#adoptSelection();
     }
@@ -313,7 +319,8 @@ export class Source implements OriginSink, WantedSource {
       this.#keepFormer();
     }
     const begun = continued ?? (isEdited && beginning !== "restart" ? record : undefined);
-    const starts = [record, ...agreements.map(({ candidate }) => candidate.position)]
+    const related = agreements.filter(isOfSameOrigin).map(({ candidate }) => candidate.position);
+    const starts = [record, ...related]
       .flatMap((position) => position.starts)
       .reduce(withStart, [begun?.starts[0] ?? start]);
     this.#beginning = "continue";

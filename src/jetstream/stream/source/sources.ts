@@ -143,7 +143,8 @@ export class Sources {
     }
     const added: Source[] = [];
     const onConsumer = (source: Source): void => this.#deleteObsolete(source);
-    const siblingFilters = (source: Source): readonly SubjectFilter[] => this.#siblingFilters(source);
+    const siblingFilters = (source: Source): readonly SubjectFilter[] =>
+      this.#siblingFilters(source);
     for (const [indexName, config] of wanted) {
       if (!this.#sources.has(indexName)) {
         const deps = { core: this.#core, positions: this.#positions, onConsumer, siblingFilters };

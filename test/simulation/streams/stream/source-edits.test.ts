@@ -11,6 +11,7 @@ import {
   editPlan,
   identityOf,
   keyOf,
+  reusedStarts,
   selects,
   writesPerStep,
 } from "../../../support/procedures/source-edits.ts";
@@ -126,3 +127,27 @@ test.each([...seeds(60), ...pickedSeeds([87, 217, 105, 423])])(
     }
   },
 );
+
+test.each([...seeds(12)])("a start applies once to each origin (seed %d)", async (seed) => {
+  const sites = await CopySites.of(1);
+  for (const name of "AB") {
+    await sites.create(name, { subjects: [`s.${name}`] });
+    await sites.write(writesPerStep, name);
+  }
+  await sites.createWorked("Q", {});
+  const applied = new Set<string>();
+  const jobs: number[] = [];
+  for (const { origin, start, isFiltered, isPaused } of reusedStarts(seed)) {
+    if (isPaused) {
+      await sites.edit("Q", { sources: [] });
+    }
+    const filter = isFiltered && { filter_subject: `s.${origin}` };
+    await sites.edit("Q", { sources: [{ name: origin, opt_start_seq: start, ...filter }] });
+    if (!applied.has(`${origin} ${start}`)) {
+      const offset = origin === "A" ? 0 : writesPerStep;
+      jobs.push(...range(offset + start, offset + writesPerStep));
+    }
+    applied.add(`${origin} ${start}`);
+    await sites.expectJobs(jobs);
+  }
+});
