@@ -58,7 +58,10 @@ export class Reconciler {
   readonly #client: Requester;
   readonly #prefix: string;
   readonly #isMidge: boolean;
-  /** The new interest streams that cannot be created in steps, for lack of a permission. */
+  /**
+   * The new interest streams that cannot be created in steps, for lack of a permission or because
+   * a copy is already trying to connect.
+   */
   readonly #createOnly: Set<string> = new Set();
   /**
    * The last failure without a response. After many of them, the remaining requests fail at once
@@ -129,7 +132,10 @@ export class Reconciler {
       await run(round);
     }
     if (rounds.length > 1) {
-      await run(awaitingDeadLetterStream(changes.flatMap((change) => outcomes.get(change) ?? [])));
+      for (const origin of origins) {
+        this.#createOnly.add(origin);
+      }
+      await run(blockedByLaterRound(changes.flatMap((change) => outcomes.get(change) ?? [])));
     }
     return changes.flatMap((change) => outcomes.get(change) ?? []);
   }
@@ -331,22 +337,28 @@ function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
   }
 }
 
-/**
- * Returns the failed changes of each stream with a consumer whose dead letter subject was rejected.
- * A later round may have created the stream for that subject.
- */
-function awaitingDeadLetterStream(outcomes: readonly Outcome[]): readonly Change[] {
-  const failures = outcomes.filter(({ failure }) => failure !== null);
-  return [...Map.groupBy(failures, ({ change }) => change.definition.stream).values()]
-    .filter((group) => group.some(({ failure }) => failure?.description.includes("dead letter")))
-    .flatMap((group) => group.map(({ change }) => change));
+function lacksDependency({ code, description }: ApiFailure): boolean {
+  return (
+    code === apiErrorCode.subjectOverlap ||
+    code === apiErrorCode.tooManyStreams ||
+    description.includes("insufficient") ||
+    description.includes("dead letter")
+  );
 }
 
 /**
- * The retention waits for the stream's consumers. A server can reject the second update of a stream
- * that is sealed, moving or scaling.
+ * Returns the failed changes of each stream that lacked something which a later round may have
+ * provided: a free subject, storage, or the stream for a dead letter subject.
  */
-const deferredFields = ["sources", "retention", "sealed", "placement", "num_replicas"];
+function blockedByLaterRound(outcomes: readonly Outcome[]): readonly Change[] {
+  const failures = outcomes.filter(({ failure }) => failure !== null);
+  return [...Map.groupBy(failures, ({ change }) => change.definition.stream).values()]
+    .filter((group) => group.some(({ failure }) => failure !== null && lacksDependency(failure)))
+    .flatMap((group) => group.map(({ change }) => change));
+}
+
+/** A server can reject the second update of a stream that is sealed, moving or scaling. */
+const deferredFields = ["sources", "sealed", "placement", "num_replicas"];
 
 /**
  * Returns the part of a deferred update that cannot wait, because a new stream may need the
@@ -357,9 +369,16 @@ function earlyUpdateOf(change: Change): readonly Change[] {
   if (change.kind === "missing" || change.definition.consumer !== null) {
     return [];
   }
-  const differences = change.differences.filter(({ field }) => !deferredFields.includes(field));
+  // Interest retention waits for the stream's consumers.
+  const isEarly = (field: string): boolean =>
+    field === "retention"
+      ? change.definition.given[field] === "limits"
+      : !deferredFields.includes(field);
+  const differences = change.differences
+    .slice(change.isInterrupted ? 1 : 0)
+    .filter(({ field }) => isEarly(field));
   const given = Object.fromEntries(
-    Object.entries(change.definition.given).filter(([field]) => !deferredFields.includes(field)),
+    Object.entries(change.definition.given).filter(([field]) => isEarly(field)),
   );
   const definition = { ...change.definition, given };
   return differences.length === 0

@@ -1,7 +1,7 @@
 // Tests `midge definitions` and the safe updates of `midge apply` with generated streams.
 
 import { test } from "bun:test";
-import { checkPlainAges, checkSplits } from "../support/definitions/file-edits.ts";
+import { checkNewArchive, checkPlainAges, checkSplits } from "../support/definitions/file-edits.ts";
 import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
 import { checkUpdates } from "../support/definitions/update-run.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -30,6 +30,18 @@ test(
 test(
   "one apply moves a subject and storage to a new stream, whatever depends on that stream",
   () => checkSplits(serverCommand(), seeds(40)),
+  limitMillis,
+);
+
+test(
+  "a new stream gets the subject and storage of a stream that is scaled down",
+  () => checkSplits(serverCommand(), seeds(12), 3),
+  limitMillis,
+);
+
+test(
+  "a copy that changes to limits retention keeps the first messages of an added subject",
+  () => checkNewArchive(serverCommand()),
   limitMillis,
 );
 

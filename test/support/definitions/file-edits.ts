@@ -11,18 +11,21 @@ import { exported, startAccounts, waitMillis } from "./accounts.ts";
 
 /**
  * Moves a subject from a full stream to a new one, which the full stream or an archive may copy.
+ * In a cluster of `size` servers, the full stream is also scaled down to one replica.
  */
 export async function checkSplits(
   command: readonly string[],
   seeds: readonly number[],
+  size = 1,
 ): Promise<void> {
   const limits = Object.fromEntries(seeds.map((seed) => [`A${seed}`, { max_file: 100 * 2 ** 20 }]));
-  await using accounts = await startAccounts(command, limits);
+  await using accounts = await startAccounts(command, limits, size);
   const failures: string[] = [];
   for (const seed of seeds) {
     await using session = await ApiSession.open(accounts.url, `A${seed}`);
-    await checkSplit(new Dice(hashOf(`split ${seed}`)), session, accounts.urlOf(`A${seed}`)).catch(
-      (error) => failures.push(`seed ${seed}: ${error}`),
+    const dice = new Dice(hashOf(`split ${seed}`));
+    await checkSplit(dice, session, accounts.urlOf(`A${seed}`), size).catch((error) =>
+      failures.push(`seed ${seed}: ${error}`),
     );
   }
   expect(failures.join("\n\n")).toBe("");
@@ -38,15 +41,26 @@ function drawSplit(dice: Dice): Json[] {
   });
   return [
     { name: "NEW", subjects: ["moved"], max_bytes: dice.pick(["1MB", "40MB"]), ...consumed() },
-    { name: "OLD", subjects: ["kept", "added"], max_bytes: "50MB", max_msgs: -1 },
+    { name: "OLD", subjects: ["kept", "added"], max_bytes: "50MB", max_msgs: -1, num_replicas: 1 },
     { name: "ARCHIVE", subjects: ["dead"] },
     { name: "OTHER", ...consumed() },
   ].map((stream) => (stream.name === copy ? { ...stream, sources: [{ name: "NEW" }] } : stream));
 }
 
-async function checkSplit(dice: Dice, session: ApiSession, url: string): Promise<void> {
+async function checkSplit(
+  dice: Dice,
+  session: ApiSession,
+  url: string,
+  size: number,
+): Promise<void> {
   const infoOf = (name: string): Promise<Json> => session.require(`STREAM.INFO.${name}`);
-  const full = { name: "OLD", subjects: ["kept", "moved"], max_bytes: "90MB", max_msgs: 1 };
+  const full = {
+    name: "OLD",
+    subjects: ["kept", "moved"],
+    max_bytes: `${90 / size}MB`,
+    num_replicas: size,
+    max_msgs: 1,
+  };
   expect(await apply(url, { streams: [full] })).toEndWith("exit 0");
   await session.publish("kept", "first");
   // The added subject gets a message after each step of the update.
@@ -76,6 +90,24 @@ async function checkSplit(dice: Dice, session: ApiSession, url: string): Promise
   }
   await session.publish("moved", "second");
   expect((await session.next("NEW", "c"))?.string()).toBe("second");
+}
+
+/** Turns an interest stream into an archive, with an added subject and a new interest origin. */
+export async function checkNewArchive(command: readonly string[]): Promise<void> {
+  await using accounts = await startAccounts(command, { A: {} });
+  await using session = await ApiSession.open(accounts.url, "A");
+  await session.require("STREAM.CREATE.OLD", { name: "OLD", retention: "interest" });
+  session.connection.subscribe("$JS.EVENT.ADVISORY.STREAM.UPDATED.OLD", {
+    callback: () => session.connection.publish("added"),
+  });
+  await session.connection.flush();
+  const streams: Json[] = [
+    { name: "OLD", subjects: ["added"], retention: "limits", sources: [{ name: "NEW" }] },
+    { name: "NEW", retention: "interest", consumers: [{ name: "c" }] },
+  ];
+  expect(await apply(accounts.urlOf("A"), { streams }, "--force")).toEndWith("exit 0");
+  await session.publish("added", "last");
+  expect((await session.require("STREAM.INFO.OLD")).state.first_seq).toBe(1);
 }
 
 /** Each seed declares one age in nanoseconds, and one in the milliseconds of hours or days. */
