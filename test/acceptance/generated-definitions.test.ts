@@ -1,7 +1,12 @@
 // Tests `midge definitions` and the safe updates of `midge apply` with generated streams.
 
 import { test } from "bun:test";
-import { checkNewArchive, checkPlainAges, checkSplits } from "../support/definitions/file-edits.ts";
+import {
+  checkNewArchive,
+  checkPlainAges,
+  checkSplits,
+  checkUndeclaredCopies,
+} from "../support/definitions/file-edits.ts";
 import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
 import { checkUpdates } from "../support/definitions/update-run.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -42,6 +47,12 @@ test(
 test(
   "a copy that changes to limits retention keeps the first messages of an added subject",
   () => checkNewArchive(serverCommand()),
+  limitMillis,
+);
+
+test(
+  "a copy that connects during the creation of an interest stream gets a durable consumer",
+  () => checkUndeclaredCopies(serverCommand()),
   limitMillis,
 );
 

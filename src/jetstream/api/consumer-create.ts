@@ -1,6 +1,7 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import type { Gradual } from "../../base/gradual.ts";
+import { extensionKeys } from "../../formats/extension-keys.ts";
 import { isMigrationCopy } from "../../protocol/migration-copy.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { withConsumerLevel } from "../asset-level.ts";
@@ -303,7 +304,9 @@ function forSourcing(call: ApiCall, stream: ApiStream, config: ConsumerConfig): 
   if (!(config.direct && config.sourcing && config.name !== "")) {
     return config;
   }
-  if (stream.access.config.retention === "limits") {
+  const { retention, metadata } = stream.access.config;
+  // An interest stream of a definitions file has limits retention until its consumers exist.
+  if (retention === "limits" && !metadata?.[extensionKeys.definitions.pendingRetention]) {
     return { ...config, name: `${config.name}-${call.context.newId().slice(-nameLength)}` };
   }
   return {

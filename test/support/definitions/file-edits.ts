@@ -110,6 +110,27 @@ export async function checkNewArchive(command: readonly string[]): Promise<void>
   expect((await session.require("STREAM.INFO.OLD")).state.first_seq).toBe(1);
 }
 
+/** Connects a mirror and a source to an interest stream that still waits for a consumer. */
+export async function checkUndeclaredCopies(command: readonly string[]): Promise<void> {
+  await using accounts = await startAccounts(command, { A: {} });
+  await using session = await ApiSession.open(accounts.url, "A");
+  const declare = (max_deliver: number): Promise<string> => {
+    const consumers: Json[] = [{ name: "c", max_deliver, backoff: ["1s", "2s"] }];
+    const origin: Json = { name: "NEW", retention: "interest", consumers };
+    return apply(accounts.urlOf("A"), { streams: [origin] });
+  };
+  expect(await declare(1)).toEndWith("exit 1");
+  await session.publish("NEW", "first");
+  const copies = { M: { mirror: { name: "NEW" } }, S: { sources: [{ name: "NEW" }] } };
+  for (const [name, config] of Object.entries(copies)) {
+    await session.require(`STREAM.CREATE.${name}`, { name, ...config });
+    const isCopied = async () => (await session.require(`STREAM.INFO.${name}`)).state.messages > 0;
+    await waitUntil("the copied message", isCopied, waitMillis);
+  }
+  expect(await declare(5)).toEndWith("exit 0");
+  expect((await session.require("CONSUMER.NAMES.NEW")).total).toBe(3);
+}
+
 /** Each seed declares one age in nanoseconds, and one in the milliseconds of hours or days. */
 export async function checkPlainAges(
   command: readonly string[],
