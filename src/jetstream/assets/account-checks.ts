@@ -230,11 +230,10 @@ function limitError(
 
 /**
  * The bytes that a stream needs in the tier that it enters, whose limit is `max`. Without a size
- * limit that is one byte. As on nats-server, it may be scaled down into a fully reserved tier.
+ * limit that is one byte. An existing stream may still be scaled into a fully reserved tier.
  */
 function bytesToEnter(config: StreamConfig, former: StreamConfig | null, max: number): number {
-  const isScaledDown = former !== null && config.replicas < former.replicas;
-  return config.maxBytes < 0 && (!isScaledDown || max === 0) ? 1 : reservedBytesOf(config);
+  return config.maxBytes < 0 && (former === null || max === 0) ? 1 : reservedBytesOf(config);
 }
 
 /** Whether streams with this replica count share their limits with `config`. */

@@ -117,6 +117,8 @@ test("a stream is not scaled into a tier without storage, but may stay in it or 
   expect(refusal({ tiers: { R1: none, R3: noAccountLimits } }, [three, one])).toBe(10047);
   const reserved = { tiers: { R1: { ...none, maxStorage: 10 }, R3: noAccountLimits } };
   expect(refusal(reserved, [{ maxBytes: 10 }, three, one])).toBeNull();
+  const reservedR3 = { tiers: { R1: noAccountLimits, R3: { ...none, maxStorage: 10 } } };
+  expect(refusal(reservedR3, [{ replicas: 3, maxBytes: 10 }, one, three])).toBeNull();
 });
 
 test("the totals of an account follow updates and deletions", () => {
