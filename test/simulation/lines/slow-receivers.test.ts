@@ -434,13 +434,15 @@ describe("no message is lost", () => {
   });
 
   test.each([
-    ["client", 500_000],
-    ["leaf node", 10_000],
-    ["route", 10_000],
-  ])("by a leaf node at 20 MB/s, if a %s also reports its burst's progress", async (from, size) => {
+    [20, "client", 500_000],
+    [20, "leaf node", 10_000],
+    [20, "route", 10_000],
+    [7, "client", 500_000],
+    [7, "leaf node", 10_000],
+  ])("by a leaf node at %d MB/s, if a %s also reports its progress", async (speed, from, size) => {
     const scene = await started(`max_pending: 8MB\n${hub.replace("64MB", "128MB")}\n${routed}`);
     await (from === "route" ? scene.start(2, routed) : addLeaf(scene, fast, 0, 2));
-    await addLeaf(scene, 20);
+    await addLeaf(scene, speed);
     const reader = await scene.connect(fast, subscription(), 1);
     await scene.connect(fast, subscription("progress"));
     const publisher = await scene.connect(fast, subscription("own"), from === "client" ? 0 : 2);
@@ -448,7 +450,7 @@ describe("no message is lost", () => {
     scene.limitInput(publisher.address, 100);
     scene.limitInput(ip(2), 100);
     publisher.sendAll(`${part}PUB progress 0\r\n\r\n`.repeat(8));
-    await scene.servers.run(5000);
+    await scene.servers.run(100_000 / speed);
     expect([reader.bytes > 80 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
   });
 
