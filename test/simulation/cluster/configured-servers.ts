@@ -110,6 +110,23 @@ export class ConfiguredServers {
     }
   }
 
+  /** Makes a running server send nothing for this long on each connection that it accepts. */
+  delayInfo(index: number, millis: number): void {
+    const { network, time } = this.simulation;
+    const { accepting, sockets } = network.station(ip(index));
+    for (const [port, accept] of accepting) {
+      accepting.set(port, (...ends) => {
+        accept(...ends);
+        const dueAt = time.monotonicMillis() + millis;
+        for (const socket of [...sockets].slice(-1)) {
+          const write = socket.write.bind(socket);
+          socket.write = (...parts): number =>
+            time.monotonicMillis() < dueAt ? 0 : write(...parts);
+        }
+      });
+    }
+  }
+
   /**
    * The user's password equals the user's name. A function chooses the server for each connection.
    */

@@ -136,19 +136,7 @@ describe.each(kinds)("%s", (kind, farConfig, nearConfig) => {
     servers.start(near, nearConfig);
     await servers.run(3000);
     const first = Number(peersOf(servers)[0]?.slice(1));
-    const { network, time } = servers.simulation;
-    const { accepting, sockets } = network.station(ip(1 - first));
-    for (const [port, accept] of accepting) {
-      accepting.set(port, (...ends) => {
-        accept(...ends);
-        const dueAt = time.monotonicMillis() + lateMillis;
-        for (const socket of [...sockets].slice(-1)) {
-          const write = socket.write.bind(socket);
-          socket.write = (...parts): number =>
-            time.monotonicMillis() < dueAt ? 0 : write(...parts);
-        }
-      });
-    }
+    servers.delayInfo(1 - first, lateMillis);
     servers.simulation.machine(ip(first)).freeze();
     expect(await millisUntilLinked(servers, 1 - first)).toBeLessThan(5000 + lateMillis);
   });

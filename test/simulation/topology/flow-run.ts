@@ -26,6 +26,11 @@ const settleMillis = 120;
 const lineRoundTrips = 8;
 /** A link moves to another server only after a longer silence. */
 const minFailoverMillis = 3000;
+/** A link must have left a frozen server by then, although the other servers send INFO late. */
+const maxFailoverMillis = 10_000;
+const lateInfoMillis = 1500;
+/** A server whose routes were removed leaves its import group after this time. */
+const detachMillis = 3000;
 
 /** A link, as one of its ends sees it. */
 interface LinkEnd {
@@ -94,21 +99,33 @@ export class FlowRun {
     }
     await this.#servers.run(this.#healMillis);
     for (let left = disturbances; left > 0; left--) {
-      const links = this.#links();
-      this.#traffic.requestOnce();
-      await this.#servers.run(this.#settleMillis);
-      await this.#traffic.flow(2 * settleMillis);
-      const exceptions = await this.#disturb(links);
-      await this.#traffic.flow(this.#healMillis + 2 * settleMillis);
-      await this.#servers.run(this.#settleMillis);
-      for (const link of links) {
-        const { server, peer, session } = link;
-        if (session.connection.isClosed && !exceptions.mayClose(link)) {
-          throw new Error(`the healthy ${session.kind} link from ${server} to ${peer} was closed`);
-        }
-      }
-      this.requiredDeliveries += this.#traffic.check(exceptions);
+      await this.#round((links) => this.#disturb(links));
     }
+    // These change the servers permanently, so one of them ends the run.
+    const importing = importingLeafServers(this.#plan);
+    const movable = this.#links().filter((link) => this.#isMovable(link));
+    if (importing.length > 0 && this.#random.isOne(2)) {
+      await this.#round(() => this.#removeRoutes(this.#random.pick(importing)));
+    } else if (movable.length > 0) {
+      await this.#round((links) => this.#pauseWithLateInfo(this.#random.pick(movable), links));
+    }
+  }
+
+  async #round(disturb: (links: readonly LinkEnd[]) => Promise<Exceptions>): Promise<void> {
+    const links = this.#links();
+    this.#traffic.requestOnce();
+    await this.#servers.run(this.#settleMillis);
+    await this.#traffic.flow(2 * settleMillis);
+    const exceptions = await disturb(links);
+    await this.#traffic.flow(this.#healMillis + 2 * settleMillis);
+    await this.#servers.run(this.#settleMillis);
+    for (const link of links) {
+      const { server, peer, session } = link;
+      if (session.connection.isClosed && !exceptions.mayClose(link)) {
+        throw new Error(`the healthy ${session.kind} link from ${server} to ${peer} was closed`);
+      }
+    }
+    this.requiredDeliveries += this.#traffic.check(exceptions);
   }
 
   #layNetwork(): void {
@@ -189,7 +206,7 @@ export class FlowRun {
     const play = {
       restart: () => this.#stop(victim, millis, isGraceful, links),
       stop: () => this.#stop(victim, millis, isGraceful, links),
-      pause: () => this.#pause(victim, millis, links),
+      pause: () => this.#pause(victim, links, () => this.#traffic.flow(millis)),
       cut: () => this.#cutRoutes(victim, millis),
       join: () => Promise.resolve(this.#join(victim)),
       reload: () => Promise.resolve(this.#reload()),
@@ -239,20 +256,20 @@ export class FlowRun {
   }
 
   /** A pause loses nothing, unless it is so long that a link moves to another server. */
-  async #pause(victim: number, millis: number, links: readonly LinkEnd[]): Promise<Exceptions> {
+  async #pause(
+    victim: number,
+    links: readonly LinkEnd[],
+    wait: () => Promise<void>,
+  ): Promise<Exceptions> {
     const machine = this.#servers.simulation.machine(ip(victim));
     const fromMillis = this.#now;
     machine.freeze();
-    await this.#traffic.flow(millis);
+    await wait();
     machine.thaw();
     const isPaused = this.#during(fromMillis, this.#now);
-    const mayMove = millis > minFailoverMillis && this.#clusterOf(victim).length > 1;
+    const mayMove = Math.round(this.#now - fromMillis) > minFailoverMillis;
     const movable = links.filter(
-      (link) =>
-        mayMove &&
-        link.peer === victim &&
-        link.session.isDialled &&
-        (link.session.kind === "gateway" || (isToHub(link) && this.#plan.failsOver)),
+      (link) => mayMove && link.peer === victim && this.#isMovable(link),
     );
     const movers = movable.map(({ server }) => server);
     return {
@@ -260,6 +277,56 @@ export class FlowRun {
       mayRepeat: (path, at) => isPaused(at) && this.#isNegotiated(path, movable.filter(isToHub)),
       mayClose: (link) =>
         movable.includes(link) || (link.server === victim && movers.includes(link.peer)),
+    };
+  }
+
+  #isMovable(link: LinkEnd): boolean {
+    return (
+      this.#clusterOf(link.peer).length > 1 &&
+      link.session.isDialled &&
+      (link.session.kind === "gateway" || (isToHub(link) && this.#plan.failsOver))
+    );
+  }
+
+  /** Pauses the link's peer until the link has moved to a server that sends its INFO late. */
+  #pauseWithLateInfo(
+    { server, peer, session }: LinkEnd,
+    links: readonly LinkEnd[],
+  ): Promise<Exceptions> {
+    this.history.push(`pause of ${peer} with late INFO at ${Math.round(this.#now)} ms`);
+    for (const other of this.#clusterOf(peer).filter((index) => index !== peer)) {
+      this.#servers.delayInfo(other, lateInfoMillis);
+    }
+    const dueMillis = this.#now + maxFailoverMillis + this.#settleMillis;
+    return this.#pause(peer, links, async () => {
+      while (!session.connection.isClosed) {
+        if (this.#now > dueMillis) {
+          throw new Error(`the ${session.kind} link from ${server} stayed with server ${peer}`);
+        }
+        await this.#traffic.flow(1);
+      }
+    });
+  }
+
+  /** Reloads make each server of a leaf cluster a separate site, which its hub must then serve. */
+  async #removeRoutes(member: number): Promise<Exceptions> {
+    const [site, cluster] = [this.#siteOf(member), this.#clusterOf(member)];
+    this.history.push(`removal of the routes of ${cluster} at ${Math.round(this.#now)} ms`);
+    const isSplit = this.#during(this.#now, Number.POSITIVE_INFINITY);
+    const isSplitting = this.#during(this.#now, this.#now + detachMillis);
+    for (const index of cluster) {
+      this.#servers.reload(index, this.#configOf(index).replace(/routes: \[.*?\]/, "routes: []"));
+    }
+    await this.#traffic.flow(detachMillis);
+    const isFromHub = ({ from, to, crossed }: Path): boolean =>
+      from.site !== site && to.site === site && crossed.every(({ parent }) => parent !== site);
+    return {
+      mayLose: (path, at) =>
+        (isFromHub(path) ? isSplitting(at) : isSplit(at)) &&
+        cluster.some((one) => this.#mayNeedRoutes(path, one)),
+      mayRepeat: ({ topic }, at) =>
+        isSplit(at) && topic.kind !== "plain" && topic.sites.includes(site),
+      mayClose: ({ server, session }) => session.kind === "route" && cluster.includes(server),
     };
   }
 

@@ -23,6 +23,7 @@ test("undisturbed paths deliver every message once while links change", async ()
 // These reach a leaf cluster that loses one server (49) or its routes (2), a paused hub whose name
 // has two addresses (5), a hub cluster that a starting server renames (30), and a paused leaf node
 // whose queue group has another member beside a plain subscriber (140).
+// They end with a reload that removes routes (2, 49) and a failover with a late INFO (30).
 test.each(pickedSeeds([2, 5, 30, 49, 140]))(
   "seed %d, which once found a fault, passes",
   play,
