@@ -141,8 +141,9 @@ export function candidateOf(
   position: Position,
   copied: SourceSelection,
 ): SourceCandidate {
+  // Each range is stored with its patterns, so it keeps only those that concern its own subjects.
   const shared = wanted.ignoresDestinations
-    ? wanted.selection.overlapWith([wanted.shared, position.shared])
+    ? copied.overlapWith([wanted.shared, wanted.selection.overlapWith([position.shared])])
     : null;
   const selection =
     wanted.ignoresDestinations && shared === null

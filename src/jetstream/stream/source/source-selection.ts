@@ -73,6 +73,19 @@ export class SourceSelection {
     );
   }
 
+  /** Whether both may store under one subject. Each mapping function counts as one token. */
+  sharesDestinationsWith(other: SourceSelection): boolean {
+    const theirs = other.#destinations;
+    return this.#destinations.some((ours) => theirs.some((one) => collide(ours, one)));
+  }
+
+  get #destinations(): readonly string[] {
+    return this.filter.patterns.map((pattern) => {
+      const transform = this.transforms.find(({ src }) => collide(src, pattern));
+      return transform?.dest.replace(/\{\{[^{}]*\}\}|\$\d+/g, "*") ?? pattern;
+    });
+  }
+
   /** The patterns of these filters that overlap this selection, or null if there are none. */
   overlapWith(filters: readonly (SubjectFilter | null | undefined)[]): SubjectFilter | null {
     const patterns = filters

@@ -213,8 +213,27 @@ export class Source implements OriginSink, WantedSource {
     }
     // Several sources can turn one message into several jobs. For those subjects, the progress of
     // one source says nothing about the others.
-    const shared = selection.overlapWith([this.record.shared, ...this.#deps.siblingFilters(this)]);
+    const shared = selection.overlapWith([
+      ...this.#formerlyShared,
+      ...this.#deps.siblingFilters(this),
+    ]);
     return { indexName, selection, start, ignoresDestinations: true, shared };
+  }
+
+  /** The subjects that this source shared when it was removed, possibly with other filters. */
+  get #formerlyShared(): readonly (SubjectFilter | null)[] {
+    const found = [this.record.shared];
+    this.#positions.all.forEach(({ shared, selection }, name) => {
+      if (
+        shared !== null &&
+        selection?.sharesSubjectsWith(this.selection) &&
+        selection.sharesDestinationsWith(this.selection) &&
+        nameInHeaders(name) === this.origin
+      ) {
+        found.push(shared);
+      }
+    });
+    return found;
   }
 
   get #own(): Position | undefined {

@@ -466,6 +466,7 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     ["is added after the other was edited", [[mail], [editedMail], [editedMail, sms]]],
     ["is behind when both are edited", [[mail, sms], [mail], [editedMail, editedSms]]],
     ["is resumed with the other", [[mail, sms], [mail], [], [mail, sms]]],
+    ["is resumed alone with another filter", [[mail, sms], [mail], [], [editedSms], [mail, sms]]],
     ["is resumed before the other", [[mail, sms], [mail], [], [sms], [mail, sms]]],
   ])("a second destination gets every job if it %s", async (_, edits) => {
     const sites = await CopySites.of(replicas);
