@@ -141,12 +141,14 @@ export function candidateOf(
   position: Position,
   copied: SourceSelection,
 ): SourceCandidate {
+  // A position that is known only from a header does not say which subjects it shared.
+  const ignoresDestinations = wanted.ignoresDestinations && position.selection !== null;
   // Each range is stored with its patterns, so it keeps only those that concern its own subjects.
-  const shared = wanted.ignoresDestinations
+  const shared = ignoresDestinations
     ? copied.overlapWith([wanted.shared, wanted.selection.overlapWith([position.shared])])
     : null;
   const selection =
-    wanted.ignoresDestinations && shared === null
+    ignoresDestinations && shared === null
       ? new SourceSelection(copied.filter.patterns, wanted.selection.transforms)
       : copied;
   const { sequence, identity, history, seenMillis } = position;

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import {
   type Beginning,
   beginningOf,
+  candidateOf,
 } from "../../../../../src/jetstream/stream/source/inherited-position.ts";
 import { OriginHistory } from "../../../../../src/jetstream/stream/source/origin-history.ts";
 import { SourceSelection } from "../../../../../src/jetstream/stream/source/source-selection.ts";
@@ -84,4 +85,15 @@ test.each<[string, string, string, Position, Beginning]>([
 ])("a new source that replaces one with %s", (_, name, start, former, expected) => {
   const removed = new Map([[name, former]]);
   expect(beginningOf({ indexName, selection, start }, undefined, removed, false)).toBe(expected);
+});
+
+test("a position that is known only from a header covers no job of another destination", () => {
+  const mail = new SourceSelection(["s.a"], [{ src: "s.a", dest: "mail" }]);
+  const sms = new SourceSelection(["s.a"], [{ src: "s.a", dest: "sms" }]);
+  const resumed = { indexName: "S s.a sms", selection: sms, start: "", ignoresDestinations: true };
+  const job = { sequence: 1, timeMicros: 1, subject: "s.a" };
+  const covered = [null, mail].map((own) =>
+    candidateOf(resumed, "S s.a mail", { ...newPosition(2), selection: own }, mail).covers?.(job),
+  );
+  expect(covered).toEqual([false, true]);
 });
