@@ -91,6 +91,7 @@ export function newPosition(sequence = 0, identity = "", details: unknown = null
       shared: sharedIn(range),
     }));
   const consumer = fields.string("consumer", "");
+  const isRemoved = fields.boolean("removed", false);
   const earlier = fields.array("earlier_starts").filter((one) => typeof one === "string");
   const starts = fields.has("start") ? [...earlier, fields.string("start", "")] : [];
   return {
@@ -103,16 +104,17 @@ export function newPosition(sequence = 0, identity = "", details: unknown = null
     starts: starts.slice(0, maxStarts),
     // The name becomes a token of a subject.
     consumer: /[\s.*>]/.test(consumer) ? "" : consumer,
-    isRemoved: fields.boolean("removed", false),
+    isRemoved,
     isWithdrawn: fields.boolean("withdrawn", false),
-    shared: sharedIn(fields),
+    // A source that an earlier release removed may have shared any subject.
+    shared: sharedIn(fields, isRemoved ? ">" : ""),
     copied,
     ...recordIn(fields),
   };
 }
 
-function sharedIn(fields: Fields): SubjectFilter | null {
-  const patterns = textOfLatin1(fields.string("shared", ""));
+function sharedIn(fields: Fields, fallback = ""): SubjectFilter | null {
+  const patterns = textOfLatin1(fields.string("shared", fallback));
   return patterns === "" ? null : new SubjectFilter(patterns.split(" "));
 }
 
@@ -166,7 +168,7 @@ export function detailsOf(position: Position, samples?: number): object {
     consumer: omitEmpty(position.consumer),
     removed: omitEmpty(position.isRemoved),
     withdrawn: omitEmpty(position.isRemoved && position.isWithdrawn),
-    shared: sharedJson(position.shared),
+    shared: sharedJson(position.shared) ?? (position.isRemoved ? "" : undefined),
     copied: omitEmpty(copied),
   };
 }

@@ -7,6 +7,7 @@ import {
 import { OriginHistory } from "../../../../../src/jetstream/stream/source/origin-history.ts";
 import { SourceSelection } from "../../../../../src/jetstream/stream/source/source-selection.ts";
 import {
+  detailsOf,
   newPosition,
   type Position,
 } from "../../../../../src/jetstream/stream/source/stored-position.ts";
@@ -95,5 +96,17 @@ test("a position that is known only from a header covers no job of another desti
   const covered = [null, mail].map((own) =>
     candidateOf(resumed, "S s.a mail", { ...newPosition(2), selection: own }, mail).covers?.(job),
   );
+  expect(covered).toEqual([false, true]);
+});
+
+test("a position that an earlier release removed covers no job of another destination", () => {
+  const mail = new SourceSelection(["s.a"], [{ src: "s.a", dest: "mail" }]);
+  const resumed = { indexName, selection: moved, start: "", ignoresDestinations: true };
+  const job = { sequence: 3, timeMicros: 1, subject: "s.a" };
+  const details = detailsOf(replaced({ selection: mail }));
+  const covered = [{ ...details, shared: undefined }, details].map((stored) => {
+    const position = newPosition(10, "", JSON.parse(JSON.stringify(stored)));
+    return candidateOf(resumed, "S s.a mail", position, mail).covers?.(job);
+  });
   expect(covered).toEqual([false, true]);
 });
