@@ -375,6 +375,10 @@ test("a partial copy of lost messages is discarded when their sequences are used
       succeeded,
     );
     await untilHealthy(cluster);
+    // A power failure can spare some of the unsynced messages.
+    const keptCount = localReplicas(cluster, "S").get(1)?.store.state.messages ?? 0;
+    expect(keptCount).toBeWithin(5, 8);
+    const kept = ["a", ...large("x"), ...large("y")].slice(0, keptCount);
     await publish(cluster, 1, "S", ["new"]);
     await untilHealthy(cluster);
     expect((await untilReplicasAgree(cluster, "S")).at(-1)?.body).toBe("new");
@@ -383,5 +387,5 @@ test("a partial copy of lost messages is discarded when their sequences are used
     cluster.start(2);
     await untilHealthy(cluster);
     await lead(cluster, 2, "S");
-    await expectMessages(cluster, 2, "S", ["a", ...large("x"), "new"]);
+    await expectMessages(cluster, 2, "S", [...kept, "new"]);
   }));
