@@ -103,7 +103,8 @@ test("whatever is sent to JetStream, it is answered or ignored", async () => {
         }
         await client.roundTrip(20_000);
         await checkSane(sane, round);
-        if (round % 10 === 0) {
+        // These requests also wait for the updates in progress, which must precede the final list.
+        if (round % 10 === 0 || round === rounds) {
           await furnish(sane);
         }
         if (round === Math.ceil(rounds / 3)) {
