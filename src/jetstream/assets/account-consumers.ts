@@ -517,7 +517,8 @@ export class AccountConsumers implements ConsumerChanges {
     const { stream, accountDeps } = this.#deps;
     const [ofTier, isInTier] = this.#tierOf(config, stream.config);
     const ofStream = stream.config.maxConsumers;
-    const max = ofStream > 0 || ofTier > 0 ? ofStream : accountDeps.settings.defaultMaxConsumers;
+    const hasLimit = ofStream > 0 || ofTier > 0 || this.#accountLimits.maxConsumers > 0;
+    const max = hasLimit ? ofStream : accountDeps.settings.defaultMaxConsumers;
     if (this.#hasReached(max, () => true) || this.#hasReached(ofTier, isInTier)) {
       return apiErrors.maximumConsumersLimit;
     }

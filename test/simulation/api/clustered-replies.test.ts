@@ -24,10 +24,10 @@ interface Scene {
 }
 
 /** Starts a cluster with the replicated stream S. */
-async function started(limits: Json = storage, stream: Json = {}): Promise<Scene> {
+async function started(limits: Json = storage, stream: Json = {}, options = ""): Promise<Scene> {
   const servers = new ConfiguredServers();
   const routes = all.map((index) => `"nats://${ip(index)}:6222"`);
-  const config = `http_port: ${monitorPort}\njetstream { store_dir: /data }
+  const config = `http_port: ${monitorPort}\njetstream { store_dir: /data, ${options} }
     cluster { name: C, port: 6222, routes: [${routes}] }\n${operatorConfig(limits)}`;
   servers.delay(all.length, 1);
   for (const index of all) {
@@ -93,6 +93,18 @@ describe("with limits per tier", () => {
       if (one === 1) {
         expect(codes.slice(admitted)).not.toContain(0);
       }
+    },
+  );
+
+  test.each([
+    [4, [0, 0, 0, 0, 0]],
+    [-1, [0, 0, 10026, 10026, 10026]],
+  ])(
+    "default_max_consumers applies only if neither tier has a limit: R3 %d",
+    async (three, codes) => {
+      const limits = { tiered_limits: { R1: tier(-1), R3: tier(three) } };
+      const scene = await started(limits, {}, "limits { default_max_consumers: 2 }");
+      expect(await fill(scene)).toEqual(codes);
     },
   );
 
