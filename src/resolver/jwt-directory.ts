@@ -177,13 +177,27 @@ export class JwtDirectory implements AccountResolver {
    * Whether the account was deleted and this JWT is not newer than the deletion. Throws DiskError.
    */
   isDeleted(publicKey: string, jwt: string): boolean {
+    return this.#isDeletedBy(() => this.#requestPathOf(publicKey), publicKey, jwt);
+  }
+
+  /**
+   * Like `isDeleted`, for a JWT that the operator pushes or preloads. With `hard_delete` that
+   * restores the account, unless it was deleted before the option was set. Throws DiskError.
+   */
+  mustBeReissued(publicKey: string, jwt: string): boolean {
+    return this.isHardDelete
+      ? this.#isDeletedBy(() => `${this.#pathOf(publicKey)}${requestEnding}`, publicKey, jwt)
+      : this.isDeleted(publicKey, jwt);
+  }
+
+  #isDeletedBy(requestPath: () => string, publicKey: string, jwt: string): boolean {
     if (!isNkeyId(publicKey, "account") || this.fetch(publicKey) !== null) {
       return false;
     }
     const path = this.#pathOf(publicKey);
     const deletedAt = Math.max(
       this.#issueTimeIn(`${path}${deletedEnding}`),
-      this.#issueTimeIn(this.#requestPathOf(publicKey)),
+      this.#issueTimeIn(requestPath()),
     );
     return deletedAt >= 0 && issueTimeOf(jwt, this.#crypto) <= deletedAt;
   }

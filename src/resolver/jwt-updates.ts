@@ -196,7 +196,7 @@ export class JwtUpdates implements ClaimsStore {
     const { issuedAt } = undone.value;
     try {
       const wasDeletedAgain = directory.hasAppliedDeletion(account, issuedAt + 1);
-      if (!wasDeletedAgain) {
+      if (!wasDeletedAgain && !directory.mustBeReissued(account, text)) {
         await this.#merge(account, text);
       }
       if (this.lookup(account) !== null) {
@@ -253,9 +253,10 @@ export class JwtUpdates implements ClaimsStore {
     if (this.#keepsLater(subject, issuedAt)) {
       return olderJwtError;
     }
-    // After a hard delete, a push restores the account even with the JWT that it had.
-    const isRestorable = this.#target.directory?.isHardDelete === true;
-    return !isRestorable && this.#isDeleted(subject, text) ? deletedJwtError : null;
+    const isDeleted = this.#tolerating(false, () =>
+      this.#target.directory?.mustBeReissued(subject, text),
+    );
+    return isDeleted ? deletedJwtError : null;
   }
 
   /** Serializes updates, so that the last JWT accepted is both in effect and on disk. */

@@ -91,9 +91,7 @@ export class Resolvers {
           ? issueTimeOf(text, crypto) >= issueTimeOf(stored, crypto)
           : compareJwts(text, stored, crypto) >= 0;
       const isWanted =
-        there === null
-          ? directory.isHardDelete || !directory.isDeleted(name, text)
-          : there !== text && replaces(there);
+        there === null ? !directory.mustBeReissued(name, text) : there !== text && replaces(there);
       if (isWanted) {
         directory.saveNow(name, text);
       }

@@ -397,6 +397,29 @@ test("a preloaded JWT restores a hard-deleted account, also on a server that was
   await (await login(returning, account.credentials())).close();
 });
 
+test("turning on hard_delete does not let a preload or a push undo an earlier deletion", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const jwt = account.token({}, secondsAgo(10));
+  const directory = join(home, "switched");
+  const start = (isHard: boolean): Promise<ServerProcess> => {
+    const resolver = `{ type: full, dir: "${directory}", allow_delete: true, hard_delete: ${isHard} }`;
+    return ServerProcess.start({ config: operator.config({ [account.id]: jwt }, resolver) });
+  };
+  {
+    await using server = await start(false);
+    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+    const request = signToken(operator.keys, { kind: "generic", ...parts });
+    const system = await login(server, operator.system.credentials());
+    await ask(system, "$SYS.REQ.CLAIMS.DELETE", request);
+  }
+  await using server = await start(true);
+  const system = await login(server, operator.system.credentials());
+  const response = await ask(system, "$SYS.REQ.CLAIMS.UPDATE", jwt);
+  expect(JSON.stringify(response)).toContain("jwt was deleted, it must be re-issued");
+  expect(existsSync(join(directory, `${account.id}.jwt`))).toBe(false);
+});
+
 test("an account can import its own system requests under another name, but not those of another account", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
