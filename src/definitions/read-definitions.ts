@@ -312,10 +312,10 @@ function streamFieldsIn(
   );
   for (const [synonym, key] of pairs) {
     const node = valueUnder(synonym, entries);
-    if (node !== undefined && key in values) {
+    if (node !== undefined && !node.isUsedVariable && key in values) {
       diagnostics.error(node, `"${synonym}" and "${key}" are the same setting: remove one`);
     } else if (synonym in values) {
-      values[key] = values[synonym];
+      values[key] ??= values[synonym];
     }
     delete values[synonym];
   }

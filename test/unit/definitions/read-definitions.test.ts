@@ -106,6 +106,10 @@ test("files of single streams are included inside the list, where they cannot be
 
 test("a variable may have the name of a field", () => {
   expect(read("name: S, streams: [{ name: $name }]").assets).toHaveLength(1);
+  expect(givenIn("replicas: 3, num_replicas: $replicas")).toBe('{"num_replicas":3}');
+  expect(
+    givenIn("replicas: 1, num_replicas: 3, consumers: [{ name: c, num_replicas: $replicas }]"),
+  ).toBe('{"num_replicas":3}');
 });
 
 test("a bucket's mirror and sources become those that the client libraries create", () => {
