@@ -21,7 +21,7 @@ import {
   withFinalRetention,
   withPendingRetention,
 } from "./pending-retention.ts";
-import type { UpdateContext } from "./update-rules.ts";
+import { textsIn, type UpdateContext } from "./update-rules.ts";
 
 /** Requests in flight share the server's syncs. A client connection allows twice as many. */
 const maxConcurrentRequests = 16;
@@ -106,11 +106,12 @@ export class Reconciler {
       // An update without a configuration is invalid, so it changes nothing.
       const operation = `STREAM.UPDATE.${stream}`;
       const reply = await this.#request(operation);
-      if (reply.ok || !reply.refusal.description.startsWith("Permissions Violation")) {
+      // A link that denies the subject reports no violation, so only a response shows permission.
+      if (reply.ok || reply.refusal.code !== null) {
         return [];
       }
       this.#createOnly.add(stream);
-      return `stream ${stream} drops any message that arrives before its consumers are created, because the user may not publish to ${this.#prefix}.${operation}`;
+      return `stream ${stream} drops any message that arrives before its consumers are created, because the user cannot reach ${this.#prefix}.${operation}: ${reply.refusal.description}`;
     });
     return warnings.flat();
   }
@@ -325,9 +326,8 @@ function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
   for (let remaining = changes; remaining.length > 0; ) {
     const namesOf = (list: readonly Change[]) => new Set(list.map((one) => one.definition.stream));
     const incomplete = namesOf(remaining.filter(awaitsInterestRetention));
-    const waiting = namesOf(
-      remaining.filter((change) => originsOf(change).some((name) => incomplete.has(name))),
-    );
+    const copies = remaining.filter((one) => originsOf(one).some((name) => incomplete.has(name)));
+    const waiting = withNewCopies(namesOf(copies), remaining);
     const isDeferred = (change: Change): boolean => waiting.has(change.definition.stream);
     const ready = remaining.filter((change) => !isDeferred(change));
     // Streams that source each other cannot wait for each other.
@@ -335,6 +335,26 @@ function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
     yield ready.length > 0 ? [...ready, ...deferred.flatMap(earlyUpdateOf)] : remaining;
     remaining = deferred;
   }
+}
+
+/**
+ * Adds the new streams that copy from the named ones, directly or not, so that they do not precede
+ * their origins. A stream with subjects cannot wait, because it may take over from another.
+ */
+function withNewCopies(names: ReadonlySet<string>, changes: readonly Change[]): Set<string> {
+  const copies = changes
+    .filter(({ kind }) => kind === "missing")
+    .filter(({ definition }) => textsIn(definition.given["subjects"]).length === 0)
+    .flatMap((change) => originsOf(change).map((origin) => ({ origin, change })));
+  const byOrigin = Map.groupBy(copies, ({ origin }) => origin);
+  const all = new Set(names);
+  // The loop also visits the names that it adds.
+  for (const name of all) {
+    for (const { change } of byOrigin.get(name) ?? []) {
+      all.add(change.definition.stream);
+    }
+  }
+  return all;
 }
 
 function lacksDependency({ code, description }: ApiFailure): boolean {

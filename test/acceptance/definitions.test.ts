@@ -95,6 +95,41 @@ test("a user who may not update streams creates an interest stream with its cons
   expect(await apply(server.url, { streams })).toEndWith("2 unchanged\nexit 0");
 });
 
+test("an interest stream is created through a leaf node that does not export updates", async () => {
+  const [port] = await freePorts(1);
+  await using _hub = await createServer({
+    jetStream: true,
+    config: `jetstream { domain: hub }, leafnodes { listen: "127.0.0.1:${port}" }`,
+  });
+  await using leaf = await createServer({
+    config: `leafnodes {
+      remotes: [{ url: "nats://127.0.0.1:${port}", deny_exports: "$JS.hub.API.STREAM.UPDATE.*" }]
+    }`,
+  });
+  const streams = [{ name: "S", retention: "interest", consumers: [{ name: "c" }] }] as const;
+  const run = (...flags: string[]) => apply(leaf.url, { streams }, "--js-domain", "hub", ...flags);
+  await waitUntil("the link", async () => (await run("--dry-run")).endsWith("exit 3"));
+  expect(await run()).toMatch(/warning: .*UPDATE\.S.*2 created.*exit 0$/s);
+  expect(await run()).toEndWith("2 unchanged\nexit 0");
+});
+
+test("mirrors inherit from a new stream that sources a new interest stream", async () => {
+  await using server = await createServer({
+    definitions: {
+      streams: [
+        { name: "S", retention: "interest", consumers: [{ name: "c" }] },
+        { name: "ALL", sources: [{ name: "S" }], allow_direct: true },
+        { name: "NEAR", mirror: { name: "ALL" }, allow_direct: true },
+        { name: "FAR", mirror: { name: "NEAR" } },
+      ],
+    },
+  });
+  await using client = await clientOf(server.url);
+  for (const name of ["NEAR", "FAR"]) {
+    expect((await client.streams.info(name)).config.mirror_direct).toBe(true);
+  }
+});
+
 test("another filter for a consumer of a work queue needs --force", async () => {
   const withFilter = (filter_subject: string) =>
     ({
