@@ -454,6 +454,30 @@ describe("no message is lost", () => {
     expect([reader.bytes > 80 * megabyte, scene.slowConsumers()]).toEqual([true, 0]);
   });
 
+  test.each([
+    ["leaf nodes that share the memory budget", [10, 10, 10], "", 64_000, 50],
+    ["a queue group on two leaf nodes", [3.5, 3.5], " workers", 200_000, 100],
+    ["a leaf node that is slower than the steps", [4], "", 200_000, 60],
+  ])("by %s, if a client reports its progress", async (_name, rates, queue, size, megabytes) => {
+    const scene = await started(`max_pending: 8MB\n${hub.replace("64MB", "128MB")}`);
+    const readers: Peer[] = [];
+    for (const [index, rate] of rates.entries()) {
+      await addLeaf(scene, rate, 0, index + 1);
+      readers.push(await scene.connect(fast, subscription(`feed${queue}`), index + 1));
+    }
+    await scene.connect(fast, subscription("progress"));
+    const publisher = await scene.connect(fast, subscription("own"));
+    const count = Math.ceil((10 * megabyte) / size);
+    const part = `PUB feed ${size}\r\n${"x".repeat(size)}\r\n`.repeat(count);
+    scene.limitInput(publisher.address, 100);
+    publisher.sendAll(`${part}PUB progress 0\r\n\r\n`.repeat(megabytes / 10));
+    await scene.servers.run(20_000);
+    expect(scene.slowConsumers()).toBe(0);
+    expect(readers.reduce((sum, { bytes }) => sum + bytes, 0)).toBeGreaterThan(
+      megabytes * megabyte * (queue === "" ? rates.length : 1),
+    );
+  });
+
   test("by a subscriber on a gigabit line, however large the messages are", async () => {
     const scene = await started("max_pending: 8MB");
     const peers = [await scene.connect(70), await scene.connect(fast)];
