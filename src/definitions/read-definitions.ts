@@ -298,10 +298,13 @@ function readStream(
 
 function streamFieldsIn(
   entries: ConfigEntries,
-  { fields, synonyms }: ListKind,
+  { noun, fields, synonyms }: ListKind,
   diagnostics: Diagnostics,
 ): JsonObject {
-  const pairs = Object.entries(synonyms);
+  // Files for Midge 1.9, whose streams had no synonyms, may use such a name for a variable.
+  const pairs = Object.entries(synonyms).filter(
+    ([synonym]) => noun !== "stream" || !valueUnder(synonym, entries)?.isUsedVariable,
+  );
   const synonymFields = Object.fromEntries(
     pairs.map(([synonym, key]) => [synonym, streamFields[key]]),
   );
@@ -312,10 +315,10 @@ function streamFieldsIn(
   );
   for (const [synonym, key] of pairs) {
     const node = valueUnder(synonym, entries);
-    if (node !== undefined && !node.isUsedVariable && key in values) {
+    if (node !== undefined && key in values) {
       diagnostics.error(node, `"${synonym}" and "${key}" are the same setting: remove one`);
     } else if (synonym in values) {
-      values[key] ??= values[synonym];
+      values[key] = values[synonym];
     }
     delete values[synonym];
   }

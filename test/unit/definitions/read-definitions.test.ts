@@ -106,6 +106,9 @@ test("files of single streams are included inside the list, where they cannot be
 
 test("a variable may have the name of a field", () => {
   expect(read("name: S, streams: [{ name: $name }]").assets).toHaveLength(1);
+  expect(givenIn("replicas: 3, max_consumers: $replicas")).toBe('{"max_consumers":3}');
+  const [bucket] = read("buckets: [{ name: b, replicas: 3, history: $replicas }]").assets;
+  expect(bucket?.given["num_replicas"]).toBeDefined();
   expect(givenIn("replicas: 3, num_replicas: $replicas")).toBe('{"num_replicas":3}');
   expect(
     givenIn("replicas: 1, num_replicas: 3, consumers: [{ name: c, num_replicas: $replicas }]"),
