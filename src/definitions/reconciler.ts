@@ -113,6 +113,8 @@ export class Reconciler {
       this.#createOnly.add(stream);
       return `stream ${stream} drops any message that arrives before its consumers are created, because the user cannot reach ${this.#prefix}.${operation}: ${reply.refusal.description}`;
     });
+    // A denied request can time out although the server responds to all others.
+    this.#silence = null;
     return warnings.flat();
   }
 
@@ -128,7 +130,9 @@ export class Reconciler {
         outcomes.set(outcome.change, outcome);
       }
     };
-    const rounds = [...roundsOf(changes)];
+    await run(consumersBeforeSubjects(changes));
+    // A consumer that has failed may depend on another change, so it gets a second attempt.
+    const rounds = [...roundsOf(changes.filter((one) => outcomes.get(one)?.failure !== null))];
     for (const round of rounds) {
       await run(round);
     }
@@ -266,9 +270,32 @@ function newConsumersIn(changes: readonly Change[]): ReadonlyMap<string, readonl
   );
 }
 
-/** Returns the names of the missing interest streams that have consumers. */
+/**
+ * Returns the missing consumers of the interest streams whose subjects change. Such a stream would
+ * drop the messages of an added subject until they exist. A consumer that is to inherit new
+ * `consumer_limits` must wait for the update.
+ */
+function consumersBeforeSubjects(changes: readonly Change[]): readonly Change[] {
+  const newConsumers = newConsumersIn(changes);
+  return changes.flatMap((change) => {
+    if (change.kind === "missing" || change.config["retention"] !== "interest") {
+      return [];
+    }
+    const fields = change.differences.map(({ field }) => field);
+    return fields.includes("subjects") && !fields.includes("consumer_limits")
+      ? (newConsumers.get(change.definition.stream) ?? [])
+      : [];
+  });
+}
+
+/**
+ * Returns the names of the missing interest streams that have consumers. A counter stream is left
+ * out, because a server would accept its first step and reject only the last.
+ */
 function createdInSteps(changes: readonly Change[]): ReadonlySet<string> {
-  const streams = changes.filter((one) => one.kind === "missing" && awaitsInterestRetention(one));
+  const streams = changes
+    .filter((one) => one.kind === "missing" && awaitsInterestRetention(one))
+    .filter(({ definition }) => definition.given["allow_msg_counter"] !== true);
   return new Set(streams.map((one) => one.definition.stream)).intersection(newConsumersIn(changes));
 }
 

@@ -2,6 +2,7 @@
 
 import { test } from "bun:test";
 import {
+  checkAdditions,
   checkNewArchive,
   checkPlainAges,
   checkSplits,
@@ -41,6 +42,12 @@ test(
 test(
   "a new stream gets the subject and storage of a stream that is scaled down",
   () => checkSplits(serverCommand(), seeds(12), 3),
+  limitMillis,
+);
+
+test(
+  "an interest stream keeps the first messages of a subject that is added with its consumer",
+  () => checkAdditions(serverCommand(), seeds(24)),
   limitMillis,
 );
 

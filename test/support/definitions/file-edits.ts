@@ -13,10 +13,31 @@ import { exported, startAccounts, waitMillis } from "./accounts.ts";
  * Moves a subject from a full stream to a new one, which the full stream or an archive may copy.
  * In a cluster of `size` servers, the full stream is also scaled down to one replica.
  */
-export async function checkSplits(
+export function checkSplits(
   command: readonly string[],
   seeds: readonly number[],
   size = 1,
+): Promise<void> {
+  return checkSeeds(command, seeds, size, checkSplit);
+}
+
+/**
+ * Adds a subject and its consumer to an interest stream, in a file that may also have a new origin
+ * for that stream, a chain of mirrors, other consumer limits and an invalid stream.
+ */
+export function checkAdditions(
+  command: readonly string[],
+  seeds: readonly number[],
+): Promise<void> {
+  return checkSeeds(command, seeds, 1, checkAddition);
+}
+
+/** Each seed has its own account. */
+async function checkSeeds(
+  command: readonly string[],
+  seeds: readonly number[],
+  size: number,
+  check: typeof checkSplit,
 ): Promise<void> {
   const limits = Object.fromEntries(seeds.map((seed) => [`A${seed}`, { max_file: 100 * 2 ** 20 }]));
   await using accounts = await startAccounts(command, limits, size);
@@ -24,7 +45,7 @@ export async function checkSplits(
   for (const seed of seeds) {
     await using session = await ApiSession.open(accounts.url, `A${seed}`);
     const dice = new Dice(hashOf(`split ${seed}`));
-    await checkSplit(dice, session, accounts.urlOf(`A${seed}`), size).catch((error) =>
+    await check(dice, session, accounts.urlOf(`A${seed}`), size).catch((error) =>
       failures.push(`seed ${seed}: ${error}`),
     );
   }
@@ -90,6 +111,49 @@ async function checkSplit(
   }
   await session.publish("moved", "second");
   expect((await session.next("NEW", "c"))?.string()).toBe("second");
+}
+
+function drawAddition(dice: Dice): { readonly old: Json; readonly others: Json[] } {
+  const old = {
+    name: "OLD",
+    subjects: ["kept", "added"],
+    allow_direct: true,
+    consumers: [{ name: "c", filter_subject: "added" }],
+    ...(dice.onceIn(2) && { sources: [{ name: "NEW" }] }),
+    ...(dice.onceIn(4) && { consumer_limits: { max_ack_pending: 5 } }),
+  };
+  const consumers = [{ name: "c" }];
+  const others = [
+    { name: "NEW", retention: dice.pick(["limits", "interest", "interest"]), consumers },
+    { name: "ALL", sources: [{ name: dice.pick(["NEW", "OLD"]) }], allow_direct: true },
+    { name: "MIRROR", mirror: { name: dice.pick(["ALL", "OLD"]) } },
+    { name: "INVALID", retention: "interest", allow_msg_counter: true, consumers },
+  ];
+  return { old, others: dice.onceIn(3) ? others : others.slice(0, -1) };
+}
+
+async function checkAddition(dice: Dice, session: ApiSession, url: string): Promise<void> {
+  const existing = { name: "OLD", subjects: ["kept"], retention: "interest" };
+  await session.require("STREAM.CREATE.OLD", existing);
+  session.connection.subscribe("$JS.EVENT.ADVISORY.STREAM.UPDATED.OLD", {
+    callback: () => session.connection.publish("added"),
+  });
+  await session.connection.flush();
+
+  const { old, others } = drawAddition(dice);
+  const code = others.some(({ name }) => name === "INVALID") ? 1 : 0;
+  expect(await apply(url, { streams: [old, ...others] }, "--force")).toEndWith(`exit ${code}`);
+  await session.publish("added", "last");
+  if (old.consumer_limits) {
+    const { config } = await session.require("CONSUMER.INFO.OLD.c");
+    expect(config.max_ack_pending, "the inherited limit").toBe(5);
+  } else {
+    const { state } = await session.require("STREAM.INFO.OLD");
+    expect(state.first_seq, "the oldest message").toBe(1);
+  }
+  const mirror = await session.require("STREAM.INFO.MIRROR");
+  expect(mirror.config.mirror_direct, "the inherited mirror_direct").toBe(true);
+  expect((await session.require("STREAM.NAMES")).streams).not.toContain("INVALID");
 }
 
 /** Turns an interest stream into an archive, with an added subject and a new interest origin. */
