@@ -123,6 +123,12 @@ export class JwtDirectory implements AccountResolver {
     return this.#disk.exists(path) ? this.#disk.readText(path).trim() : null;
   }
 
+  /** The latest stored request that was received without `hard_delete`. Throws DiskError. */
+  softDeletionOf(publicKey: string): string | null {
+    const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+    return this.#disk.exists(path) ? this.#disk.readText(path).trim() : null;
+  }
+
   /** The file of the latest delete request. There can be two if `hard_delete` was changed. */
   #requestPathOf(publicKey: string): string {
     const path = this.#pathOf(publicKey);
@@ -263,13 +269,18 @@ export class JwtDirectory implements AccountResolver {
 
   /**
    * Stores the request that deleted an account, unless a later one is stored or the resolver does
-   * not record deletions.
+   * not record deletions. `isHard` is the setting of the server that received the request.
    */
-  keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
+  keepDeletion(
+    publicKey: string,
+    request: string,
+    issuedAt: number,
+    isHard: boolean = this.isHardDelete,
+  ): Promise<void> {
     return this.#inTurn(async () => {
-      const suffix = this.isHardDelete ? hardRequestEnding : requestEnding;
+      const suffix = isHard ? hardRequestEnding : requestEnding;
       const path = `${this.#pathOf(publicKey)}${suffix}`;
-      if (this.recordsDeletions && !this.hasAppliedDeletion(publicKey, issuedAt)) {
+      if (this.recordsDeletions && !this.hasAppliedDeletion(publicKey, issuedAt, isHard)) {
         await this.#replace(path, request);
         await this.#syncDirectory();
       }
@@ -278,10 +289,14 @@ export class JwtDirectory implements AccountResolver {
 
   /**
    * Whether a delete request with this issue time or a later one is stored. It stays when the
-   * account is restored. Throws DiskError.
+   * account is restored. A hard delete can be undone, so it does not count for a soft one.
+   * Throws DiskError.
    */
-  hasAppliedDeletion(publicKey: string, issuedAt: number): boolean {
-    return this.#issueTimeIn(this.#requestPathOf(publicKey)) >= issuedAt;
+  hasAppliedDeletion(publicKey: string, issuedAt: number, isHard: boolean): boolean {
+    const path = isHard
+      ? this.#requestPathOf(publicKey)
+      : `${this.#pathOf(publicKey)}${requestEnding}`;
+    return this.#issueTimeIn(path) >= issuedAt;
   }
 
   /** Whether the requests that deleted accounts are kept. */

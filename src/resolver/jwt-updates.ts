@@ -119,6 +119,10 @@ export class JwtUpdates implements ClaimsStore {
       : null;
   }
 
+  softDeletionOf(account: string): string | null {
+    return this.#tolerating(null, () => this.#target.directory?.softDeletionOf(account) ?? null);
+  }
+
   undoneDeletionOf(account: string): string | null {
     const { directory } = this.#target;
     return directory?.isHardDelete === true && this.lookup(account) !== null
@@ -139,8 +143,8 @@ export class JwtUpdates implements ClaimsStore {
     this.#queueMerge(`${account}|${text}|${request}`, work);
   }
 
-  mergeDeletion(account: string, request: string): void {
-    this.#queueMerge(`${account}|${request}`, () => this.#mergeDeletion(account, request));
+  mergeDeletion(account: string, request: string, isHard: boolean): void {
+    this.#queueMerge(`${account}|${request}`, () => this.#mergeDeletion(account, request, isHard));
   }
 
   #queueMerge(key: string, work: () => Promise<void>): void {
@@ -154,7 +158,7 @@ export class JwtUpdates implements ClaimsStore {
    * The deletion of an account that this server never had is stored too, because a server that
    * missed the deletion may send the JWT later.
    */
-  async #mergeDeletion(account: string, request: string): Promise<void> {
+  async #mergeDeletion(account: string, request: string, isHard: boolean): Promise<void> {
     const { directory } = this.#target;
     if (directory === null || !isNkeyId(account, "account")) {
       return;
@@ -168,13 +172,15 @@ export class JwtUpdates implements ClaimsStore {
       return;
     }
     const { issuedAt } = wanted.value;
-    if (this.#tolerating(false, () => directory.hasAppliedDeletion(account, issuedAt))) {
+    if (this.#tolerating(false, () => directory.hasAppliedDeletion(account, issuedAt, isHard))) {
       // If the account is stored, it was pushed again, and the other server has missed that.
       return;
     }
     const error = isStored
-      ? await this.#removeAccount(account, request, issuedAt)
-      : await directory.keepDeletion(account, request, issuedAt).then(() => null, messageOf);
+      ? await this.#removeAccount(account, request, issuedAt, isHard)
+      : await directory
+          .keepDeletion(account, request, issuedAt, isHard)
+          .then(() => null, messageOf);
     if (error === null && directory.isHardDelete) {
       // The stored request keeps stale JWTs out, and a third server may know that it was undone.
       directory.forgetRecentDeletion(account);
@@ -195,7 +201,7 @@ export class JwtUpdates implements ClaimsStore {
     }
     const { issuedAt } = undone.value;
     try {
-      const wasDeletedAgain = directory.hasAppliedDeletion(account, issuedAt + 1);
+      const wasDeletedAgain = directory.hasAppliedDeletion(account, issuedAt + 1, true);
       if (!wasDeletedAgain && !directory.mustBeReissued(account, text)) {
         await this.#merge(account, text);
       }
@@ -324,14 +330,19 @@ export class JwtUpdates implements ClaimsStore {
   }
 
   /** Resolves to an error message, or null on success. */
-  async #removeAccount(name: string, request: string, issuedAt: number): Promise<string | null> {
+  async #removeAccount(
+    name: string,
+    request: string,
+    issuedAt: number,
+    isHard?: boolean,
+  ): Promise<string | null> {
     if (this.#keepsLater(name, issuedAt)) {
       return olderRemovalError;
     }
     try {
       await this.#target.directory?.delete(name);
       await this.#target.drop(name);
-      await this.#target.directory?.keepDeletion(name, request, issuedAt);
+      await this.#target.directory?.keepDeletion(name, request, issuedAt, isHard);
       return null;
     } catch (failure) {
       return messageOf(failure);

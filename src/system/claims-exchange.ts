@@ -52,6 +52,8 @@ const serverReplyEnding = `.CLAIMS.${allName}`;
  * lines, because `nsc pull` fails on them and nats-server logs an error for each.
  */
 const deletedPrefix = "-";
+/** The third field of such a line for a hard delete. Releases before 1.10 ignore it. */
+const hardField = "hard";
 /** Likewise marks `account|JWT|delete request`, for an account restored after that hard delete. */
 const restoredPrefix = "+";
 
@@ -218,11 +220,12 @@ export class ClaimsExchange implements Disposable {
   /** Merges a PACK reply, which has one `account|JWT` per line. The final message is empty. */
   #mergePack(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
-      const [account = "", token = "", request = ""] = line.split("|", 3);
+      const [account = "", token = "", extra = ""] = line.split("|", 3);
       if (account.startsWith(deletedPrefix)) {
-        this.#deps.store.mergeDeletion(account.slice(deletedPrefix.length), token.trim());
+        const isHard = extra.trim() === hardField;
+        this.#deps.store.mergeDeletion(account.slice(deletedPrefix.length), token.trim(), isHard);
       } else if (account.startsWith(restoredPrefix)) {
-        this.#deps.store.mergeRestored(account.slice(restoredPrefix.length), token, request.trim());
+        this.#deps.store.mergeRestored(account.slice(restoredPrefix.length), token, extra.trim());
       } else {
         this.#deps.store.merge(account, token.trim());
       }
@@ -278,7 +281,16 @@ function packLineOf(store: ClaimsStore, name: string): string | null {
     return `${restoredPrefix}${account}|${store.lookup(account) ?? ""}|${undone}`;
   }
   const request = store.deletionOf(account);
-  return request ? `${name}|${request}` : null;
+  if (!request) {
+    return null;
+  }
+  const soft = store.softDeletionOf(account);
+  if (soft === request) {
+    return `${name}|${request}`;
+  }
+  // An earlier soft delete still rules out the JWTs that were issued before it.
+  const earlier = soft ? `${name}|${soft}\n` : "";
+  return `${earlier}${name}|${request}|${hardField}`;
 }
 
 function endIfUnknown({ asked, notFoundCount, finish }: PendingLookup): void {

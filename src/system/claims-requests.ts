@@ -41,8 +41,10 @@ export interface ClaimsStore {
    * stored.
    */
   deletionOf(account: string): string | null;
+  /** The latest request that was received without `hard_delete`, or null. */
+  softDeletionOf(account: string): string | null;
   /** Applies a deletion that another server has stored, unless the account's JWT is newer. */
-  mergeDeletion(account: string, request: string): void;
+  mergeDeletion(account: string, request: string, isHard: boolean): void;
   /** The request of a hard delete after which the account was restored, or null. */
   undoneDeletionOf(account: string): string | null;
   /** Like `merge`, for a JWT that another server has stored after it applied this hard delete. */

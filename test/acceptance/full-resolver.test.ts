@@ -135,6 +135,7 @@ test("a deleted account is restored only by a JWT issued after the deletion, eve
   const operator = new TestOperator();
   const account = operator.account("A");
   const old = account.token({}, secondsAgo(100));
+  const later = account.token({}, secondsAgo(70));
   const resolver = `{ type: full, dir: "${join(home, "deleted")}", allow_delete: true }`;
   const config = operator.config({ [account.id]: old }, resolver);
   const removal = removalOf(operator, account, 50);
@@ -145,7 +146,7 @@ test("a deleted account is restored only by a JWT issued after the deletion, eve
   }
   await using server = await ServerProcess.start({ config });
   await using system = await login(server, operator.system.credentials());
-  for (const token of [old, account.token({}, secondsAgo(70))]) {
+  for (const token of [old, later]) {
     expect((await push(system, token)).error?.description).toBe(
       "jwt update resulted in error - jwt was deleted, it must be re-issued",
     );

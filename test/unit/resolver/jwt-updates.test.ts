@@ -141,11 +141,11 @@ describe("JWTs received from other servers", () => {
       });
     await merge(text);
     const answers = Promise.all([tokens.remove(requestOf(10)), tokens.update(null, text)]);
-    tokens.mergeDeletion(account.id, requestOf(10));
+    tokens.mergeDeletion(account.id, requestOf(10), true);
     await settle();
     expect((await answers).map(({ isDone }) => isDone)).toEqual([true, true]);
     expect([directory.fetch(account.id), tokens.deletionOf(account.id)]).toEqual([text, null]);
-    tokens.mergeDeletion(account.id, requestOf(5));
+    tokens.mergeDeletion(account.id, requestOf(5), true);
     await settle();
     expect([directory.fetch(account.id), tokens.deletionOf(account.id)]).toEqual([
       null,
@@ -186,8 +186,8 @@ describe("JWTs received from other servers", () => {
           more: { iat },
         });
       const request = requestOf(operator, issuedAt - 5);
-      tokens.mergeDeletion(account.id, request);
-      tokens.mergeDeletion(account.id, requestOf(new TestOperator(), issuedAt + 5));
+      tokens.mergeDeletion(account.id, request, false);
+      tokens.mergeDeletion(account.id, requestOf(new TestOperator(), issuedAt + 5), false);
       await merge(tokenOf(10));
       expect([inForce, tokens.deletionOf(account.id)]).toEqual([[], request]);
       const reissued = tokenOf(0);
@@ -210,9 +210,9 @@ describe("JWTs received from other servers", () => {
       signToken(operator.keys, { kind: "generic", ...parts, more: { iat: issuedAt - age } });
     const steps: Record<string, () => void> = {
       stored: () => tokens.merge(account.id, text),
-      deleted: () => tokens.mergeDeletion(account.id, requestOf(10)),
+      deleted: () => tokens.mergeDeletion(account.id, requestOf(10), true),
       restored: () => tokens.mergeRestored(account.id, text, requestOf(10)),
-      again: () => tokens.mergeDeletion(account.id, requestOf(9)),
+      again: () => tokens.mergeDeletion(account.id, requestOf(9), true),
     };
     for (const step of order.split(" ")) {
       steps[step]?.();

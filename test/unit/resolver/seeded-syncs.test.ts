@@ -1,5 +1,6 @@
 // Pushes, deletes and restores an account at random while one of three full resolvers is down.
-// After a sync in any order, all of them must hold the result of the operator's last request.
+// After a sync in any order, all of them must hold the result of the operator's last request. With
+// some seeds, the servers are restarted with another `hard_delete` setting between the requests.
 
 import { expect, test } from "bun:test";
 import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
@@ -20,13 +21,19 @@ const account = operator.account("A");
 const serverInbox = "$SYS._INBOX_.N.CLAIMS.ALL";
 const firstSecond = 1_700_000_000;
 
+type Deletion = "removes" | "renames";
+
 class Member {
   readonly #rig = new SystemRig();
-  readonly #time = new SimulatedTime(0);
-  readonly disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: this.#time });
+  readonly #time: SimulatedTime;
+  readonly disk: SimulatedDisk;
   readonly store: JwtUpdates;
 
-  constructor(deletion: "removes" | "renames") {
+  /** With `former`, that member is restarted on its disk. */
+  constructor(deletion: Deletion, former?: Member) {
+    this.#time = former === undefined ? new SimulatedTime(0) : former.#time;
+    this.disk =
+      former?.disk ?? new SimulatedDisk({ random: new SimulatedRandom(1), timers: this.#time });
     const options = { kind: "full", directory: "/jwt", deletion, limit: 0 } as const;
     const directory = new JwtDirectory(
       { disk: this.disk, crypto, clock: this.#time },
@@ -89,28 +96,52 @@ async function syncAll(members: readonly Member[], random: SimulatedRandom): Pro
   }
 }
 
-test.each(seeds(12))("all resolvers follow the operator's last request, seed %d", async (seed) => {
+/** Half of the seeds change the setting, and a quarter keep each of its values. */
+function settingsOf(seed: number): readonly Deletion[] {
+  if (seed % 2 === 1) {
+    return ["renames", "removes"];
+  }
+  return seed % 4 === 0 ? ["renames"] : ["removes"];
+}
+
+/** Sends the operator's request to each of the members, and waits until they have applied it. */
+async function sendTo(members: readonly Member[], isDelete: boolean, text: string): Promise<void> {
+  for (const member of members) {
+    void (isDelete ? member.store.remove(text) : member.store.update(null, text));
+    await member.settle();
+  }
+}
+
+test.each(seeds(24))("all resolvers follow the operator's last request, seed %d", async (seed) => {
   const random = new SimulatedRandom(seed);
-  const deletion = seed % 4 === 0 ? "renames" : "removes";
-  const members = [0, 1, 2].map(() => new Member(deletion));
+  const settings = settingsOf(seed);
+  let members = [0, 1, 2].map(() => new Member("removes"));
+  let deletion: Deletion = "removes";
   let latest = account.token({}, { iat: firstSecond });
+  /** A member that has recorded a soft delete of `latest`. It does not lose its disk. */
+  let witness: number | null = null;
   for (let step = 1; step <= 16; step++) {
+    const setting = random.pick(settings);
+    if (setting !== deletion) {
+      deletion = setting;
+      members = members.map((member) => new Member(setting, member));
+    }
     const iat = firstSecond + step;
     const isDelete = random.isOne(2);
-    if (!isDelete && (deletion === "renames" || random.isOne(3))) {
-      latest = account.token({ revocations: { "*": iat } }, { iat });
-    }
     const down = random.below(members.length);
-    if (random.isOne(5)) {
+    if (isDelete && deletion === "renames") {
+      witness = (down + 1) % members.length;
+    } else if (!isDelete && (deletion === "renames" || random.isOne(3))) {
+      latest = account.token({ revocations: { "*": iat } }, { iat });
+      witness = null;
+    }
+    if (random.isOne(5) && down !== witness) {
       members[down] = new Member(deletion);
     }
-    for (const member of members.toSpliced(down, 1)) {
-      void (isDelete ? member.store.remove(deleteRequest(iat)) : member.store.update(null, latest));
-      await member.settle();
-    }
+    await sendTo(members.toSpliced(down, 1), isDelete, isDelete ? deleteRequest(iat) : latest);
     await syncAll(members, random);
     // nsc and nats-server accept only lines with an account and its JWT.
-    const lines = isDelete ? [""] : [`${account.id}|${latest}`, ""];
+    const lines = isDelete || witness !== null ? [""] : [`${account.id}|${latest}`, ""];
     expect(members.map((member) => member.pack("_INBOX.nsc"))).toEqual([lines, lines, lines]);
   }
 });

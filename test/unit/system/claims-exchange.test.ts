@@ -47,6 +47,10 @@ class FakeStore implements ClaimsStore {
     return [];
   }
 
+  softDeletionOf(): null {
+    return null;
+  }
+
   deletionOf(): null {
     return null;
   }
