@@ -46,6 +46,8 @@ export class Dissolution {
   readonly #rivals: Set<PeerId> = new Set();
   /** On the leader: the members that have recently reported a link to a hub of another group. */
   readonly #hubs: Map<PeerId, { readonly group: string; age: number }> = new Map();
+  /** The members that were running at some time while this server had a link to such a hub. */
+  readonly #seenWithHub: Set<PeerId> = new Set();
   /** The leadership in which this server proposed the dissolution. */
   #proposal: { readonly group: ReplicaGroup; readonly term: number } | null = null;
 
@@ -97,13 +99,19 @@ export class Dissolution {
 
   /**
    * Like `meet`, for this server's hub. A leaf node server reaches the hub's group only over its
-   * own link, so the group gives way only when all its running members have reported one. Members
-   * that are down abstain: the first stream would otherwise keep the groups separate permanently.
+   * own link, so the group gives way only when all its members have reported one. Members that have
+   * been down since the hub appeared abstain: the first stream would otherwise keep the groups
+   * separate permanently. One that stops later does not, because it may have no remotes.
    */
   meetHub(hub: RivalGroup): void {
     const { group, isLeading } = this.#meta;
     if (group === null || !this.#mayGiveWayTo(hub)) {
       return;
+    }
+    for (const peer of group.peers.map(peerOf)) {
+      if (this.#deps.replicator.isActive(peer)) {
+        this.#seenWithHub.add(peer);
+      }
     }
     const message = { kind: "hub", group: hub.streamGroup } as const;
     if (isLeading) {
@@ -145,8 +153,10 @@ export class Dissolution {
     if (members.includes(from)) {
       this.#hubs.set(from, { group: hub, age: 0 });
     }
-    const running = members.filter((peer) => !replicator.silenceOf(peer).isSilent);
-    if (running.every((peer) => this.#hubs.get(peer)?.group === hub)) {
+    const required = members.filter(
+      (peer) => this.#seenWithHub.has(peer) || !replicator.silenceOf(peer).isSilent,
+    );
+    if (required.every((peer) => this.#hubs.get(peer)?.group === hub)) {
       this.meet({ streamGroup: hub, isGroupEmpty: false, dissolvedGroups: [] });
     }
   }

@@ -96,6 +96,22 @@ describe("a meta group without streams", () => {
     expect(await world.checks(4)).not.toContain("wrong_store");
   });
 
+  test.each([
+    ["last", [2, 3, 4]],
+    ["first", [4, 2, 3]],
+  ])("keeps a leaf server without remotes that a rolling restart stops %s", async (_, order) => {
+    const world = await new TwoSites("leaf nodes", 2, 3).form();
+    await world.connect([0, 1, 2, 3], 3000);
+    for (const index of order) {
+      world.kill(index);
+      await world.run(6000);
+      world.start(index, world.configOf(index, index === 4 ? "none" : "leaf nodes"));
+      await world.run(3000);
+    }
+    await world.expectUnited(world.west);
+    expect(world.groupOf(2)).not.toBe(world.groupOf(0));
+  });
+
   test("either gives way or keeps a stream that is being created", async () => {
     const outcomes = new Set<boolean>();
     for (const leadMillis of [10, -10]) {
