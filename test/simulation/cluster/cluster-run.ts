@@ -198,12 +198,15 @@ class ClusterRun {
 
   /**
    * Checks for duplicates and order. Between clusters, a message may be overtaken by one that took
-   * another path after a failure.
+   * another path after a failure. So may a queue message that was meant for a lost leaf node.
    */
   #checkOnce(hadFailures: boolean): void {
-    for (const { heard, client, pattern } of this.#wishes) {
+    for (const { heard, client, pattern, queue } of this.#wishes) {
       if (new Set(heard).size < heard.length) {
         throw new Error(`client ${client} heard twice on ${pattern}: ${heard.join(", ")}`);
+      }
+      if (hadFailures && queue !== "" && this.#world.hasLeafNodes) {
+        continue;
       }
       const ordered = hadFailures ? heard.filter((id) => this.#isNear(id, client)) : heard;
       const inOrder = inPublishersOrder(ordered);

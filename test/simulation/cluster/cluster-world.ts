@@ -21,6 +21,8 @@ export interface World {
   readonly clients: readonly SimulatedClient[];
   /** Whether all links are connected. */
   readonly isWhole: boolean;
+  /** A hub that has just lost a leaf node passes its queue messages on to another member. */
+  readonly hasLeafNodes?: boolean;
   /**
    * Queue groups prefer members in the publisher's cluster. If this is omitted, all servers are in
    * one cluster.

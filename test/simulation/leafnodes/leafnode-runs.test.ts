@@ -10,3 +10,8 @@ test("random leaf node trees deliver messages once and in order, and recover fro
     await runCluster(seed, new LeafnodeWorld(seed));
   }
 }, 600_000);
+
+test("a queue message for a leaf node that was just lost may be overtaken, but is not repeated", async () => {
+  const seed = 199_913_787;
+  await runCluster(seed, new LeafnodeWorld(seed));
+});

@@ -20,6 +20,7 @@ export class LeafnodeWorld implements World {
   readonly simulation: Simulation;
   readonly random: SimulatedRandom;
   readonly size: number;
+  readonly hasLeafNodes: boolean = true;
   readonly clients: readonly SimulatedClient[];
   readonly #servers: (Server | null)[];
   readonly #hubs: number;
