@@ -288,7 +288,8 @@ story(
 
 for (const [conditions, count, maxMillis] of [
   [{ roundTripMillis: 300 }, 150, 3500],
-  [thin, 20, 18_000],
+  // The line needs 16.8 s for 2.1 copies, after up to 1 s for the next tick and 4 round trips.
+  [thin, 20, 19_000],
 ] as const) {
   story(
     `${count} lost messages are fetched at the rate of the line, at most once from each peer`,
