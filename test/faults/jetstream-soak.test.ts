@@ -3,7 +3,7 @@
 // with a margin for what allocators retain.
 
 import { expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readlinkSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RawJetStream } from "../support/jetstream-raw.ts";
@@ -16,8 +16,21 @@ const marginMebibytes = 32;
 const rounds: number = scaled(40, 40);
 const messages = 200;
 
+/** The redo log opens its two files on demand, up to twice each, and closes them when idle. */
+const maxRedoDescriptors = 4;
+
+/** Counts the open descriptors, apart from those that the redo log may have. */
 function descriptors(server: ServerProcess): number {
-  return readdirSync(`/proc/${server.pid}/fd`).length;
+  const directory = `/proc/${server.pid}/fd`;
+  const targets = readdirSync(directory).map((name) => {
+    try {
+      return readlinkSync(join(directory, name));
+    } catch {
+      return "closed meanwhile";
+    }
+  });
+  const ofRedoLog = targets.filter((target) => target.includes("/.redo."));
+  return targets.length - Math.min(ofRedoLog.length, maxRedoDescriptors);
 }
 
 async function soakRound(server: ServerProcess, round: number): Promise<void> {
