@@ -3,7 +3,9 @@
 // The worker of a work queue or interest copy must get no job twice that it gets once there,
 // except in the documented cases that `reasonToRepeat` names and the summary counts.
 // Usage: bun test/compare/source-edits.ts [--seed 1] [--runs 200] [--verbose] [--json FILE]
+// [--expected FILE]
 
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { connect } from "@nats-io/transport-node";
 import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
@@ -59,6 +61,24 @@ async function play(
     },
   };
   return await Promise.all(seeds.map((seed) => new EditPlayer(server, editPlan(seed)).play()));
+}
+
+/** The outcomes on nats-server. A file keeps them by seed, so that each seed is played once. */
+async function expectedOutcomes(
+  seeds: readonly number[],
+  path: string | undefined,
+): Promise<readonly (readonly EditOutcome[])[]> {
+  const saved: Record<number, readonly EditOutcome[]> =
+    path !== undefined && existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : {};
+  const missing = seeds.filter((seed) => saved[seed] === undefined);
+  const played = missing.length === 0 ? [] : await play(referenceCommand, missing);
+  for (const [at, seed] of missing.entries()) {
+    saved[seed] = played[at] ?? [];
+  }
+  if (path !== undefined) {
+    writeFileSync(path, JSON.stringify(saved));
+  }
+  return seeds.map((seed) => saved[seed] ?? []);
 }
 
 /**
@@ -159,6 +179,8 @@ const { values } = parseArgs({
     verbose: { type: "boolean", default: false },
     // Writes the failures and the documented repeats to this file, for the comparison of releases.
     json: { type: "string" },
+    // The outcomes of nats-server vary between runs, so two builds must share them in this file.
+    expected: { type: "string" },
   },
 });
 const all = Array.from({ length: Number(values.runs) }, (_, at) => Number(values.seed) + at);
@@ -169,7 +191,7 @@ for (let first = 0; first < all.length; first += batchSize) {
   const seeds = all.slice(first, first + batchSize);
   const [midge, reference] = await Promise.all([
     play(serverCommand(), seeds),
-    play(referenceCommand, seeds),
+    expectedOutcomes(seeds, values.expected),
   ]);
   for (const [at, seed] of seeds.entries()) {
     const [ours = [], others = []] = [midge[at], reference[at]];

@@ -41,12 +41,16 @@ async function resultsOf<Results>(
   return JSON.parse(readFileSync(path, "utf8"));
 }
 
-async function seededRegressions(deps: ComparisonDeps, script: string): Promise<Faults> {
+async function seededRegressions(
+  deps: ComparisonDeps,
+  script: string,
+  ...options: string[]
+): Promise<Faults> {
   const faultsOf = (build: "own" | "previous"): Promise<Faults> =>
     resultsOf(
       deps,
       `${script}-${build}`,
-      (jsonOption) => [process.execPath, `test/compare/${script}.ts`, jsonOption],
+      (jsonOption) => [process.execPath, `test/compare/${script}.ts`, jsonOption, ...options],
       { MIDGE_SERVER: deps[build] },
     );
   return await newFaults(await faultsOf("own"), () => faultsOf("previous"));
@@ -88,7 +92,12 @@ export const comparisons: readonly Comparison[] = [
     name: "source-edits",
     problem: hasReference ? null : "MIDGE_REFERENCE names no nats-server for the expected results",
     isTimed: false,
-    regressions: (deps) => seededRegressions(deps, "source-edits"),
+    regressions: (deps) =>
+      seededRegressions(
+        deps,
+        "source-edits",
+        `--expected=${join(deps.directory, "nats-server.json")}`,
+      ),
   },
   { name: "rolling-upgrade", problem: null, isTimed: false, regressions: upgradeRegressions },
   {
