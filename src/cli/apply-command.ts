@@ -5,8 +5,10 @@ import { plural } from "../base/plural.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { ApiFailure } from "../client/api-request.ts";
 import { noRespondersError } from "../client/client-connection.ts";
+import { type Change, isChange } from "../definitions/comparison.ts";
+import type { Outcome } from "../definitions/executor.ts";
 import { readDefinitionsFile } from "../definitions/read-definitions.ts";
-import { type Change, isChange, type Outcome, Reconciler } from "../definitions/reconciler.ts";
+import { Reconciler } from "../definitions/reconciler.ts";
 import { type Login, logIn } from "./client-login.ts";
 import {
   type Command,

@@ -1,17 +1,14 @@
 // Creates the defined streams and consumers that a starting server lacks, and logs those that
-// differ from their definitions. It updates nothing, so that a restart cannot undo an edit.
+// differ from their definitions. Its only update completes an interest stream that is created in
+// steps, so a restart cannot undo an edit.
 
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { Log } from "../ports/log.ts";
+import { type Change, isChange } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import type { Difference } from "./differences.ts";
-import {
-  awaitsConsumers,
-  type Change,
-  isChange,
-  Reconciler,
-  type Requester,
-} from "./reconciler.ts";
+import { awaitsConsumers } from "./executor.ts";
+import { Reconciler, type Requester } from "./reconciler.ts";
 
 export interface Unfinished {
   readonly definition: Definition;

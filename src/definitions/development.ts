@@ -2,10 +2,11 @@
 // that production uses.
 
 import { isJsonObject } from "../formats/json-fields.ts";
+import { type Change, isChange } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import type { Difference } from "./differences.ts";
 import { integerIn } from "./field-kinds.ts";
-import { type Change, isChange, Reconciler, type Requester } from "./reconciler.ts";
+import { Reconciler, type Requester } from "./reconciler.ts";
 
 export function isReplicated({ given }: Definition): boolean {
   return integerIn(given["num_replicas"]) > 1n;

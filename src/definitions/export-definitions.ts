@@ -13,7 +13,8 @@ import {
 } from "../formats/json-fields.ts";
 import type { FieldKinds } from "./field-kinds.ts";
 import { consumerFields, streamFields } from "./fields.ts";
-import { inParallel, type Requester } from "./reconciler.ts";
+import { inParallel } from "./in-parallel.ts";
+import type { Requester } from "./reconciler.ts";
 import { definitionsText } from "./write-definitions.ts";
 
 /** Shorter than the idle timeout of the monitoring port, on which the dashboard waits. */
