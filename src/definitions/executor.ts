@@ -126,14 +126,17 @@ function outcomeOf(change: Change, reply: Result<JsonObject, ApiFailure>): Outco
     : failed(change, reply.refusal);
 }
 
-function lacksDependency({ code, description }: ApiFailure): boolean {
-  return (
-    code === apiErrorCode.subjectOverlap ||
-    code === apiErrorCode.tooManyStreams ||
-    description.includes("insufficient") ||
-    description.includes("dead letter")
-  );
-}
+const dependencyCodes: readonly (number | null)[] = [
+  apiErrorCode.subjectOverlap,
+  apiErrorCode.tooManyStreams,
+  apiErrorCode.insufficientResources,
+  apiErrorCode.insufficientMemory,
+  apiErrorCode.insufficientStorage,
+  // In a cluster, no server has enough storage.
+  apiErrorCode.noPeers,
+  // No stream has the dead letter subject.
+  apiErrorCode.invalidConsumerPolicy,
+];
 
 /**
  * Returns the failed changes of each stream that lacked something which a later round may have
@@ -142,6 +145,8 @@ function lacksDependency({ code, description }: ApiFailure): boolean {
 export function blockedByLaterRound(outcomes: readonly Outcome[]): readonly Change[] {
   const failures = outcomes.filter(({ failure }) => failure !== null);
   return [...Map.groupBy(failures, ({ change }) => change.definition.stream).values()]
-    .filter((group) => group.some(({ failure }) => failure !== null && lacksDependency(failure)))
+    .filter((group) =>
+      group.some(({ failure }) => failure && dependencyCodes.includes(failure.code)),
+    )
     .flatMap((group) => group.map(({ change }) => change));
 }
