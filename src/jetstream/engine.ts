@@ -295,10 +295,20 @@ export class Engine {
     );
   }
 
+  /** Tells the cluster to give this server no new replicas or leaderships. */
+  enterLameDuckMode(): void {
+    this.#cluster?.enterLameDuckMode();
+  }
+
   /**
    * Transfers this server's leaderships where possible, while it keeps serving. Null on a
    * standalone server.
    */
+  transferLeaderships(): Promise<void> | null {
+    return this.#cluster?.transferLeaderships() ?? null;
+  }
+
+  /** Like `transferLeaderships`, as the first step of a stop. */
   handOver(): Promise<void> | null {
     return this.#cluster?.handOver() ?? null;
   }

@@ -192,6 +192,7 @@ export interface ServerView extends SystemView {
   connectUrls(): readonly string[];
   /** Why clients cannot be served now; null when they can. */
   notReady(): string | null;
+  isLameDuck(): boolean;
   systemAccount(): string | null;
   accountNames(): readonly string[];
   account(name: string): AccountDetail | undefined;

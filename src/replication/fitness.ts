@@ -64,6 +64,10 @@ const fullHandicap = 2 ** 10;
  */
 const clockHandicap = 0.25;
 const bucketHandicap = 0.5;
+/**
+ * A server in lame duck mode replicates at full speed, and is the worst leader of those that do.
+ */
+const lameDuckHandicap = 0.875;
 
 export interface Fitness extends DiskStatus {
   readonly disk: DiskState;
@@ -89,6 +93,7 @@ const reportFields = [
   "restartPhase",
   "bucket",
   "full",
+  "lameDuck",
 ] as const;
 const maxReportedNumber = 2 ** 30;
 
@@ -110,6 +115,7 @@ const omitted: Numbers = {
   restartPhase: 0,
   bucket: bucketState.unknown,
   full: 0,
+  lameDuck: 0,
 };
 
 interface Report extends Fitness, Numbers {
@@ -149,6 +155,7 @@ export class ServerFitness {
   readonly #reports: Map<PeerId, Report> = new Map();
   /** The servers, including this one, that have only the reserve of their disk left. */
   readonly #full: Set<PeerId> = new Set();
+  #isLameDuck = false;
   #disk: DiskState = "ok";
   /** This server's handicap at the last review. */
   #handicap = 0;
@@ -208,6 +215,14 @@ export class ServerFitness {
     return isChanged;
   }
 
+  enterLameDuckMode(): void {
+    this.#isLameDuck = true;
+  }
+
+  isLameDuck(peer: PeerId): boolean {
+    return peer === this.#deps.self ? this.#isLameDuck : this.#reports.get(peer)?.lameDuck === 1;
+  }
+
   /**
    * 0 for a server that is not known to be unfit. The lower the number, the better the server is as
    * a leader.
@@ -219,7 +234,8 @@ export class ServerFitness {
         ? handicapFor(this.#disk, this.#unreached, this.bucket.state)
         : handicapFor(report?.disk ?? "ok", report?.unreached ?? 0, report?.bucket ?? 0);
     const ofSpace = this.isFull(peer) ? fullHandicap : 0;
-    return reported + ofSpace + (this.clocks.offsetOf(peer) === 0 ? 0 : clockHandicap);
+    const ofClock = this.clocks.offsetOf(peer) === 0 ? 0 : clockHandicap;
+    return reported + ofSpace + ofClock + (this.isLameDuck(peer) ? lameDuckHandicap : 0);
   }
 
   /** True while the disk may be about to count as stalled, so that reviews should be frequent. */
@@ -229,7 +245,7 @@ export class ServerFitness {
 
   encodeFor(peer: PeerId): readonly number[] {
     const isFull = this.isFull(this.#deps.self);
-    if (!(isFull || isSuspect(this.own) || isSuspect(this.of(peer)))) {
+    if (!(isFull || this.#isLameDuck || isSuspect(this.own) || isSuspect(this.of(peer)))) {
       return [this.#reached];
     }
     const { delayMillis, peakMillis, sinceSyncMillis } = this.#deps.storage.progress;
@@ -243,6 +259,7 @@ export class ServerFitness {
       sinceSyncMillis,
       restartPhase: this.restarts.phase,
       full: Number(isFull),
+      lameDuck: Number(this.#isLameDuck),
     };
     return reportFields.map((name) => Math.min(Math.round(all[name]), maxReportedNumber));
   }

@@ -115,7 +115,7 @@ export class JetStreamService implements Service {
   #endStart: () => void = () => undefined;
   #engine: Engine | null = null;
   #clusterImport: ClusterImport | null = null;
-  /** The upload before the handover was slow, so the shutdown does not wait for another. */
+  /** An upload of this shutdown was slow, so its later steps do not wait for another. */
   #isBucketSlow = false;
   /** Set while the engine is stopping. */
   #stopping: Promise<void> | null = null;
@@ -128,7 +128,7 @@ export class JetStreamService implements Service {
   readonly #directory: StoreDirectory;
   #startNanos = 0n;
   readonly #spaceWatch: SpaceWatch;
-  /** Set once the server is shutting down. */
+  /** Set once the server is in lame duck mode or shutting down. */
   #isLeaving = false;
   /**
    * The default storage limit before a full disk. Computed again, it could be below the streams'
@@ -286,8 +286,10 @@ export class JetStreamService implements Service {
     });
   }
 
+  /** The streams that cannot move to another server are served until the clients are gone. */
   drain(): Pending {
-    return this.stop();
+    this.#engine?.enterLameDuckMode();
+    return this.#handOver((engine) => engine.transferLeaderships());
   }
 
   /**
@@ -295,19 +297,34 @@ export class JetStreamService implements Service {
    * get their replies.
    */
   leave(): Pending {
+    return this.#handOver((engine) => engine.handOver());
+  }
+
+  #handOver(transfer: (engine: Engine) => Pending): Pending {
     this.#isLeaving = true;
     const engine = this.#engine;
     const isRunning =
       engine?.cluster && this.#stopping === null && !this.#clusterImport?.delaysRequests;
-    return isRunning ? this.#handOver(engine) : this.#stopping;
+    if (!isRunning) {
+      return this.#stopping;
+    }
+    const uploading = this.#uploadBacklogs(engine) ?? Promise.resolve();
+    // A stop may have overtaken lame duck mode during the upload.
+    return uploading.then(async () => {
+      await (this.#stopping ?? (this.#engine === engine ? transfer(engine) : null));
+    });
   }
 
-  async #handOver(engine: Engine): Promise<void> {
+  #uploadBacklogs(engine: Engine): Pending {
     const { clock } = this.#deps.host;
     const beganMillis = clock.monotonicMillis();
-    await engine.uploadBacklogs();
-    this.#isBucketSlow = clock.monotonicMillis() - beganMillis > slowUploadMillis;
-    await engine.handOver();
+    const uploading = this.#isBucketSlow ? null : engine.uploadBacklogs();
+    return (
+      uploading?.then(() => {
+        this.#isBucketSlow ||=
+          this.#isLeaving && clock.monotonicMillis() - beganMillis > slowUploadMillis;
+      }) ?? null
+    );
   }
 
   stop(): Pending {
@@ -357,7 +374,7 @@ export class JetStreamService implements Service {
       if (importing !== null) {
         await importing;
       }
-      const uploading = this.#isBucketSlow ? null : engine.uploadBacklogs();
+      const uploading = this.#uploadBacklogs(engine);
       if (uploading !== null) {
         await uploading;
       }

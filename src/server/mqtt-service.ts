@@ -62,15 +62,8 @@ export class MqttService implements Service {
     );
   }
 
-  /**
-   * A standalone server's JetStream stops with lame duck mode, so its MQTT clients cannot be served
-   * any longer.
-   */
   drain(): void {
     this.#listener?.stop();
-    if (this.#deps.jetStream.engine !== null && !this.#deps.jetStream.hasReplicas) {
-      this.broker?.stop();
-    }
   }
 
   leave(): void {

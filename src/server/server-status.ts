@@ -208,6 +208,10 @@ export class ServerStatus implements ServerView {
     return links?.cluster.connectUrls(isLameDuck).clients ?? [];
   }
 
+  isLameDuck(): boolean {
+    return this.#from.isLameDuck;
+  }
+
   notReady(): string | null {
     return this.#from.notReady;
   }

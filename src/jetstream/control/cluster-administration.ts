@@ -147,13 +147,13 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       const found = others.find((id) => this.#serverOf(id)?.name === preferred);
       return found === undefined
         ? refused(apiErrors.clusterNoPeers(`preferred server ${quoted} not known`))
-        : accepted(found);
+        : accepted(replicator.fitness.isLameDuck(peerOf(found)) ? null : found);
     }
     const possible = others.filter((id) => {
       const server = this.#serverOf(id);
       const isMeant = cluster === "" || server?.cluster === cluster;
-      const isAlive = !replicator.silenceOf(peerOf(id)).isSilent;
-      return isAlive && isMeant && tags.every((tag) => hasTag(server?.tags ?? [], tag));
+      const isAvailable = !(this.#isDown(peerOf(id)) || replicator.fitness.isLameDuck(peerOf(id)));
+      return isAvailable && isMeant && tags.every((tag) => hasTag(server?.tags ?? [], tag));
     });
     const [best] = possible.toSorted(
       (one, other) =>

@@ -69,8 +69,8 @@ export class EngineCluster {
   readonly #balancer: LeaderBalancer;
   readonly #advisories: ClusterAdvisories;
   readonly #administration: ClusterAdministration;
-  /** Disposed of when the server begins to stop. */
   readonly #lists: ClusterLists;
+  /** Disposed of when the server begins to stop. */
   readonly #timedServices: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
   readonly #streams: StreamIndex = new StreamIndex();
@@ -479,13 +479,23 @@ export class EngineCluster {
     onReady?.();
   }
 
+  /** From now on, this server gets no new replicas, and gives up any leadership that it wins. */
+  enterLameDuckMode(): void {
+    this.#service.replicator.fitness.enterLameDuckMode();
+  }
+
+  /** Transfers this server's leaderships where possible. */
+  transferLeaderships(): Promise<void> {
+    return this.#transfer.all(() => this.#replicas.replicated(), this.#service.meta.group);
+  }
+
   /**
-   * Transfers this server's leaderships where possible, and accepts none from the balancer any
-   * more. It may be called again.
+   * Like `transferLeaderships`, for a server that stops: it also ends the balancer and the other
+   * periodic work. It may be called again.
    */
-  async handOver(): Promise<void> {
+  handOver(): Promise<void> {
     this.#timedServices.dispose();
-    await this.#transfer.all(() => this.#replicas.replicated(), this.#service.meta.group);
+    return this.transferLeaderships();
   }
 
   /**

@@ -294,11 +294,17 @@ export class StreamPlacement {
     const { meta, replicator } = this.#deps;
     const leader = replicator.group(placed.stream.group)?.leader;
     const rank = (replica: ReplicaId): number =>
-      replica === leader ? 0 : replicator.silenceOf(peerOf(replica)).isSilent ? 2 : 1;
+      replica === leader ? 0 : this.#isOnline(peerOf(replica)) ? 1 : 2;
     return placed.replicas
       .toSorted((one, other) => rank(one) - rank(other))
       .map(peerOf)
       .filter((peer) => mayKeep(meta.state?.servers.get(peer), config));
+  }
+
+  /** A server in lame duck mode counts as offline, because it soon will be. */
+  #isOnline(peer: PeerId): boolean {
+    const { replicator } = this.#deps;
+    return !(replicator.silenceOf(peer).isSilent || replicator.fitness.isLameDuck(peer));
   }
 
   #hasServers(cluster: string): boolean {
@@ -341,7 +347,7 @@ export class StreamPlacement {
       const { peer, cluster, tags: ownTags } = server;
       const { streams, replicated, leaders } = loads.of(peer);
       const availableBytes = availableOn(server, loads, kind === "memory");
-      const isOnline = !replicator.silenceOf(peer).isSilent;
+      const isOnline = this.#isOnline(peer);
       const handicap = replicator.fitness.handicapOf(peer);
       const counts = { streams, replicated, leaders };
       return { peer, cluster, tags: ownTags, isOnline, handicap, availableBytes, ...counts };

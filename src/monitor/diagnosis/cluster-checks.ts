@@ -33,7 +33,7 @@ export function jetStreamStopped({ name }: RosterEntry): Finding {
     subject: `server '${name}'`,
     problem: "it is running and reachable, but its JetStream has stopped",
     advice:
-      "that server's own findings and its log name the cause, such as a copied store, a full disk or lame duck mode",
+      "that server's own findings and its log name the cause, such as a copied store or a full disk",
   };
 }
 

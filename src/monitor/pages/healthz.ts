@@ -184,6 +184,10 @@ function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<He
   if (!view.options().jetStream.isEnabled) {
     return well;
   }
+  if (view.isLameDuck()) {
+    // A rolling restart must not take the next server down yet.
+    return jetStreamProblem(options, "JetStream is about to stop: the server is in lame duck mode");
+  }
   const outage = view.spaceOutage();
   if (outage === "resuming") {
     // A failed liveness probe would end the process, and with it the memory streams.

@@ -257,6 +257,10 @@ export class FakeView implements ServerView {
     return this.urls;
   }
 
+  isLameDuck(): boolean {
+    return false;
+  }
+
   notReady(): string | null {
     return this.problem;
   }

@@ -87,7 +87,7 @@ test("a shutdown closes the listeners before it stops JetStream", async () => {
   expect(inOrder(steps, expected)).toEqual(expected);
 });
 
-test("lame duck mode closes only the client listeners before it stops JetStream", async () => {
+test("lame duck mode closes only the client listeners, and stops JetStream with the server", async () => {
   const { server, steps, servers } = recordedServer();
   await servers.finish(server.start());
   server.lameDuck();
@@ -96,12 +96,12 @@ test("lame duck mode closes only the client listeners before it stops JetStream"
     "Entering lame duck mode",
     "closed 4222",
     "closed 8080",
-    "Initiating JetStream Shutdown",
-    "JetStream Shutdown",
     "Initiating Shutdown",
     "closed 7422",
     "closed 6222",
     "closed 7222",
+    "Initiating JetStream Shutdown",
+    "JetStream Shutdown",
     "Server Exiting",
   ];
   expect(inOrder(steps, expected)).toEqual(expected);
