@@ -9,6 +9,7 @@ import { type Change, isChange } from "../definitions/comparison.ts";
 import type { Outcome } from "../definitions/executor.ts";
 import { readDefinitionsFile } from "../definitions/read-definitions.ts";
 import { Reconciler } from "../definitions/reconciler.ts";
+import { movesIn, type SubjectMove } from "../definitions/subject-moves.ts";
 import { type Login, logIn } from "./client-login.ts";
 import {
   type Command,
@@ -41,8 +42,7 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const { account, assets } = readDefinitionsFile(path, deps.ports);
   using login = await logIn(deps.host, line.flags);
   checkAccount(account, login);
-  const isMidge = String(login.client.serverInfo["git_commit"]).startsWith("midge-");
-  const reconciler = new Reconciler(login.client, login.prefix, isMidge);
+  const reconciler = new Reconciler(login.client, login.prefix, false);
   const comparisons = await reconciler.compare(assets);
   const failed = comparisons.find((comparison) => comparison.kind === "failed");
   if (failed !== undefined) {
@@ -57,6 +57,9 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
       .map((text) => `${printable(text)}\n`)
       .join(""),
   );
+  for (const move of movesIn(changes)) {
+    deps.fail(printable(warningOf(move)));
+  }
   if (line.flags.has("dry-run")) {
     deps.print(`${tally(changes, "to create", "to update")}, ${unchanged}\n`);
     return changes.length === 0 ? 0 : differsExitCode;
@@ -74,7 +77,10 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     deps.fail(printable(`warning: ${warning}`));
   }
   const outcomes = await reconciler.perform(changes);
-  const errors = outcomes.flatMap(errorsOf);
+  const errors = [
+    ...outcomes.flatMap(errorsOf),
+    ...outcomes.flatMap(({ returned }) => returned ?? []),
+  ];
   for (const error of errors) {
     deps.fail(printable(error));
   }
@@ -107,6 +113,10 @@ function linesOf(change: Change): readonly string[] {
       `  ${field}: ${current} -> ${defined}${risk === null ? "" : ` (${risk})`}`,
   );
   return [`update ${label}`, ...lines];
+}
+
+function warningOf({ subject, from, to }: SubjectMove): string {
+  return `warning: subject ${subject} moves from ${from.definition.label} to ${to.definition.label}, and no stream stores its messages between the two steps`;
 }
 
 function errorsOf({ change, failure, overridden }: Outcome): readonly string[] {

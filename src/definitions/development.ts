@@ -52,7 +52,7 @@ export async function applySafeUpdates(
   const changes = (await reconciler.compare(safe))
     .filter(isChange)
     .filter((change) => skipUnsafe(change).length === 0);
-  for (const { change, failure } of await reconciler.perform(changes)) {
+  for (const { change, failure, returned } of await reconciler.perform(changes)) {
     const differences = differencesIn(change);
     if (differences.length > 0 && failure !== null) {
       skip(change, differences, failure.description);
@@ -61,6 +61,9 @@ export async function applySafeUpdates(
         ({ field, current, defined }) => `${field}: ${current} -> ${defined}`,
       );
       lines.push(`updated ${change.definition.label}: ${parts.join("; ")}`);
+    }
+    if (returned !== undefined) {
+      lines.push(returned);
     }
   }
   return lines;

@@ -1,15 +1,17 @@
-// Sends the steps of a plan to the JetStream API, and decides from the errors which requests to
-// skip and which to repeat.
+// Sends the steps of a plan to the JetStream API, and decides from the error codes which requests
+// to skip and which to repeat. It also undoes a move of a subject that has failed halfway.
 
 import { unreachable } from "../base/assert.ts";
 import type { Result } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
+import type { Definition } from "./definition.ts";
 import { type Difference, differencesOf } from "./differences.ts";
 import { inParallel } from "./in-parallel.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
 import type { Completion, Step, Write } from "./plan.ts";
+import { movesIn, planReturn } from "./subject-moves.ts";
 
 export const awaitsConsumers = "it has limits retention until all its consumers exist";
 
@@ -25,6 +27,10 @@ export interface Outcome {
   readonly failure: ApiFailure | null;
   /** The fields for which the server has stored another value than the defined one. */
   readonly overridden: readonly Difference[];
+  /**
+   * Says what became of the subjects that the stream has released and no other stream has taken.
+   */
+  readonly returned?: string;
 }
 
 /** Continues after a failure, except with the consumers of a stream that was not created. */
@@ -114,6 +120,52 @@ class Executor {
   #failureOf(change: Change): ApiFailure | null {
     return this.outcomes.get(change)?.failure ?? null;
   }
+}
+
+/** Gives each subject back to its former stream if the stream that was to take it has failed. */
+export async function returnSubjects(
+  outcomes: readonly Outcome[],
+  send: Send,
+): Promise<readonly Outcome[]> {
+  const failures = new Set(outcomes.filter(({ failure }) => failure).map(({ change }) => change));
+  const moves = Map.groupBy(movesIn(outcomes.map(({ change }) => change)), ({ from }) => from);
+  const lookUp = ({ definition }: Change) => send(`STREAM.INFO.${definition.stream}`);
+  return inParallel(outcomes, async (outcome) => {
+    const own = moves.get(outcome.change) ?? [];
+    const moved = own.filter(({ to }) => failures.has(to)).map(({ subject }) => subject);
+    if (moved.length === 0) {
+      return outcome;
+    }
+    const others: JsonObject[] = [];
+    for (const change of new Set(own.map(({ to }) => to))) {
+      // If a stream that does not respond has the subject, the server rejects the return.
+      const reply = await lookUp(change);
+      others.push(reply.ok ? reply.value : {});
+    }
+    const { definition } = outcome.change;
+    const current = await lookUp(outcome.change);
+    if (!current.ok) {
+      return { ...outcome, returned: returnText(definition, moved, current) };
+    }
+    const update = planReturn(definition, moved, current.value, others);
+    if (update === null) {
+      return outcome;
+    }
+    const reply = await send(`STREAM.UPDATE.${definition.stream}`, update.config);
+    return { ...outcome, returned: returnText(definition, update.subjects, reply) };
+  });
+}
+
+function returnText(
+  { label }: Definition,
+  subjects: readonly string[],
+  reply: Result<JsonObject, ApiFailure>,
+): string {
+  const [noun, verb] = subjects.length === 1 ? ["subject", "was"] : ["subjects", "were"];
+  const names = `${noun} ${subjects.join(", ")}`;
+  return reply.ok
+    ? `${names} ${verb} given back to ${label}, because the move has failed`
+    : `${names} may have no stream, because the move has failed and so has the return to ${label}: ${reply.refusal.description}`;
 }
 
 function failed(change: Change, failure: ApiFailure): Outcome {

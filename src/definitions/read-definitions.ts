@@ -21,6 +21,7 @@ import { extensionKeys } from "../formats/extension-keys.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { withBucketOrigins } from "./bucket-origins.ts";
 import type { AccountDefinitions, Definition } from "./definition.ts";
+import { definitionsJson } from "./definitions-json.ts";
 import {
   type FieldKind,
   type FieldKinds,
@@ -137,7 +138,7 @@ function* parseWhole(file: SourceFile, sources: ConfigSources): Gradual<ConfigEn
 
 /** Throws ConfigError, with a line for each error. */
 export function readDefinitionsObject(object: object, ports: Ports): AccountDefinitions {
-  const file = { path: "definitions", text: JSON.stringify(object) };
+  const file = { path: "definitions", text: definitionsJson(object) };
   const definitions = read(
     file.path,
     ports,

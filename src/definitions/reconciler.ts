@@ -7,11 +7,18 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, requestApi } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
+import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
 import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
 import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
-import { blockedByLaterRound, execute, type Outcome, type Send } from "./executor.ts";
+import {
+  blockedByLaterRound,
+  execute,
+  type Outcome,
+  returnSubjects,
+  type Send,
+} from "./executor.ts";
 import { inParallel, maxConcurrentRequests } from "./in-parallel.ts";
 import { createdInSteps, planRetry, planSteps } from "./plan.ts";
 
@@ -22,7 +29,7 @@ export type Requester = Pick<ClientConnection, "request">;
 export class Reconciler {
   readonly #client: Requester;
   readonly #prefix: string;
-  readonly #isMidge: boolean;
+  readonly #isOwnServer: boolean;
   /** The new interest streams that cannot be created in steps, for lack of a permission. */
   readonly #createOnly: Set<string> = new Set();
   /**
@@ -31,10 +38,14 @@ export class Reconciler {
    */
   #silence: { readonly failure: ApiFailure; readonly count: number } | null = null;
 
-  constructor(client: Requester, prefix = "$JS.API", isMidge = true) {
+  /**
+   * `isOwnServer` is for a server's internal client. Any other client may reach the JetStream of
+   * nats-server, also through a Midge server.
+   */
+  constructor(client: Requester, prefix = "$JS.API", isOwnServer = true) {
     this.#client = client;
     this.#prefix = prefix;
-    this.#isMidge = isMidge;
+    this.#isOwnServer = isOwnServer;
   }
 
   /** Changes nothing. The result is in the order of the definitions. */
@@ -42,18 +53,20 @@ export class Reconciler {
     const streams = new Map<string, Result<JsonObject, ApiFailure>>();
     const names = [...new Set(definitions.map(({ stream }) => stream))];
     await inParallel(names, async (name) =>
-      streams.set(name, await this.#request(`STREAM.INFO.${name}`)),
+      streams.set(name, await this.#responseTo(`STREAM.INFO.${name}`, undefined, extensionHeaders)),
     );
-    const context = { definedSubjects: subjectsDefinedIn(definitions), isMidge: this.#isMidge };
+    const definedSubjects = subjectsDefinedIn(definitions);
     return inParallel(definitions, async (definition) => {
       const { stream, consumer } = definition;
-      const ofStream = required(streams.get(stream), "the information of a defined stream");
+      const info = required(streams.get(stream), "the information of a defined stream");
+      const ofStream = configIn(info);
       const reply =
         consumer === null || !ofStream.ok
           ? ofStream
           : await this.#request(`CONSUMER.INFO.${stream}.${consumer}`);
       return comparisonOf(definition, reply, {
-        ...context,
+        definedSubjects,
+        isMidge: this.#isOwnServer || (info.ok && extensionIn(info.value) !== null),
         stream: ofStream.ok ? ofStream.value : {},
       });
     });
@@ -89,21 +102,39 @@ export class Reconciler {
     const first = await execute(planSteps(changes, this.#createOnly), send);
     const blocked = blockedByLaterRound(changes.flatMap((change) => first.get(change) ?? []));
     const second = await execute(planRetry(changes, blocked, this.#createOnly), send);
-    return changes.flatMap((change) => second.get(change) ?? first.get(change) ?? []);
+    const outcomes = changes.flatMap((change) => second.get(change) ?? first.get(change) ?? []);
+    return returnSubjects(outcomes, send);
   }
 
   /** Returns the configuration in the response. */
   async #request(operation: string, body?: JsonObject): Promise<Result<JsonObject, ApiFailure>> {
+    return configIn(await this.#responseTo(operation, body));
+  }
+
+  async #responseTo(
+    operation: string,
+    body?: JsonObject,
+    headers?: Uint8Array,
+  ): Promise<Result<JsonObject, ApiFailure>> {
     if (this.#silence !== null && this.#silence.count >= maxConcurrentRequests) {
       return refused(this.#silence.failure);
     }
     const payload = utf8Bytes(body === undefined ? "" : JSON.stringify(body));
-    const request = { subject: `${this.#prefix}.${operation}`, payload, timeoutMillis };
+    const request = {
+      subject: `${this.#prefix}.${operation}`,
+      payload,
+      timeoutMillis,
+      ...(headers && { headers }),
+    };
     const reply = await requestApi(this.#client, request, parseRelayedObject);
     this.#silence =
       !reply.ok && reply.refusal.description === timeoutError
         ? { failure: reply.refusal, count: (this.#silence?.count ?? 0) + 1 }
         : null;
-    return reply.ok ? accepted(new Fields(reply.value).object("config") ?? {}) : reply;
+    return reply;
   }
+}
+
+function configIn(reply: Result<JsonObject, ApiFailure>): Result<JsonObject, ApiFailure> {
+  return reply.ok ? accepted(new Fields(reply.value).object("config") ?? {}) : reply;
 }

@@ -25,6 +25,7 @@ export interface UpdateContext {
   readonly stream: JsonObject;
   /** The subjects of all streams in the file. */
   readonly definedSubjects: readonly string[];
+  /** False unless Midge is known to store the stream. */
   readonly isMidge: boolean;
 }
 

@@ -11,6 +11,7 @@ import {
 import { extensionKeys } from "../formats/extension-keys.ts";
 import { isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import { withBucketNames, withBucketOrigins } from "./bucket-origins.ts";
+import { definitionsJson } from "./definitions-json.ts";
 import { integerIn, ownMetadata, writeFields } from "./field-kinds.ts";
 import { consumerFields, streamFields } from "./fields.ts";
 import { hasPendingRetention, pendingRetentionKey } from "./pending-retention.ts";
@@ -57,7 +58,7 @@ export function definitionsText(streams: readonly StoredStream[]): string {
   const lists = Map.groupBy(entries, ({ list }) => list);
   const file = listNames.map((name) => [name, lists.get(name)?.map(({ fields }) => fields)]);
   // A file without any list would be invalid.
-  return `${JSON.stringify(entries.length > 0 ? Object.fromEntries(file) : { streams: [] }, null, 2)}\n`;
+  return `${definitionsJson(entries.length > 0 ? Object.fromEntries(file) : { streams: [] }, 2)}\n`;
 }
 
 function byName(one: JsonObject, other: JsonObject): number {

@@ -14,6 +14,7 @@ import {
   type Request,
   timeoutError,
 } from "../client/client-connection.ts";
+import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import {
   Fields,
@@ -22,8 +23,6 @@ import {
   parseRelayedObject,
 } from "../formats/json-fields.ts";
 import type { Host } from "../ports/host.ts";
-import { headerBlock } from "../protocol/headers.ts";
-import { migrationHeader } from "../protocol/migration-copy.ts";
 import type { Interruption } from "./interruption.ts";
 
 /** The timeout of the first attempt. Each further attempt waits this much longer. */
@@ -154,11 +153,11 @@ export class Side {
    * servers.
    */
   async extension(name: string): Promise<JsonObject> {
-    const reply = await this.attempt(name, null, headerBlock([[migrationHeader, "true"]]));
+    const reply = await this.attempt(name, null, extensionHeaders);
     if (!reply.ok) {
       throw this.failure(name, reply.refusal);
     }
-    return new Fields(reply.value).object("midge_migration") ?? {};
+    return extensionIn(reply.value) ?? {};
   }
 
   sleep(millis: number): Promise<void> {

@@ -5,9 +5,15 @@ import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import { createCluster, createServer } from "../../src/index.ts";
 import { apply, checkApply } from "../support/apply-scenario.ts";
+import { exported } from "../support/definitions/accounts.ts";
+import {
+  checkRejectedMove,
+  checkSourceEditThroughLeaf,
+  withSourceFilter,
+} from "../support/definitions/on-both-servers.ts";
 import { freePorts } from "../support/held-ports.ts";
 import { temporaryDirectory } from "../support/nats-stores/kept-stores.ts";
-import { runProgram, ServerProcess } from "../support/server-process.ts";
+import { runProgram, ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
 const limitMillis = 60_000;
@@ -83,6 +89,38 @@ test("apply completes the interrupted creation of an interest stream without --f
   expect(await apply(server.url, withReplicas(1))).toEndWith("2 unchanged\nexit 0");
 });
 
+test.each([1, 3])(
+  "a stream that is created in steps equals the same stream with interest retention (R%d)",
+  async (num_replicas) => {
+    await using server = await (num_replicas === 1
+      ? createServer({ jetStream: true })
+      : createCluster());
+    const url = "url" in server ? server.url : (server.urls[0] ?? "");
+    await using client = await clientOf(url);
+    const config = { name: "S", retention: "interest", num_replicas } as const;
+    const declare = (max_deliver: number) =>
+      apply(url, {
+        streams: [{ ...config, consumers: [{ name: "c", max_deliver, backoff: ["1s", "2s"] }] }],
+      });
+    expect(await declare(1)).toEndWith("exit 1");
+    const firstStep = (await client.streams.info("S")).config;
+    await client.publish("S");
+
+    // An application's request succeeds, and does not complete the stream before its consumer.
+    expect((await client.streams.add(config)).config.retention).toBe("limits");
+    for (const other of [{ max_msgs: 5 }, { retention: "limits" }] as const) {
+      const outcome = await client.streams.add({ ...config, ...other }).catch(String);
+      expect(outcome).toContain("already in use");
+    }
+    expect(await declare(5)).toEndWith("exit 0");
+
+    // So does the first step of a slower deployment, which does not undo the last one.
+    expect((await client.streams.add(firstStep)).config.retention).toBe("interest");
+    expect((await client.consumers.info("S", "c")).num_pending).toBe(1);
+  },
+  limitMillis,
+);
+
 test("a user who may not update streams creates an interest stream with its consumer", async () => {
   await using server = await createServer({
     jetStream: true,
@@ -147,6 +185,42 @@ test("another filter for a consumer of a work queue needs --force", async () => 
     /\(can skip waiting jobs\).*--force.*exit 1$/s,
   );
   expect(await apply(server.url, withFilter("jobs.*"), "--force")).toEndWith("exit 0");
+});
+
+test("a subject returns to its stream if the server rejects the new one", async () => {
+  await using server = await createServer({
+    jetStream: true,
+    definitions: { streams: [{ name: "OLD", subjects: ["a.>"] }] },
+    config: "jetstream { max_file_store: 100MB, max_memory_store: 100MB }",
+  });
+  await checkRejectedMove(server.url);
+});
+
+test(
+  "apply widens a source through a leaf node without --force if Midge stores it",
+  async () => {
+    await checkSourceEditThroughLeaf(serverCommand(), /1 updated.*exit 0$/s);
+  },
+  limitMillis,
+);
+
+test(
+  "every member of a cluster reports that Midge stores a stream",
+  async () => {
+    await using cluster = await createCluster({ definitions: withSourceFilter("s.a") });
+    for (const url of cluster.urls) {
+      expect(await apply(url, withSourceFilter("s.*"), "--dry-run")).toMatch(/[^)]\n0 to create/);
+    }
+  },
+  limitMillis,
+);
+
+test("the printed definitions of a stream with damaged text match that stream", async () => {
+  const streams = [{ name: "S", description: "caf\ufffd", metadata: { "\ufffd": "\\\ufffd" } }];
+  await using server = await createServer({ definitions: { streams } });
+  const text = await exported(server.url);
+  expect(JSON.parse(text)).toMatchObject({ streams });
+  expect(await apply(server.url, text)).toBe("0 created, 0 updated, 1 unchanged\nexit 0");
 });
 
 test("apply names a wrong account, and a server without JetStream", async () => {

@@ -1,7 +1,11 @@
 // Tests `midge apply` and `midge definitions` against nats-server.
 
 import { test } from "bun:test";
-import { checkApply } from "../support/apply-scenario.ts";
+import { apply, checkApply } from "../support/apply-scenario.ts";
+import {
+  checkRejectedMove,
+  checkSourceEditThroughLeaf,
+} from "../support/definitions/on-both-servers.ts";
 import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
 import { checkUpdates } from "../support/definitions/update-run.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -17,6 +21,25 @@ test.if(hasReference)(
     });
     await checkApply(server.url, 1);
   },
+  60_000,
+);
+
+test.if(hasReference)(
+  `a subject returns to its stream if nats-server rejects the new one${skipNote}`,
+  async () => {
+    await using server = await ServerProcess.start({
+      command: referenceCommand,
+      config: "jetstream { store_dir: js, max_file_store: 100MB }",
+    });
+    await apply(server.url, { streams: [{ name: "OLD", subjects: ["a.>"] }] });
+    await checkRejectedMove(server.url);
+  },
+  60_000,
+);
+
+test.if(hasReference)(
+  `a wider source on a nats-server hub needs --force through a Midge leaf node too${skipNote}`,
+  () => checkSourceEditThroughLeaf(referenceCommand, /repeat messages on nats-server.*exit 1$/s),
   60_000,
 );
 

@@ -4,6 +4,7 @@
 
 import { maxOf } from "../../base/lists.ts";
 import { type Result, refused } from "../../base/result.ts";
+import { extensionKeys } from "../../formats/extension-keys.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { inUtc } from "../../formats/json-kinds.ts";
 import { collide } from "../../subjects/overlap.ts";
@@ -66,7 +67,7 @@ export function validateCreate(
     return checked;
   }
   if (existing !== null) {
-    return equivalentStreamConfig(existing, checked.value)
+    return equivalentStreamConfig(asCompleted(existing), asCompleted(checked.value))
       ? checked
       : refused(apiErrors.streamNameExist);
   }
@@ -75,6 +76,18 @@ export function validateCreate(
     overlapError(scope, checked.value) ??
     guaranteeError(scope, checked.value);
   return error === null ? checked : refused(error);
+}
+
+/**
+ * An interest stream of a definitions file has limits retention and a metadata key until its
+ * consumers exist. An application or another deployment may create the same stream in that time.
+ */
+function asCompleted(config: StreamConfig): StreamConfig {
+  const { [extensionKeys.definitions.pendingRetention]: pending, ...metadata } =
+    config.metadata ?? {};
+  return pending === "interest" && config.retention === "limits"
+    ? { ...config, retention: "interest", metadata }
+    : config;
 }
 
 /**

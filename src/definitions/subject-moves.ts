@@ -1,0 +1,84 @@
+// Finds the subjects that a file moves from one stream to another, and plans their return if the
+// other stream has not taken them. Subjects may not overlap, so the former stream must release a
+// subject before the server can accept or reject the new one.
+
+import { commonSubjects, coversAll, shareSubjects } from "../config/subject-lists.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
+import type { Change } from "./comparison.ts";
+import type { Definition } from "./definition.ts";
+import { updatedConfig } from "./differences.ts";
+import { textsIn } from "./update-rules.ts";
+
+export interface SubjectMove {
+  /** The part of a stored subject that the other stream is to have. */
+  readonly subject: string;
+  readonly from: Change;
+  readonly to: Change;
+}
+
+/** An update that adds the subjects to the stream that has released them. */
+export interface SubjectReturn {
+  readonly subjects: readonly string[];
+  readonly config: JsonObject;
+}
+
+export function movesIn(changes: readonly Change[]): readonly SubjectMove[] {
+  const streams = changes.filter(setsSubjects);
+  return streams.flatMap((from) => {
+    const stored = from.kind === "missing" ? [] : subjectsOf(from.config);
+    const kept = definedSubjectsOf(from.definition);
+    const released = stored.filter((subject) => !coversAll(kept, [subject]));
+    return (released.length === 0 ? [] : streams)
+      .filter((to) => to !== from)
+      .flatMap((to) =>
+        commonSubjects(released, definedSubjectsOf(to.definition)).map((subject) => ({
+          subject,
+          from,
+          to,
+        })),
+      );
+  });
+}
+
+/**
+ * Returns null if each of the `moved` subjects still has a stream. `config` and `others` are the
+ * configurations that the server reports after the run, because a stream whose change has failed
+ * may have its subjects nevertheless.
+ */
+export function planReturn(
+  definition: Definition,
+  moved: readonly string[],
+  config: JsonObject,
+  others: readonly JsonObject[],
+): SubjectReturn | null {
+  const [own, taken] = [subjectsOf(config), others.flatMap(subjectsOf)];
+  const subjects = widestOf(
+    moved.filter((subject) => !coversAll(own, [subject]) && !shareSubjects(taken, [subject])),
+  );
+  const given = { subjects: widestOf([...own, ...subjects]) };
+  return subjects.length === 0
+    ? null
+    : { subjects, config: updatedConfig({ ...definition, given }, config) };
+}
+
+/** The server rejects a stream in which one subject covers another. */
+function widestOf(subjects: readonly string[]): readonly string[] {
+  const distinct = [...new Set(subjects)];
+  return distinct.filter(
+    (subject) => !distinct.some((other) => other !== subject && coversAll([other], [subject])),
+  );
+}
+
+function setsSubjects(change: Change): boolean {
+  return change.kind === "missing"
+    ? change.definition.consumer === null
+    : change.differences.some(({ field }) => field === "subjects");
+}
+
+function definedSubjectsOf({ initial, given }: Definition): readonly string[] {
+  return subjectsOf({ ...initial, ...given });
+}
+
+function subjectsOf(config: JsonObject): readonly string[] {
+  return textsIn(config["subjects"]);
+}
