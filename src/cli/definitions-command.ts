@@ -3,11 +3,14 @@
 
 import { exportDefinitions } from "../definitions/export-definitions.ts";
 import { isAssetName } from "../definitions/read-definitions.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
 import { withJetStreamAdvice } from "./apply-command.ts";
 import { logIn } from "./client-login.ts";
 import { type Command, type CommandDeps, type CommandLine, printable } from "./command.ts";
 import { UsageError } from "./flag-scanner.ts";
 import { loginFlags } from "./login-settings.ts";
+
+const maxListedNames = 3;
 
 export const definitionsCommand: Command = {
   name: "definitions",
@@ -36,5 +39,25 @@ async function run({ words: streams, flags }: CommandLine, deps: CommandDeps): P
   for (const omission of omissions) {
     deps.fail(printable(`the output lacks ${omission}`));
   }
+  const unreplicated = unreplicatedIn(text);
+  if (unreplicated.length > 0) {
+    deps.fail(printable(oneReplicaNote(unreplicated)));
+  }
   return omissions.length === 0 ? 0 : 1;
+}
+
+/** The names of the file's entries that omit their number of replicas, because it is 1. */
+function unreplicatedIn(text: string): readonly string[] {
+  const lists: Readonly<Record<string, readonly JsonObject[]>> = JSON.parse(text);
+  return Object.values(lists)
+    .flat()
+    .filter((entry) => !("num_replicas" in entry || "replicas" in entry))
+    .map((entry) => String(entry["name"]));
+}
+
+function oneReplicaNote(names: readonly string[]): string {
+  const listed = names.slice(0, maxListedNames).join(", ");
+  const others = names.length > maxListedNames ? ` and ${names.length - maxListedNames} more` : "";
+  const verb = names.length === 1 ? "has" : "have";
+  return `note: ${listed}${others} ${verb} one replica. Before you apply the file to a cluster, add "replicas": 3 to each entry that must survive the loss of a server.`;
 }

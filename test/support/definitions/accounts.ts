@@ -52,9 +52,12 @@ export async function startAccounts(
 
 /** Returns the output of `midge definitions`. Throws if the command fails. */
 export async function exported(url: string, ...streams: readonly string[]): Promise<string> {
-  const { text, code } = await commandResult(host, ["definitions", ...streams, "-s", url]);
+  const errors: string[] = [];
+  const { text, code } = await commandResult(host, ["definitions", ...streams, "-s", url], {
+    fail: (error) => errors.push(error),
+  });
   if (code !== 0) {
-    throw new Error(text);
+    throw new Error(errors.join("\n"));
   }
   return text;
 }
