@@ -1,5 +1,5 @@
-// Submits a job over WebSocket, and watches the bucket status for its result. Apart from the
-// timeout and the use of `process`, the same code runs in a web page.
+// Submits a job over WebSocket, and watches the bucket status for its result. It stands in for a
+// web page, so that a script can check the result. page.mjs is the script of a real page.
 
 import { Kvm } from "@nats-io/kv";
 import { wsconnect } from "@nats-io/nats-core";
@@ -42,8 +42,10 @@ await retried(async () => {
 });
 
 const status = await new Kvm(client).open("status");
-for await (const entry of await retried(() => status.watch({ key: name }))) {
+const watch = await retried(() => status.watch({ key: name }));
+for await (const entry of watch) {
   console.log(`Job ${entry.key} is ${entry.string()}`);
-  break;
+  // The server deletes the watch's consumer five minutes later.
+  watch.stop();
 }
 await client.drain();
