@@ -15,7 +15,7 @@ import type { MqttLoad } from "./mqtt-load.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
 
 const names = ["one", "two", "three"] as const;
-/** The wait that docs/upgrading.md prescribes after each server of a rollback. */
+/** The wait that docs/upgrading-older-releases.md prescribes after each server of a rollback. */
 const rollBackPauseMillis = 10_000;
 const timeoutMillis = 60_000;
 const burst = 50;
@@ -199,8 +199,7 @@ export class ClusterWorld implements AsyncDisposable {
       this.#note(`${name} upgrade`);
       await this.#cluster.stop(at, "SIGTERM");
       if (!readsJournal) {
-        // An earlier release refuses the journal, so docs/upgrading.md has the operator take it
-        // away.
+        // An earlier release refuses the journal, so the manual has the operator take it away.
         rmSync(join(this.#cluster.directory, name, "jetstream-cluster", "journal"), {
           recursive: true,
         });
