@@ -193,6 +193,8 @@ export class AccountRestore implements StreamRestore {
   }
 
   #restoreConsumers(local: AccountStream, onDone: OnStream): void {
+    // Each consumer serves its clients as soon as it is restored.
+    local.stream?.suspendRetention();
     const restoreNext = trampoline(() => {
       const consumer = this.consumers.shift();
       if (consumer === undefined) {
@@ -208,7 +210,7 @@ export class AccountRestore implements StreamRestore {
 
   #start(local: AccountStream, onDone: OnStream): void {
     local.consumerSet.isRestoring = false;
-    local.stream?.reconcile();
+    local.stream?.resumeRetention();
     if (this.store.state.lastSequence === 0) {
       // This sets its first sequence to 1.
       local.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });

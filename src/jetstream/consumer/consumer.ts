@@ -26,7 +26,7 @@ import { holdOf } from "../stream/stream-name.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
 import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
-import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
 import {
@@ -163,7 +163,7 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   get isSourcing(): boolean {
-    return this.config.sourcing;
+    return feedsCopy(this.config);
   }
 
   get filter(): SubjectFilter {
@@ -544,6 +544,20 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
+  /**
+   * Gives up the proof of the acknowledgements so far, so that they cause no further removal from a
+   * work queue. The promise resolves when that is durable, or when it has failed.
+   */
+  forgetAcknowledged(): Promise<unknown> {
+    const { ledger, stateStore } = this.#core;
+    const first = Math.max(ledger.trackedFrom, firstExisting(this.#deps.stream.store));
+    if (this.#isRunning && first <= ledger.floorStream) {
+      ledger.trackedFrom = ledger.floorStream + 1;
+      stateStore.writeSnapshot();
+    }
+    return new Promise((resolve) => stateStore.whenDurable(resolve));
+  }
+
   // --- stream events
 
   onStored(_lastSequence: number): void {
@@ -862,12 +876,12 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * On an interest stream, removes the matching messages at or after `from` that no consumer needs
-   * any more.
+   * Removes the matching messages at or after `from` that were kept only for this consumer: those
+   * of an interest stream, or a work queue's finished jobs that waited for a copy.
    */
   #releaseFrom(from: number, filter?: SubjectFilter): void {
     const { stream } = this.#deps;
-    if (stream.config.retention === "interest") {
+    if (stream.config.retention === "interest" || this.isSourcing) {
       stream.reconcile(from, undefined, filter);
     }
   }

@@ -3,7 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { Pending } from "../consumer/ack/pending.ts";
-import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "../consumer/config/consumer-config.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import { Cursor } from "../consumer/cursor.ts";
 import { Replay } from "../consumer/state/consumer-changes.ts";
@@ -76,6 +76,11 @@ export class ConsumerReplica implements StreamListener {
     this.#watchers = watchers;
     this.#stream = stream;
     this.#clock = clock;
+  }
+
+  /** A new leader may serve a work queue's worker before it has started the consumer of a copy. */
+  get isSourcing(): boolean {
+    return this.config !== null && feedsCopy(this.config);
   }
 
   /** Encodes the state from which the consumer recovers when this server becomes the leader. */

@@ -74,6 +74,12 @@ export class FilterGroups {
   #waking: FilterGroup[] = [];
   /** The listeners without a filter, and those of mirrors and sources. */
   readonly #sharing: Set<StreamListener> = new Set();
+  /** The listeners of mirrors and sources. */
+  readonly #sourcing: Set<StreamListener> = new Set();
+
+  get hasSourcing(): boolean {
+    return this.#sourcing.size > 0;
+  }
 
   /** Whether another listener of a work queue may want this job. Other filters never overlap. */
   mayShareJob(listener: StreamListener, sequence: number): boolean {
@@ -119,6 +125,9 @@ export class FilterGroups {
     if (listener.filter.isAll || listener.isSourcing) {
       this.#sharing.add(listener);
     }
+    if (listener.isSourcing) {
+      this.#sourcing.add(listener);
+    }
   }
 
   remove(listener: StreamListener): void {
@@ -129,6 +138,7 @@ export class FilterGroups {
     this.setAwake(listener, false, 0);
     this.#members.delete(listener);
     this.#sharing.delete(listener);
+    this.#sourcing.delete(listener);
     const { group } = member;
     const moved = takeOut(group.listeners, member.index);
     if (moved !== undefined) {

@@ -4,6 +4,7 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { maxStepCost } from "../store/index/search-costs.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -68,6 +69,7 @@ export class Retention {
     isAcknowledged: false,
   };
   readonly #message: MessageView = new MessageView();
+  readonly #subject: TextBytes = new TextBytes();
   /**
    * The disjoint ranges of the sweep that is under way, and those of the next one. Other changes
    * get their turn in between.
@@ -102,8 +104,7 @@ export class Retention {
       case "limits":
         return false;
       case "workqueue":
-        // One acknowledgement finishes a job, even if another consumer's filter matches it too.
-        return true;
+        return !this.#isSuspended && (!this.#groups.hasSourcing || this.#isJobDone(sequence, by));
       case "interest":
         return (
           !this.#isSuspended && (this.#groups.listenerCount === 1 || !this.#isNeeded(sequence, by))
@@ -111,6 +112,28 @@ export class Retention {
       default:
         return unreachable(this.#config.retention);
     }
+  }
+
+  /**
+   * A job must be finished, and every copy must have it. Other workers do not matter, because one
+   * acknowledgement finishes a job even if another worker's filter matches it too.
+   */
+  #isJobDone(sequence: number, by: StreamListener): boolean {
+    if (this.#groups.listenerCount === 1) {
+      return true;
+    }
+    const groups = this.#groupsOf(sequence);
+    if (groups === null) {
+      return false;
+    }
+    for (const group of groups) {
+      for (const listener of group.listeners) {
+        if (listener !== by && !isWorker(listener) && listener.needs(sequence)) {
+          return false;
+        }
+      }
+    }
+    return isWorker(by) || isFinished(groups, this.#message, true);
   }
 
   /** No consumer needed the message when it was acknowledged, but a newer one may. */
@@ -144,7 +167,7 @@ export class Retention {
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
     if (others === 0) {
       const below = this.#store.state.lastSequence + 1;
-      if (below > 1) {
+      if (below > 1 && this.#config.retention !== "workqueue") {
         propose({ kind: "purge", filter: "", below, isFew: false });
       }
       return;
@@ -247,7 +270,7 @@ export class Retention {
   /**
    * Appends to `found`, in order and within one turn's limits, the sequences of the range that no
    * consumer other than `leaving` needs. Returns the sequence to continue from, or 0 when finished.
-   * On a work queue, a consumer must also prove that the message was acknowledged.
+   * On a work queue, the job must also be finished.
    */
   #unneeded(range: Range, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -274,7 +297,7 @@ export class Retention {
       ) {
         const groups = this.#groups.matching(this.#message.subject);
         if (
-          (!isQueue || isAcknowledgedIn(groups, this.#message)) &&
+          (!isQueue || isFinished(groups, this.#message, false)) &&
           !isNeededBy(groups, present, leaving)
         ) {
           found.push(present);
@@ -323,17 +346,28 @@ export class Retention {
     if (!this.#groups.isFiltering) {
       return isNeededBy(this.#groups.matching(""), sequence, leaving);
     }
+    const groups = this.#groupsOf(sequence);
+    // An absent message counts as needed, so that no removal is proposed for it.
+    return groups === null || isNeededBy(groups, sequence, leaving);
+  }
+
+  /**
+   * Reads a message into `#message`, and returns the groups that match it. Returns null if it is
+   * absent or unreadable.
+   */
+  #groupsOf(sequence: number): readonly FilterGroup[] | null {
+    const message = this.#message;
     try {
-      // An absent message counts as needed, so that no removal is proposed for it.
-      return (
-        !this.#store.describe(sequence, this.#message) ||
-        isNeededBy(this.#groups.matching(this.#message.subject), sequence, leaving)
-      );
+      if (!this.#store.describe(sequence, message)) {
+        return null;
+      }
     } catch (failure) {
       unavailableOrRethrow(failure);
       this.#deps.onUnreadable(sequence);
-      return true;
+      return null;
     }
+    const { bytes, subjectStart, subjectLength } = message;
+    return this.#groups.matchingBytes(this.#subject.point(bytes, subjectStart, subjectLength));
   }
 }
 
@@ -352,15 +386,35 @@ function merged(ranges: readonly Range[], added: Range): Range[] {
   return [...apart, apart.length === ranges.length ? added : { from, upTo }];
 }
 
-function isAcknowledgedIn(groups: readonly FilterGroup[], message: MessageView): boolean {
+/** Whether a work queue's listener is a running consumer that does not feed a mirror or source. */
+function isWorker(listener: StreamListener): boolean {
+  return listener.isSourcing !== true && listener.provesAcknowledged !== undefined;
+}
+
+/**
+ * Whether a worker proves that it has acknowledged the job. A copy's acknowledgement counts only if
+ * no worker's filter matches, because the job may have been skipped. `isJustCopied` is set while a
+ * copy acknowledges the job, which its state may not show yet.
+ */
+function isFinished(
+  groups: readonly FilterGroup[],
+  job: MessageView,
+  isJustCopied: boolean,
+): boolean {
+  let hasWorker = false;
+  let isCopied = isJustCopied;
   for (const group of groups) {
     for (const listener of group.listeners) {
-      if (listener.provesAcknowledged?.(message) === true) {
+      if (!isWorker(listener)) {
+        isCopied ||= listener.provesAcknowledged?.(job) === true;
+      } else if (listener.provesAcknowledged?.(job) === true) {
         return true;
+      } else {
+        hasWorker = true;
       }
     }
   }
-  return false;
+  return isCopied && !hasWorker;
 }
 
 function isNeededBy(

@@ -95,7 +95,8 @@ export interface StreamAccess {
   whenRemoved?(onRemoved: () => void): void;
   /**
    * Called when a consumer is deleted (not merely stopped), while it is still registered. An
-   * interest stream removes the messages at or after `from` that no other consumer needs.
+   * interest stream removes the messages at or after `from` that no other consumer needs, and a
+   * work queue the finished jobs that waited only for this copy.
    */
   retire(listener: StreamListener, from: number): void;
   /**

@@ -50,7 +50,8 @@ export interface StreamListener {
   needs(sequence: number): boolean;
   /**
    * Whether the listener's state proves that this matching message was acknowledged or terminated.
-   * Without that proof, a work queue keeps a job even if no listener needs it.
+   * Without that proof, a work queue keeps a job even if no listener needs it. Absent unless the
+   * listener is a running consumer.
    */
   provesAcknowledged?(message: MessageView): boolean;
 }

@@ -525,6 +525,9 @@ export class Stream implements StreamCore {
 
   retire(listener: StreamListener, from: number): void {
     this.#retention.loading.finish();
+    if (this.config.retention === "workqueue" && listener.isSourcing) {
+      this.#retention.removeUnneeded(from, listener);
+    }
     if (this.config.retention !== "interest") {
       return;
     }

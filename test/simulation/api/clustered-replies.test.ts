@@ -100,11 +100,27 @@ describe("with limits per tier", () => {
     [4, [0, 0, 0, 0, 0]],
     [-1, [0, 0, 10026, 10026, 10026]],
   ])(
-    "default_max_consumers applies only if neither tier has a limit: R3 %d",
+    "default_max_consumers refuses no consumer that the stream's tier admits: R3 %d",
     async (three, codes) => {
       const limits = { tiered_limits: { R1: tier(-1), R3: tier(three) } };
       const scene = await started(limits, {}, "limits { default_max_consumers: 2 }");
       expect(await fill(scene)).toEqual(codes);
+    },
+  );
+
+  test.each([
+    [2, 4, 4],
+    [4, 2, 4],
+    [0, 2, 6],
+  ])(
+    "with default_max_consumers %d and an R3 limit of %d, %d watchers of an unlimited tier fit",
+    async (byDefault, three, admitted) => {
+      const limits = { tiered_limits: { R1: tier(-1), R3: tier(three) } };
+      const option = byDefault > 0 ? `limits { default_max_consumers: ${byDefault} }` : "";
+      const { create } = await started(limits, {}, option);
+      for (let at = 0; at < 6; at++) {
+        expect(await create(`w${at}`, watcher), `watcher ${at}`).toBe(at < admitted ? 0 : 10026);
+      }
     },
   );
 

@@ -224,6 +224,21 @@ describe("consumers of a stream", () => {
     expect(second.failure).toMatchObject({ errCode: 10026 });
   });
 
+  test.each([
+    ["the stream", {}, { maxConsumers: 1 }, {}],
+    ["the account", { maxConsumers: 1 }, {}, {}],
+    ["the server", {}, {}, { defaultMaxConsumers: 1 }],
+  ])("of mirrors and sources are created at the maximum of %s", (_, account, stream, server) => {
+    const rig = new EngineRig({ A: account }, server).start();
+    rig.create(stream);
+    rig.addConsumer("S", {});
+    const direct = { durable: "", name: "M", direct: true, deliverSubject: "copy" };
+    expect(rig.addConsumer("S", direct).failure).toBeNull();
+    expect(rig.addConsumer("S", { durable: "A", name: "A", sourcing: true }).failure).toBeNull();
+    const second = rig.addConsumer("S", { durable: "D", name: "D" });
+    expect(second.failure).toMatchObject({ errCode: 10026 });
+  });
+
   test("are limited by the server's default if neither stream nor account sets a maximum", () => {
     const rig = new EngineRig({ A: {} }, { defaultMaxConsumers: 1 }).start();
     rig.create({});

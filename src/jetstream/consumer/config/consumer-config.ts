@@ -62,3 +62,11 @@ export function filtersOf(config: ConsumerConfig): readonly string[] {
     ? config.filterSubjects
     : [...config.filterSubjects, config.filterSubject];
 }
+
+/**
+ * Whether a mirror or source created the consumer. Older servers set only `direct`. Such a consumer
+ * counts towards no limit, and is not one of a work queue's workers.
+ */
+export function feedsCopy({ direct, sourcing }: ConsumerConfig): boolean {
+  return direct || sourcing;
+}

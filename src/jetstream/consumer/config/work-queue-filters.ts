@@ -4,7 +4,7 @@
 import { PatternTrie } from "../../../subjects/pattern-trie.ts";
 import { anyTail } from "../../../subjects/tokens.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
-import { type ConsumerConfig, filtersOf } from "./consumer-config.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "./consumer-config.ts";
 
 interface NamedConfig {
   readonly name: string;
@@ -24,7 +24,7 @@ export class WorkQueueFilters {
   /** Adds a consumer, or replaces its filters. */
   set({ name, config }: NamedConfig): void {
     this.delete(name);
-    if (countsOnWorkQueue(config)) {
+    if (!feedsCopy(config)) {
       const filters = filtersOf(config);
       this.#add(name, filters.length === 0 ? [anyTail] : filters);
     }
@@ -38,7 +38,7 @@ export class WorkQueueFilters {
   }
 
   checkNew(config: ConsumerConfig, mayOverlap = false): ApiError | null {
-    if (!countsOnWorkQueue(config)) {
+    if (feedsCopy(config)) {
       return null;
     }
     if (config.ackPolicy !== "explicit" && config.ackPolicy !== "flow_control") {
@@ -58,7 +58,7 @@ export class WorkQueueFilters {
 
   /** Checks the new filters of the consumer `name` against those of the other consumers. */
   checkChanged(name: string, config: ConsumerConfig): ApiError | null {
-    if (!countsOnWorkQueue(config)) {
+    if (feedsCopy(config)) {
       return null;
     }
     const own = this.#byName.get(name);
@@ -80,8 +80,4 @@ export class WorkQueueFilters {
       this.#names.add(filter, name);
     }
   }
-}
-
-function countsOnWorkQueue(config: ConsumerConfig): boolean {
-  return !config.direct && !config.sourcing;
 }

@@ -571,7 +571,7 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     expect(state).toMatchObject({ messages: 0, consumer_count: 1 });
   });
 
-  test("a worker stops counting the jobs that a source takes from its work queue", async () => {
+  test("a worker keeps the jobs that a source has copied from its work queue", async () => {
     const sites = await CopySites.of(replicas);
     await sites.create("S", { subjects, retention: "workqueue" });
     const config = { durable_name: "W", ack_policy: "explicit", filter_subject: "s.a" };
@@ -580,7 +580,7 @@ describe.each([1, 3])("an edited source (R%d)", (replicas) => {
     expect(await sites.api("CONSUMER.INFO.S.W")).toMatchObject({ num_pending: 3 });
     await sites.createWorked("Q", { sources: [withKeys("a")] });
     await sites.expectJobs();
-    expect(await sites.api("CONSUMER.INFO.S.W")).toMatchObject({ num_pending: 0 });
+    expect(await sites.api("CONSUMER.INFO.S.W")).toMatchObject({ num_pending: 3 });
   });
 
   test("a filtered source reconnects to a work queue that has a worker", async () => {

@@ -1,0 +1,377 @@
+// Tests a work queue that has both a worker and a mirror or sourcing stream. Each of them must get
+// every job, and the queue must remove a job only when both have finished it.
+
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { presentIn } from "../../../support/sequences/stream-steps.ts";
+import type { Received } from "../../host/simulated-client.ts";
+import { CopySites, range } from "../support/copy-sites.ts";
+
+setDefaultTimeout(120_000);
+
+const origin = { name: "S" };
+/** An archive with these settings stores one job, and then stalls. */
+const full = { max_msgs: 1, discard: "new" };
+const hourNanos = 3600e9;
+
+/** The work queue S, its worker W and its archive A. */
+class Queue {
+  readonly sites: CopySites;
+
+  constructor(sites: CopySites) {
+    this.sites = sites;
+  }
+
+  static async of(replicas: number, worker: object | null = {}, stream = {}): Promise<Queue> {
+    const queue = new Queue(await CopySites.of(replicas));
+    await queue.sites.create("S", { subjects: ["s.>"], retention: "workqueue", ...stream });
+    if (worker !== null) {
+      await queue.putWorker(worker);
+    }
+    return queue;
+  }
+
+  async putWorker(settings: object = {}, name = "W"): Promise<void> {
+    const config = { durable_name: name, ack_policy: "explicit", ack_wait: hourNanos, ...settings };
+    await this.sites.api(`CONSUMER.CREATE.S.${name}`, { stream_name: "S", config });
+  }
+
+  async addArchive(settings: object = {}, name = "A"): Promise<void> {
+    await this.sites.create(name, { sources: [origin], ...settings });
+    await this.sites.run(1000);
+  }
+
+  async unstall(): Promise<void> {
+    await this.sites.edit("A", { max_msgs: -1 });
+    await this.sites.settle();
+  }
+
+  /** Fetches jobs, sends `reply` for each unless it is "", and returns their sequences. */
+  async work(batch: number, reply = "+ACK", name = "W"): Promise<readonly number[]> {
+    const { sites } = this;
+    const client = sites.client(0, "a");
+    const jobs: Received[] = [];
+    await sites.run(20);
+    client.subscribe("jobs", (job) => job.reply !== "" && jobs.push(job));
+    const request = JSON.stringify({ batch, expires: 1e9 });
+    client.publish(`$JS.API.CONSUMER.MSG.NEXT.S.${name}`, request, "jobs");
+    await sites.run(1200);
+    for (const job of reply === "" ? [] : jobs) {
+      expect(await sites.finish(client.request(job.reply, reply, "", 5000))).not.toBeNull();
+    }
+    client.close();
+    await sites.run(500);
+    return jobs.map((job) => Number(job.reply.split(".").at(-4)));
+  }
+
+  async stored(name = "S"): Promise<readonly number[]> {
+    return presentIn(await this.sites.api(`STREAM.INFO.${name}`, { deleted_details: true }));
+  }
+
+  /** Expects these jobs now, and again after a restart. */
+  async expectToKeep(jobs: readonly number[]): Promise<void> {
+    expect(await this.stored()).toEqual(jobs);
+    await this.sites.restartHub();
+    expect(await this.stored()).toEqual(jobs);
+  }
+
+  async copyConsumer(): Promise<string> {
+    const { consumers } = await this.sites.api("CONSUMER.NAMES.S");
+    return (consumers as string[]).find((name) => name.startsWith("JS_")) ?? "";
+  }
+}
+
+type Break = (sites: CopySites) => Promise<unknown>;
+
+function breaksOf(replicas: number): [string, Break][] {
+  const stepDown: Break = (sites) => sites.api("STREAM.LEADER.STEPDOWN.S");
+  const scale: Break = async (sites) => {
+    for (const count of [1, 3]) {
+      await sites.edit("S", { num_replicas: count });
+      await sites.run(5000);
+    }
+  };
+  const clustered: [string, Break][] = [
+    ["a change of leader", stepDown],
+    ["scaling", scale],
+  ];
+  return [
+    ["a restart", (sites) => sites.restartHub()],
+    ["a restore", async (sites) => sites.restore(await sites.backUp())],
+    ...(replicas > 1 ? clustered : []),
+  ];
+}
+
+describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
+  test.each([
+    ["mirror", { sources: undefined, mirror: origin }],
+    ["source", {}],
+  ])("the worker gets the jobs that a %s has copied", async (_, settings) => {
+    const queue = await Queue.of(replicas);
+    await queue.addArchive(settings);
+    await queue.sites.write(5, "a", 0, 3000);
+    expect(await queue.stored("A")).toEqual(range(1, 5));
+    expect(await queue.sites.api("CONSUMER.INFO.S.W")).toMatchObject({ num_pending: 5 });
+    expect(await queue.work(9)).toEqual(range(1, 5));
+    expect(await queue.stored()).toEqual([]);
+  });
+
+  test("the direct consumer of an older server's mirror takes no job from the worker", async () => {
+    const queue = await Queue.of(replicas);
+    const client = queue.sites.client(0, "a");
+    const copied: string[] = [];
+    await queue.sites.run(20);
+    client.subscribe("old", ({ body }) => copied.push(body));
+    const config = { direct: true, deliver_subject: "old", ack_policy: "none" };
+    await queue.sites.api("CONSUMER.CREATE.S", { stream_name: "S", config });
+    await queue.sites.write(3);
+    expect(copied).toEqual(["1", "2", "3"]);
+    expect(await queue.work(9)).toEqual(range(1, 3));
+    expect(await queue.stored()).toEqual([]);
+  });
+
+  test("copies drain the jobs that no worker's filter matches, once each has them", async () => {
+    const queue = await Queue.of(replicas, { filter_subject: "s.a" });
+    await queue.addArchive(full);
+    await queue.addArchive({}, "B");
+    await queue.sites.write(6, "ab", 0, 3000);
+    await queue.expectToKeep(range(1, 6));
+    await queue.unstall();
+    expect([await queue.stored("A"), await queue.stored("B")]).toEqual([range(1, 6), range(1, 6)]);
+    expect(await queue.stored()).toEqual([1, 3, 5]);
+  });
+
+  test("a queue without a worker is drained by its copy", async () => {
+    const queue = await Queue.of(replicas, null);
+    await queue.addArchive();
+    await queue.sites.write(3, "a", 0, 3000);
+    expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 3)]);
+  });
+
+  describe.each(breaksOf(replicas))("with %s between the acknowledgements", (_, disturb) => {
+    test("the worker gets the copied jobs", async () => {
+      const queue = await Queue.of(replicas);
+      await queue.addArchive();
+      await queue.sites.write(5, "a", 0, 3000);
+      await disturb(queue.sites);
+      await queue.sites.settle();
+      expect(await queue.work(9)).toEqual(range(1, 5));
+      expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 5)]);
+    });
+
+    test("the copy gets the finished jobs, and the worker does not repeat them", async () => {
+      const queue = await Queue.of(replicas);
+      await queue.addArchive(full);
+      await queue.sites.write(5);
+      expect(await queue.work(4)).toEqual(range(1, 4));
+      await disturb(queue.sites);
+      await queue.sites.settle();
+      expect(await queue.stored()).toEqual(expect.arrayContaining(range(2, 5)));
+      expect(await queue.sites.api("CONSUMER.INFO.S.W")).toMatchObject({ num_pending: 1 });
+      await queue.unstall();
+      expect([await queue.stored(), await queue.stored("A")]).toEqual([[5], range(1, 5)]);
+      expect(await queue.work(9)).toEqual([5]);
+    });
+  });
+
+  /**
+   * A reset has skipped job 1, job 3 is given up, jobs 5 and 7 are finished, job 9 is pending and
+   * job 11 is undelivered. No worker's filter matches the even jobs. The archive has none of them.
+   */
+  async function withEveryKindOfJob(): Promise<Queue> {
+    const queue = await Queue.of(replicas, { filter_subject: "s.a", max_deliver: 1 });
+    await queue.addArchive({ ...full, subjects: ["filler"] });
+    await queue.sites.request(0, "filler");
+    await queue.sites.write(11, "ab");
+    await queue.sites.api("CONSUMER.RESET.S.W", { seq: 2 });
+    expect(await queue.work(1, "-NAK")).toEqual([3]);
+    expect([await queue.work(1), await queue.work(1, "+TERM")]).toEqual([[5], [7]]);
+    expect(await queue.work(1, "")).toEqual([9]);
+    expect(await queue.stored()).toEqual(range(1, 11));
+    return queue;
+  }
+
+  const unfinished = [1, 2, 3, 4, 6, 8, 9, 10, 11];
+
+  test("deleting the copy releases only the finished jobs", async () => {
+    const queue = await withEveryKindOfJob();
+    await queue.sites.api("STREAM.DELETE.A");
+    await queue.sites.run(1000);
+    await queue.expectToKeep(unfinished);
+  });
+
+  test("a copy that catches up releases no job that was skipped or given up", async () => {
+    const queue = await withEveryKindOfJob();
+    await queue.unstall();
+    await queue.expectToKeep([1, 3, 9, 11]);
+  });
+
+  test("the expiry of a copy's consumer releases only the finished jobs", async () => {
+    const queue = await withEveryKindOfJob();
+    const copy = { sourcing: true, deliver_subject: "absent", inactive_threshold: 5e9 };
+    await queue.putWorker({ ...copy, ack_policy: "flow_control", ack_wait: 0 }, "C");
+    await queue.sites.api("STREAM.DELETE.A");
+    await queue.sites.run(1000);
+    expect(await queue.stored()).toEqual(range(1, 11));
+    await queue.sites.run(6000);
+    await queue.expectToKeep(unfinished);
+  });
+
+  test("deleting the copy of a queue without a worker removes no job", async () => {
+    const queue = await Queue.of(replicas, null);
+    await queue.addArchive({ ...full, subjects: ["filler"] });
+    await queue.sites.request(0, "filler");
+    await queue.sites.write(3);
+    await queue.sites.api("STREAM.DELETE.A");
+    await queue.sites.run(1000);
+    await queue.expectToKeep(range(1, 3));
+  });
+
+  test("a reset of the copy's consumer releases the finished jobs that it skips", async () => {
+    const queue = await withEveryKindOfJob();
+    await queue.sites.api(`CONSUMER.RESET.S.${await queue.copyConsumer()}`, { seq: 12 });
+    await queue.sites.run(500);
+    expect(await queue.stored()).toEqual(unfinished);
+  });
+
+  test.each<[string, (queue: Queue) => Promise<unknown>]>([
+    ["is deleted", (queue) => queue.sites.api("CONSUMER.DELETE.S.W")],
+    ["gets another filter", (queue) => queue.putWorker({ filter_subject: "s.b" })],
+  ])("the copied backlog of a worker that %s waits for the next one", async (_, leave) => {
+    const queue = await Queue.of(replicas, { filter_subject: "s.a" });
+    await queue.addArchive();
+    await queue.sites.write(3, "a", 0, 3000);
+    await leave(queue);
+    await queue.expectToKeep(range(1, 3));
+    await queue.putWorker({ filter_subject: "s.a" }, "NEXT");
+    expect(await queue.work(9, "+ACK", "NEXT")).toEqual(range(1, 3));
+    expect(await queue.stored()).toEqual([]);
+  });
+
+  test("an edit of a stalled source releases none of the jobs that it waits for", async () => {
+    const queue = await Queue.of(replicas);
+    await queue.addArchive(full);
+    await queue.sites.write(4, "ab");
+    expect(await queue.work(9)).toEqual(range(1, 4));
+    await queue.sites.edit("A", { sources: [{ ...origin, filter_subject: "s.b" }] });
+    await queue.sites.settle();
+    expect(await queue.stored()).toEqual([2, 4]);
+    await queue.sites.edit("A", { sources: [{ ...origin, filter_subject: "s.b" }], max_msgs: -1 });
+    await queue.sites.settle();
+    expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 3)]);
+  });
+
+  test("one acknowledgement still finishes a job that two workers match", async () => {
+    const queue = await Queue.of(replicas, { filter_subject: "s.a" });
+    await queue.putWorker({ filter_subject: "s.b" }, "ALL");
+    await queue.putWorker({}, "ALL");
+    await queue.addArchive(full);
+    await queue.sites.write(3);
+    expect(await queue.work(9)).toEqual(range(1, 3));
+    await queue.unstall();
+    expect(await queue.stored()).toEqual([]);
+    expect(await queue.sites.api("CONSUMER.INFO.S.ALL")).toMatchObject({ num_pending: 0 });
+  });
+
+  test("a terminated or failed job makes one dead letter, and still reaches the copy", async () => {
+    const metadata = { "midge.dead_letter.subject": "dead" };
+    const queue = await Queue.of(replicas, null);
+    await queue.sites.create("DEAD", { subjects: ["dead"] });
+    await queue.putWorker({ metadata, max_deliver: 1 });
+    await queue.addArchive(full);
+    await queue.sites.write(4);
+    expect([await queue.work(2, "+TERM"), await queue.work(2, "-NAK")].flat()).toEqual(range(1, 4));
+    await queue.sites.restartHub();
+    expect(await queue.work(9)).toEqual([]);
+    await queue.unstall();
+    expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 4)]);
+    expect(await queue.stored("DEAD")).toEqual(range(1, 4));
+  });
+
+  test("a copied job stays until its dead letter is stored", async () => {
+    const queue = await Queue.of(replicas, null);
+    await queue.sites.create("DEAD", { subjects: ["dead"], ...full });
+    await queue.sites.request(0, "dead");
+    await queue.putWorker({ metadata: { "midge.dead_letter.subject": "dead" } });
+    await queue.addArchive();
+    await queue.sites.write(1);
+    await queue.work(1, "+TERM");
+    await queue.expectToKeep([1]);
+    await queue.sites.edit("DEAD", { max_msgs: -1 });
+    await queue.sites.run(60_000);
+    expect([await queue.stored(), await queue.stored("DEAD")]).toEqual([[], [1, 2]]);
+  });
+
+  test("a key is freed by the worker's acknowledgement, and not by the copy's", async () => {
+    const queue = await Queue.of(replicas, { metadata: { "midge.order.key": "subject" } });
+    await queue.addArchive(full);
+    await queue.sites.write(6, "ab", 0, 3000);
+    expect(await queue.work(9)).toEqual([1, 2]);
+    await queue.sites.restartHub();
+    expect(await queue.work(9, "")).toEqual([3, 4]);
+    await queue.unstall();
+    expect(await queue.work(9)).toEqual([]);
+    expect(await queue.stored()).toEqual(range(3, 6));
+    const counts = { num_ack_pending: 2, num_pending: 2 };
+    expect(await queue.sites.api("CONSUMER.INFO.S.W")).toMatchObject(counts);
+  });
+
+  test("more finished jobs than one step removes are released with the copy", async () => {
+    const queue = await Queue.of(replicas, null);
+    const client = queue.sites.client(0, "a");
+    await queue.sites.run(20);
+    client.subscribe("push", ({ reply }) => client.publish(reply, "+ACK"));
+    await queue.putWorker({ deliver_subject: "push", filter_subject: "s.a" });
+    await queue.addArchive({ ...full, subjects: ["filler"] });
+    await queue.sites.request(0, "filler");
+    await queue.sites.write(3000, "ab");
+    expect(await queue.stored()).toHaveLength(3000);
+    await queue.sites.api("STREAM.DELETE.A");
+    await queue.sites.run(2000);
+    expect(await queue.stored()).toEqual(range(1, 1500).map((half) => 2 * half));
+  });
+
+  test("a worker that is served during a restore takes no job from the copy", async () => {
+    const queue = await Queue.of(replicas, null);
+    const { sites } = queue;
+    await queue.putWorker({ deliver_subject: "push", filter_subject: "s.a" }, "A");
+    // These consumers are restored after the worker and before the copy.
+    for (const at of range(1, 40)) {
+      await queue.putWorker({ filter_subject: `s.${at}` }, `B${at}`);
+    }
+    await queue.addArchive(full);
+    await sites.write(5);
+    const backup = await sites.backUp();
+    await sites.api("STREAM.PURGE.S");
+    for (const at of range(0, replicas - 1)) {
+      const client = sites.client(at, "a");
+      await sites.run(20);
+      client.subscribe("push", ({ reply }) => client.publish(reply, "+ACK"));
+    }
+    await sites.restore(backup);
+    await queue.unstall();
+    expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 5)]);
+  });
+});
+
+describe.each([1, 3])("a stream at its consumer limit (R%d)", (replicas) => {
+  test("a new mirror connects, and a source continues after a restart", async () => {
+    const sites = await CopySites.of(replicas);
+    await sites.create("S", { subjects: ["s.>"], max_consumers: 1 });
+    await sites.createWorked("EARLY", { sources: [origin] });
+    await sites.write(3);
+    await sites.api("CONSUMER.CREATE.S.APP", { stream_name: "S", config: { durable_name: "APP" } });
+    await sites.createWorked("LATE", { mirror: origin });
+    await sites.restartHub();
+    await sites.write(3);
+    await sites.expectJobs();
+  });
+
+  test("a work queue's only permitted worker can be created after its copy", async () => {
+    const queue = await Queue.of(replicas, null, { max_consumers: 1 });
+    await queue.addArchive();
+    await queue.putWorker();
+    await queue.addArchive({}, "B");
+    await queue.sites.write(2, "a", 0, 3000);
+    expect([await queue.stored("A"), await queue.stored("B")]).toEqual([range(1, 2), range(1, 2)]);
+  });
+});
