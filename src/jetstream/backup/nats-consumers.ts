@@ -2,7 +2,7 @@
 // alone would make this server deliver or remove other messages than nats-server does.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { type ConsumerConfig, filtersOf } from "../consumer/config/consumer-config.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "../consumer/config/consumer-config.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -67,18 +67,34 @@ export function* keepingPassedMessages<T extends ConsumerWithState>(
       yield;
     }
   }
+  const trackedFrom = firstUncopied(consumers);
   return consumers.map((one, index) => ({
     ...one,
-    state: one.state && { ...one.state, redelivered: redelivered[index] },
+    state: one.state && {
+      ...one.state,
+      ...(trackedFrom > 0 && !feedsCopy(one.config) && { trackedFrom }),
+      redelivered: redelivered[index],
+    },
   }));
+}
+
+/**
+ * Returns the first sequence that a mirror or source may still need, or 0 if there is none. A job
+ * that a worker has passed and a copy needs is finished, and must be removed once it is copied.
+ */
+function firstUncopied(consumers: readonly ConsumerWithState[]): number {
+  const firsts = consumers
+    .filter(({ config }) => feedsCopy(config))
+    .map(({ state }) => (state?.floorStream ?? 0) + 1);
+  return firsts.length === 0 ? 0 : firsts.reduce((one, other) => Math.min(one, other));
 }
 
 export interface PassedMessages {
   /** No later message has been passed. */
   readonly lastSequence: number;
   /**
-   * Returns the index of the first consumer that matches the message, or -1 if none matches or one
-   * still needs it.
+   * Returns the index of a consumer that matches the message, preferably a worker, or -1 if none
+   * matches or one still needs it.
    */
   consumerOf(
     message: Pick<BlockRecord, "sequence" | "bytes" | "subjectStart" | "subjectLength">,
@@ -91,7 +107,9 @@ export function passedMessagesOf(consumers: readonly ConsumerWithState[]): Passe
     index,
     filter: new SubjectFilter(filtersOf(config)),
     needs: neededBy(config, state),
+    isCopy: feedsCopy(config),
   }));
+  readers.sort((one, other) => Number(one.isCopy) - Number(other.isCopy));
   const lastSequence = consumers.reduce(
     (max, { state }) => Math.max(max, state?.deliveredStream ?? 0),
     0,

@@ -510,6 +510,23 @@ describe("a backup in the version 1 format", () => {
     expect([...(restored.consumers[0]?.state.redelivered.keys() ?? [])]).toEqual([2]);
   });
 
+  test("counts the jobs that a worker has passed as finished if they wait for a copy", () => {
+    const copy = '{"durable_name":"A","ack_policy":"flow_control","sourcing":true}';
+    // The copy's ack floor is at sequence 2, and the worker's at 4.
+    const consumers = [
+      ["obs/A/meta.inf", copy],
+      ["obs/A/o.dat", Uint8Array.fromHex("1602000200020000")],
+      ["obs/W/meta.inf", '{"durable_name":"W","ack_policy":"explicit"}'],
+      ["obs/W/o.dat", Uint8Array.fromHex("1602000400040000")],
+    ] as const;
+    const restored = new Restored();
+    Object.assign(restored.config, { retention: "workqueue" });
+    read(restored, files([block], ...consumers));
+    const [ofCopy, ofWorker] = restored.consumers.map(({ state }) => state);
+    expect([ofCopy?.trackedFrom, ofCopy?.redelivered.size]).toEqual([undefined, 0]);
+    expect([ofWorker?.trackedFrom, ofWorker?.redelivered.has(2)]).toEqual([3, true]);
+  });
+
   test("restores its consumers, including those with long names", () => {
     const long = "c".repeat(120);
     const described = (name: string): string =>
