@@ -522,7 +522,7 @@ describe("a backup in the version 1 format", () => {
     const restored = new Restored();
     Object.assign(restored.config, { retention: "workqueue" });
     read(restored, files([block], ...consumers));
-    const [ofCopy, ofWorker] = restored.consumers.map(({ state }) => state);
+    const [ofCopy, ofWorker] = restored.consumers.map((one) => one.state);
     expect([ofCopy?.trackedFrom, ofCopy?.redelivered.size]).toEqual([undefined, 0]);
     expect([ofWorker?.trackedFrom, ofWorker?.redelivered.has(2)]).toEqual([3, true]);
   });
