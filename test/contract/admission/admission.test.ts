@@ -535,25 +535,31 @@ describe.each([...allKinds])("$name", (kind) => {
       expect(seen).toEqual(["data.a 0"]);
     });
 
-    test("while bcrypt checks a password, withdrawn permissions have ended and new ones wait", async () => {
+    test("while bcrypt checks a password, new permissions wait, and only a leaf node keeps withdrawn ones", async () => {
       const allowing = (subjects: string): string =>
         withUser(`permissions { publish { allow: [${subjects}] } }`);
       await using to = await AdmissionServer.start(allowing("data.old, data.kept"));
       const peer = await connected(kind.connect(to, userA));
       const seen = observe(to, "A");
       const check = Promise.withResolvers<boolean>();
-      using _held = spyOn(to.server.host.crypto, "verifyBcrypt").mockReturnValue(check.promise);
+      using hashes = spyOn(to.server.host.crypto, "verifyBcrypt").mockReturnValue(check.promise);
       to.reload(allowing("data.kept, data.new").replace("s3cret", () => `"${bcrypt}"`));
-      for (const subject of ["data.old", "data.new", "data.kept"]) {
+      const isLeaf = kind.type.startsWith("LEAFNODE");
+      // A forbidden publish would close the link of a leaf node.
+      for (const subject of ["data.old", ...(isLeaf ? [] : ["data.new"]), "data.kept"]) {
         await peer.publish(subject);
       }
-      // A leaf node has to reconnect for other permissions.
-      const isLeaf = kind.type.startsWith("LEAFNODE");
-      expect(seen).toEqual(isLeaf ? [] : ["data.kept 0"]);
+      const meanwhile = isLeaf ? ["data.old 0", "data.kept 0"] : ["data.kept 0"];
+      expect(seen).toEqual(meanwhile);
       check.resolve(true);
       await to.server.broker.admissions.whenRechecked();
-      await peer.publish("data.new");
-      expect(seen).toEqual(isLeaf ? [] : ["data.kept 0", "data.new 0"]);
+      // A leaf node has to reconnect for other permissions, which needs no further check.
+      expect(await peer.isOpen()).toBe(!isLeaf);
+      const current = isLeaf ? await connected(kind.connect(to, userA)) : peer;
+      await current.publish("data.new");
+      await current.publish("data.old");
+      expect(seen).toEqual([...meanwhile, "data.new 0"]);
+      expect(hashes).toHaveBeenCalledTimes(1);
     });
 
     test("a session whose user moves to another account does not wait for bcrypt", async () => {
