@@ -224,6 +224,22 @@ test.each([
   expect(await rig.outcome()).toContain(outcome);
 });
 
+const unusedMembers = ["alg", "d", "dp", "dq", "k", "key_ops", "oth", "p", "q", "qi", "use", "x5c"];
+
+test.each([[null], [""], [[]]])("members of a key that are %j are ignored", async (empty) => {
+  const outcomeWith = async (members: object): Promise<string> => {
+    using rig = new OidcRig();
+    const unused = Object.fromEntries(unusedMembers.map((name) => [name, empty]));
+    rig.intercept = () => json({ keys: [{ ...rig.issuer.keys[0]?.jwk, ...unused, ...members }] });
+    await rig.load("{}", 'jwks_url: "https://cdn.example.com/keys"');
+    return await rig.outcome();
+  };
+  expect(await outcomeWith({})).toBe("accepted");
+  for (const encrypting of [{ use: "enc" }, { key_ops: ["encrypt"] }, { alg: "ECDH-ES" }]) {
+    expect(await outcomeWith(encrypting)).toContain("unknown key");
+  }
+});
+
 test("a token that expires while it waits for the keys is rejected", async () => {
   using rig = new OidcRig();
   const slow = Promise.withResolvers<HttpClientResponse>();
