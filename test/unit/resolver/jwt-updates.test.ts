@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from "bun:test";
+import { beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { BunCrypto } from "../../../src/host/crypto/bun-crypto.ts";
 import { SilentLog } from "../../../src/host/logging/silent-log.ts";
 import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
@@ -220,6 +220,67 @@ describe("JWTs received from other servers", () => {
     }
     expect(directory.fetch(account.id)).toBe(order.includes("again") ? null : text);
   });
+
+  function deletionOf(accounts: readonly string[], age: number): string {
+    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts } };
+    return signToken(operator.keys, { kind: "generic", ...parts, more: { iat: issuedAt - age } });
+  }
+
+  /** Queues the merges of a peer's old deletions, and returns the deleted accounts. */
+  function mergeOldDeletions(): readonly string[] {
+    const names = Array.from({ length: 5 }, (_, at) => operator.account(`OLD${at}`).id);
+    for (const name of names) {
+      tokens.mergeDeletion(name, deletionOf([name], 100), true);
+    }
+    return names;
+  }
+
+  test("delay a push by at most one merge", async () => {
+    const names = mergeOldDeletions();
+    const merged = tokens.update(null, tokenOf(0)).then(() => tokens.listDeleted().length);
+    await settle();
+    expect(await merged).toBeLessThanOrEqual(1);
+    expect(tokens.listDeleted().toSorted()).toEqual(names.toSorted());
+  });
+
+  test.each(["renames", "removes"] as const)(
+    "still delete an account whose stale push has overtaken its deletion: %s",
+    async (kind) => {
+      directory = openDirectory(kind);
+      const dropped: string[] = [];
+      const drop = async (name: string): Promise<void> => void dropped.push(name);
+      tokens = new JwtUpdates({ ...targetOf(directory), drop }, { crypto, log: new SilentLog() });
+      const stale = tokenOf(20);
+      mergeOldDeletions();
+      tokens.mergeDeletion(account.id, deletionOf([account.id], 10), kind === "removes");
+      void tokens.update(null, stale);
+      await settle();
+      expect([inForce, dropped, tokens.lookup(account.id)]).toEqual([[stale], [account.id], null]);
+    },
+  );
+
+  test.each([
+    ["removes", 1],
+    ["renames", 0],
+  ] as const)(
+    "for a deleted account are logged once if a push restores it: %s",
+    async (kind, lines) => {
+      const log = new SilentLog();
+      using warn = spyOn(log, "warn");
+      directory = openDirectory(kind);
+      tokens = new JwtUpdates(targetOf(directory), { crypto, log });
+      const text = tokenOf(20);
+      void tokens.remove(deletionOf([account.id], 10));
+      // This JWT may have been in flight during the deletion.
+      await merge(text);
+      expect(warn).not.toHaveBeenCalled();
+      time.advance(10_000);
+      await merge(text);
+      await merge(text);
+      expect(warn.mock.calls.join("\n").split(account.id)).toHaveLength(lines + 1);
+      expect(inForce).toEqual([]);
+    },
+  );
 
   test("need no exchange between equal directories, which have equal digests", async () => {
     const other = openDirectory();

@@ -73,12 +73,17 @@ class Member {
     await this.settle();
   }
 
-  /** Requests run in order, so the reply to an invalid one marks the end of all earlier work. */
+  /**
+   * Requests run in order, so the reply to an invalid one marks the end of all earlier ones. It
+   * overtakes waiting merges, so it is repeated until it needs no time, and thus follows no work.
+   */
   async settle(): Promise<void> {
-    const done = this.store.remove("");
-    while (Bun.peek.status(done) === "pending") {
+    for (let isBusy = true; isBusy; ) {
       await new Promise((resolve) => setImmediate(resolve));
-      this.#time.advance(60_000);
+      const done = this.store.remove("");
+      await new Promise((resolve) => setImmediate(resolve));
+      isBusy = Bun.peek.status(done) === "pending";
+      this.#time.advance(isBusy ? 60_000 : 0);
     }
   }
 }
