@@ -91,6 +91,11 @@ export class Diagnostics {
     this.#warnings.push(text);
   }
 
+  /** Like `warning`, but does not make -t fail. */
+  notice(text: string): void {
+    this.#notes.push(text);
+  }
+
   /** `reason` completes the sentence `"key" has no effect: ...`. */
   noEffect(node: ConfigNode, reason: string): void {
     this.#notes.push(`${locationOf(node)}: ${goQuote(node.key)} has no effect: ${reason}`);

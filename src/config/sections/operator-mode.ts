@@ -91,7 +91,7 @@ export function readOperators(draft: Draft, disk: ConfigDisk, diagnostics: Diagn
   }
   if (operatorMode.operators.length === 0 && operatorMode.trustedKeys.length === 0) {
     if (operatorMode.defaultSentinel === null) {
-      diagnostics.warning("An account resolver has no effect without operators or trusted keys");
+      diagnostics.notice("An account resolver has no effect without operators or trusted keys");
       draft.operatorMode = null;
     }
     return;

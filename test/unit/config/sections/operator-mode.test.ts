@@ -26,10 +26,11 @@ describe("an operator", () => {
     expect(errorOf("operator: none.jwt")).toMatch(/error parsing operator JWT: open none.jwt/);
   });
 
-  test("is required for a resolver, which otherwise causes a warning", () => {
-    const { options, warnings } = load("resolver: MEMORY\nport: 4222\n");
+  test("is required for a resolver, which otherwise causes a warning that does not fail -t", () => {
+    const { options, warnings, notes } = load("resolver: MEMORY\nport: 4222\n");
     expect(options.operatorMode).toBeNull();
-    expect(warnings).toEqual([expect.stringMatching(/no effect without operators/)]);
+    expect(warnings).toEqual([]);
+    expect(notes).toEqual([expect.stringMatching(/no effect without operators/)]);
   });
 });
 
