@@ -139,6 +139,16 @@ function* ofReplication({ jetStream, cluster }: Options, entries: ConfigEntries)
       "unlike on nats-server, replicated streams ignore sync_interval and sync before they acknowledge: use write caching where latency matters more";
     yield [nodeOf(entries, "jetstream", "sync_interval sync"), reason];
   }
+  if (jetStream.storeDir === null) {
+    const reason =
+      "if a quorum of servers restarts with empty stores, replicated streams wait for a rescue, whereas nats-server resumes without their messages: set store_dir to a persistent volume";
+    yield [nodeOf(entries, "jetstream"), reason];
+  }
+  if (jetStream.maxStore === 0) {
+    const reason =
+      "unlike on nats-server, replicated memory streams write their messages to disk: allow space for several times their size, or use write caching";
+    yield [nodeOf(entries, "jetstream", "max_file_store max_file"), reason];
+  }
   if (jetStream.limits.maxHaAssets > 0) {
     const reason =
       "unlike on nats-server, consumers do not count towards max_ha_assets: size it for streams only";

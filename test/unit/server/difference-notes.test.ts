@@ -47,6 +47,7 @@ test.each([
     storing('sync_interval: "2m"'),
   ],
   ["max_ha_assets", cluster + storing("limits { max_ha_assets: 9 }"), cluster + storing("")],
+  ["memory streams write", cluster + storing("max_file_store: 0"), storing("max_file_store: 0")],
   ["the whole value of $BARE", "server_tags: $BARE", "server_tags: $QUOTED"],
 ])(
   "the note %p appears only where it applies, and passes --strict",
@@ -55,3 +56,16 @@ test.each([
     expect(await check(same)).not.toContain("note:");
   },
 );
+
+test.each([
+  [`${cluster}jetstream {}`, true],
+  ["jetstream {}", false],
+])("the note about a rescue accompanies the missing store_dir of %p: %p", async (text, isNoted) => {
+  const ports = memoryPorts({ [fileName]: text });
+  const { code, text: output } = await commandResult(host, ["config", "check", fileName], {
+    ports,
+  });
+  expect(code).toBe(0);
+  expect(output).toContain("warning: streams are stored in the temporary directory");
+  expect(output.includes("note: if a quorum of servers restarts with empty stores")).toBe(isNoted);
+});
