@@ -184,6 +184,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     if (peer === undefined) {
       return apiErrors.clusterPeerNotMember;
     }
+    // The group itself must commit the change, and an unfinished one has not replaced its voters.
+    const voters = (known.placed.origin ?? known.placed).replicas.map(peerOf);
+    if (2 * voters.filter((one) => !this.#isDown(one)).length <= voters.length) {
+      return voters.length === 1 ? onlyServerOffline : noStreamQuorum;
+    }
     const staying = peers.filter((one) => one !== peer);
     const failure = this.#deps.placement.relocate(known, { staying, excluded: [peer] });
     return failure === null ? null : apiErrors.peerRemap;
@@ -389,3 +394,9 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 }
 
 const noReplacement: ApiError = apiErrors.clusterNoPeers("no replacement peer connected");
+const noStreamQuorum: ApiError = apiErrors.raftGeneral(
+  "the stream has no quorum: restart its offline servers, or remove them with 'nats server cluster peer-remove'",
+);
+const onlyServerOffline: ApiError = apiErrors.raftGeneral(
+  "the stream's only server is offline: restart it, or delete the stream",
+);

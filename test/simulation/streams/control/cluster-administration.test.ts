@@ -369,3 +369,60 @@ test("Raft groups are listed under the account that owns their streams", async (
     expect(await groupsOf("$G")).toEqual([expect.stringMatching(/^S-R3F-/)]);
   });
 }, 60_000);
+
+/**
+ * Plays a story in a cluster of five, in which the stream S with one message is on the last three.
+ */
+function playWithFive(story: (cluster: StreamCluster) => Promise<void>): Promise<void> {
+  const cluster = new StreamCluster(1, []);
+  for (const at of [0, 1, 2, 3, 4]) {
+    cluster.start(at, { serverTags: at === 0 || at === 1 ? [] : ["first"] });
+  }
+  return cluster.play(async () => {
+    await untilHealthy(cluster);
+    const placed = { ...stream, placement: { tags: ["first"] } };
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", placed, done);
+    await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", stream, done);
+    await cluster.ask(0, "s.1", "x", done);
+    await story(cluster);
+  });
+}
+
+test("a stream without a quorum refuses a peer removal, and names the removal that works", () =>
+  playWithFive(async (cluster) => {
+    cluster.kill(3);
+    cluster.kill(4);
+    await cluster.pause(6000);
+    for (const peer of ["four", "three"]) {
+      expect(await errorOf(cluster.client(0), "$JS.API.STREAM.PEER.REMOVE.S", { peer })).toMatch(
+        /^10041 the stream has no quorum: .* 'nats server cluster peer-remove'$/,
+      );
+    }
+    for (const peer of ["four", "five"]) {
+      await cluster.ask(cluster.administrator(0), "$JS.API.SERVER.REMOVE", { peer }, done);
+    }
+    await cluster.pause(10_000);
+    expect((await isAt(cluster, "S", ["one", "two", "three"])).state?.messages).toBe(1);
+  }));
+
+test("a stream with a quorum replaces an offline peer", () =>
+  playWithFive(async (cluster) => {
+    cluster.kill(4);
+    await cluster.pause(6000);
+    const remove = "$JS.API.STREAM.PEER.REMOVE.S";
+    expect(await errorOf(cluster.client(0), remove, { peer: "five" })).toContain('"success":true');
+    await cluster.pause(5000);
+    const servers = serversOf(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", done));
+    expect(servers.toSorted().join()).toMatch(/^four,(one,three|three,two)$/);
+  }));
+
+test("an unreplicated stream refuses the removal of its offline server", () =>
+  playWithFive(async (cluster) => {
+    const single = { name: "U", placement: { tags: ["first"] } };
+    const [peer = ""] = serversOf(await cluster.ask(0, "$JS.API.STREAM.CREATE.U", single, done));
+    cluster.kill(cluster.at(peer));
+    await cluster.pause(6000);
+    expect(await errorOf(cluster.client(0), "$JS.API.STREAM.PEER.REMOVE.U", { peer })).toBe(
+      "10041 the stream's only server is offline: restart it, or delete the stream",
+    );
+  }));
