@@ -33,20 +33,24 @@ import { isExcluded } from "../meta-group/placement.ts";
 import type { AwaitedServer, WantedStreams } from "../meta-group/stream-survey.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
-import type { DecodedStream } from "./cluster-streams.ts";
+import { type DecodedStream, descriptionOf } from "./cluster-streams.ts";
 
 /** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
 /** The cache of the hashes of server names is emptied at this size. */
 const maxCachedHashes = 1024;
+/** A new stream has this long to form its group before it fails /healthz. */
+const maxFormingMillis = 5000;
 
 export class ClusterView implements ClusterStatus {
   readonly #deps: ControlDeps;
   /** By server name. Every info names its replicas by these SHA-256 hashes. */
   readonly #hashes: Map<string, string> = new Map();
+  readonly #startNanos: bigint;
 
   constructor(deps: ControlDeps) {
     this.#deps = deps;
+    this.#startNanos = deps.clock.wallNanos();
   }
 
   get identity(): ClusterIdentity {
@@ -487,7 +491,19 @@ export class ClusterView implements ClusterStatus {
   }
 
   lagging(): Gradual<readonly UnreadyStream[]> {
-    return unreadyStreams(this.#deps);
+    return unreadyStreams(this.#deps, (placed) => this.#isNew(placed));
+  }
+
+  /**
+   * A stream from before this server's start is not new, because its replica may have messages to
+   * catch up on. The creation time is the meta leader's, whose clock may be ahead.
+   */
+  #isNew({ stream, placement }: PlacedStream): boolean {
+    const createdNanos = descriptionOf(stream)?.createdNanos ?? 0n;
+    const ageMillis = Number(this.#deps.clock.wallNanos() - createdNanos) / nanosPerMilli;
+    return (
+      placement === 0 && createdNanos >= this.#startNanos && Math.abs(ageMillis) < maxFormingMillis
+    );
   }
 }
 

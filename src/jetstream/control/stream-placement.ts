@@ -9,7 +9,12 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { type BucketAccess, bucketAccessOf } from "../meta-group/bucket-access.ts";
 import type { MetaServer, MetaStream } from "../meta-group/meta-entry.ts";
 import type { MetaState, PlacedStream } from "../meta-group/meta-state.ts";
-import { choosePeers, type FormerPlacement, hasTag } from "../meta-group/placement.ts";
+import {
+  choosePeers,
+  type FormerPlacement,
+  hasTag,
+  isAtReplicatedLimit,
+} from "../meta-group/placement.ts";
 import { ServerLoads } from "../meta-group/server-loads.ts";
 import { resourcesExceeded } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -287,18 +292,26 @@ export class StreamPlacement {
   }
 
   /**
-   * The stream's current servers that satisfy the new placement: the leader first, then reachable
-   * servers, then the rest.
+   * The stream's current servers that may keep it under the new configuration: the leader first,
+   * then reachable servers, then the rest.
    */
   #fitting({ placed }: DecodedStream, config: StreamConfig): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
     const leader = replicator.group(placed.stream.group)?.leader;
+    const becomesReplicated = placed.replicas.length === 1 && config.replicas > 1;
     const rank = (replica: ReplicaId): number =>
       replica === leader ? 0 : this.#isOnline(peerOf(replica)) ? 1 : 2;
     return placed.replicas
       .toSorted((one, other) => rank(one) - rank(other))
       .map(peerOf)
-      .filter((peer) => mayKeep(meta.state?.servers.get(peer), config));
+      .filter((peer) => mayKeep(meta.state?.servers.get(peer), config))
+      .filter((peer) => !(becomesReplicated && this.#isAtReplicatedLimit(peer)));
+  }
+
+  #isAtReplicatedLimit(peer: PeerId): boolean {
+    const { meta, placementRules } = this.#deps;
+    const load = meta.state && loadsIn(meta.state, this.proposed).of(peer);
+    return isAtReplicatedLimit(load?.replicated ?? 0, placementRules());
   }
 
   /** A server in lame duck mode counts as offline, because it soon will be. */
@@ -343,14 +356,16 @@ export class StreamPlacement {
     }
     const { replicas, placement, storage: kind } = config;
     const loads = assumed ?? loadsIn(state, this.proposed);
+    const linked = this.#deps.linked();
     const candidates = [...state.servers.values()].map((server) => {
       const { peer, cluster, tags: ownTags } = server;
       const { streams, replicated, leaders } = loads.of(peer);
       const availableBytes = availableOn(server, loads, kind === "memory");
       const isOnline = this.#isOnline(peer);
-      const handicap = replicator.fitness.handicapOf(peer);
+      const isUnconfirmed = isOnline && !(replicator.isActive(peer) || linked.includes(peer));
+      const health = { isOnline, isUnconfirmed, handicap: replicator.fitness.handicapOf(peer) };
       const counts = { streams, replicated, leaders };
-      return { peer, cluster, tags: ownTags, isOnline, handicap, availableBytes, ...counts };
+      return { peer, cluster, tags: ownTags, ...health, availableBytes, ...counts };
     });
     const chosen = choosePeers(
       candidates,

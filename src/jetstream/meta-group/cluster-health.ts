@@ -10,6 +10,12 @@ import type { MetaGroup } from "./meta-group.ts";
 import type { PlacedStream } from "./meta-state.ts";
 
 const scanBatchSize = 100;
+/** The reasons that a new group passes through until its first leader has reached this replica. */
+const forming = {
+  missing: "group node missing",
+  leaderless: "group node unhealthy",
+  behind: "stream catching up",
+};
 
 export interface ClusterHealthDeps {
   readonly meta: MetaGroup;
@@ -24,6 +30,8 @@ export interface UnreadyStream {
   readonly account: string;
   readonly stream: string;
   readonly reason: string;
+  /** The stream has just been created, and its group is still forming. */
+  readonly isForming: boolean;
 }
 
 /** Returns null if the meta layer is ready. */
@@ -53,13 +61,18 @@ export function metaProblem(deps: ClusterHealthDeps): string | null {
  * The streams with a replica on this server that could not yet tolerate the loss of another
  * replica.
  */
-export function* unreadyStreams(deps: ClusterHealthDeps): Gradual<readonly UnreadyStream[]> {
+export function* unreadyStreams(
+  deps: ClusterHealthDeps,
+  isNew: (placed: PlacedStream) => boolean,
+): Gradual<readonly UnreadyStream[]> {
   const own = ownPeers(deps);
   const found: UnreadyStream[] = [];
   yield* forEachInBatches(deps.meta.state?.streams.values() ?? [], scanBatchSize, (placed) => {
     const reason = streamProblem(deps, placed, own);
     if (reason !== null) {
-      found.push({ account: placed.stream.account, stream: placed.stream.name, reason });
+      const { account, name: stream } = placed.stream;
+      const isForming = Object.values(forming).includes(reason) && isNew(placed);
+      found.push({ account, stream, reason, isForming });
     }
   });
   return found;
@@ -77,20 +90,20 @@ function streamProblem(
   const group = replicator.group(stream.group);
   if (group?.id !== assigned) {
     const isDisabled = account(stream.account)?.isEnabled === false;
-    return isDisabled ? "JetStream not enabled for account" : "group node missing";
+    return isDisabled ? "JetStream not enabled for account" : forming.missing;
   }
   if (group.error !== null) {
     return `node write error: ${group.error}`;
   }
   if (group.leader === "") {
-    return "group node unhealthy";
+    return forming.leaderless;
   }
   if (group.space.shortage !== null) {
     return `stream catching up: the replica ${group.space.shortage}`;
   }
   return group.hasCaughtUp && group.isUpToDate && isSettledVoter(group, own)
     ? null
-    : "stream catching up";
+    : forming.behind;
 }
 
 /**

@@ -18,6 +18,8 @@ const minShareOfSpace = 0.1;
 
 export interface Candidate extends Pick<MetaServer, "peer" | "cluster" | "tags"> {
   readonly isOnline: boolean;
+  /** The meta leader has had no contact with it since its own start, so it may be down. */
+  readonly isUnconfirmed?: boolean;
   /** An unfit server is chosen only if too few others are eligible. */
   readonly handicap?: number;
   /** Unreserved space of the storage type that the stream uses. */
@@ -161,7 +163,9 @@ function chooseIn(
 
 function fittestFirst(one: Candidate, other: Candidate): number {
   return (
-    Number(other.isOnline) - Number(one.isOnline) || (one.handicap ?? 0) - (other.handicap ?? 0)
+    Number(other.isOnline) - Number(one.isOnline) ||
+    Number(one.isUnconfirmed === true) - Number(other.isUnconfirmed === true) ||
+    (one.handicap ?? 0) - (other.handicap ?? 0)
   );
 }
 
@@ -172,6 +176,11 @@ export function hasTag(tags: readonly string[], wanted: string): boolean {
 
 export function isExcluded({ tags }: Pick<MetaServer, "tags">): boolean {
   return tags.includes(excludingTag);
+}
+
+/** Whether a server with this many replicated streams may not get another. */
+export function isAtReplicatedLimit(replicated: number, rules: PlacementRules): boolean {
+  return rules.maxReplicatedStreams > 0 && replicated >= rules.maxReplicatedStreams;
 }
 
 function mayHave(candidate: Candidate, request: PlacementRequest, why: Rejections): boolean {
@@ -210,7 +219,7 @@ function mayHave(candidate: Candidate, request: PlacementRequest, why: Rejection
     why.reasons.add("insufficient storage");
     return false;
   }
-  if (request.maxReplicatedStreams > 0 && replicated >= request.maxReplicatedStreams) {
+  if (request.replicas > 1 && isAtReplicatedLimit(replicated, request)) {
     why.reasons.add("miscellaneous issue");
     return false;
   }

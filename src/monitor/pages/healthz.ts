@@ -343,8 +343,9 @@ function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Gradual
     });
   }
   const { status = null } = jetStream.context.cluster ?? {};
-  for (const { account, stream, reason } of status === null ? [] : yield* status.lagging()) {
-    if (isAsked(account, stream)) {
+  const lagging = status === null ? [] : yield* status.lagging();
+  for (const { account, stream, reason, isForming } of lagging) {
+    if (isAsked(account, stream) && !(isForming && options.stream === "")) {
       const error = `JetStream stream '${account} > ${stream}' is not current: ${reason}`;
       found.errors.push({ type: "STREAM", account, stream, error });
     }
