@@ -12,10 +12,13 @@ const batches = [...Map.groupBy(seeds(4 * variants.length), variantOf)];
 test.each(batches.map(([variant, batch]) => [variant.name, batch, variant] as const))(
   "breaks change no message, consumer state or delivery (%s, seeds %j)",
   async (_, batch, variant) => {
-    const scripts = batch.map((seed) => scriptOf(seed, variant));
+    const scripts = [false, true].flatMap((isQueueCopy) =>
+      batch.map((seed) => scriptOf(seed, variant, { isQueueCopy })),
+    );
     const players = await playBoth(simulatedServers(batch[0] ?? 0), scripts, variant);
     for (const [at, player] of players.entries()) {
-      expect(failuresOf(player), [`seed ${batch[at]}`, ...player.history].join("\n")).toEqual([]);
+      const title = `seed ${batch[at % batch.length]}${at < batch.length ? "" : " with --copies"}`;
+      expect(failuresOf(player), [title, ...player.history].join("\n")).toEqual([]);
       expect(player.trace).toHaveLength(player.script.length);
     }
   },

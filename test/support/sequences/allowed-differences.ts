@@ -1,5 +1,5 @@
 // Decides whether the manual allows a difference between a run with breaks and the run
-// without them. The model still checks each of those runs by itself.
+// without them, which nats-server may have played. The model still checks each run by itself.
 
 import type { Delivery } from "./consumer-steps.ts";
 import type { Step } from "./script.ts";
@@ -12,6 +12,8 @@ export interface Difference {
   /** The JSON values without breaks and with them. */
   readonly wanted: string;
   readonly seen: string;
+  /** nats-server has played the run without breaks. */
+  readonly hasOracle: boolean;
   /** The cluster has given the stream another leader since the last break. */
   readonly isRebalanced: boolean;
 }
@@ -21,6 +23,9 @@ export const lateRedelivery = "a new leader redelivers later";
 /** Returns the reason why the difference is allowed, or "". */
 export function allowanceFor(model: StreamModel, difference: Difference): string {
   const { key, step, wanted, seen } = difference;
+  if (key === "stored" && model.config.retention === "workqueue") {
+    return forJobs(model, difference);
+  }
   if (key === "stored") {
     return model.config.retention === "interest" ? forStored(model, JSON.parse(wanted)) : "";
   }
@@ -49,7 +54,22 @@ function forStored({ stored, lingering, skipped }: StreamModel, wanted: readonly
   return differing.isSubsetOf(skipped.union(lingering)) ? "skipped messages are removed" : "";
 }
 
-function forDeliveries({ settings, allowances }: ConsumerModel, difference: Difference): string {
+function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Difference): string {
+  const before = new Set<number>(JSON.parse(wanted));
+  const after = new Set<number>(JSON.parse(seen));
+  if (!after.isSubsetOf(before)) {
+    const isKept = before.isSubsetOf(after) && after.difference(before).isSubsetOf(model.unproven);
+    return hasOracle && isKept ? "jobs stay after a reset or a change of filter" : "";
+  }
+  if (step === "break" && before.difference(after).isSubsetOf(model.drainedAgain)) {
+    return "a restored copy drains jobs without a worker";
+  }
+  // The model has checked that they were finished.
+  return hasOracle && step === "drop" ? "finished jobs are removed with the copy" : "";
+}
+
+function forDeliveries(consumer: ConsumerModel, difference: Difference): string {
+  const { settings, allowances, rejected } = consumer;
   const wanted: readonly Delivery[] = JSON.parse(difference.wanted) ?? [];
   const seen: readonly Delivery[] = JSON.parse(difference.seen) ?? [];
   const counts = (all: readonly Delivery[]): string => `${all.map(([, count]) => count)}`;
@@ -61,6 +81,11 @@ function forDeliveries({ settings, allowances }: ConsumerModel, difference: Diff
   }
   if (difference.isRebalanced && seen.length < wanted.length && firsts(wanted) === firsts(seen)) {
     return lateRedelivery;
+  }
+  const isMissed = ([sequence, count]: Delivery): boolean =>
+    count > 1 && rejected.has(sequence) && wanted.every(([other]) => other !== sequence);
+  if (difference.hasOracle && seen.some(isMissed)) {
+    return "nats-server forgets a -NAK at a purge or an edit";
   }
   return [...allowances].at(-1) ?? "";
 }

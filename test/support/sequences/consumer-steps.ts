@@ -167,6 +167,9 @@ export class ConsumerSteps {
     const error = errorOf(await this.#put(name, config, "update"));
     if (error === null) {
       consumer.edited(changes);
+      if (changes.filters !== undefined) {
+        this.#model.noteMoved();
+      }
       await this.#awaitDeadLetters(consumer);
     }
     return error;
@@ -191,6 +194,7 @@ export class ConsumerSteps {
     if (reply.error === undefined) {
       consumer.reset(seq, reply.reset_seq, this.#model.last);
       this.#model.noteStart(consumer);
+      this.#model.noteMoved();
     }
     return [seq, errorOf(reply)];
   }
@@ -325,6 +329,7 @@ export class ConsumerSteps {
     } else if (word === "-NAK") {
       consumer.held.delete(sequence);
       consumer.queued.add(sequence);
+      consumer.rejected.add(sequence);
     }
     if (waits && (isNak || word === "+TERM")) {
       await this.#awaitDeadLetters(consumer);

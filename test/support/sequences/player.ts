@@ -22,12 +22,20 @@ export interface Finding {
   readonly isAllowed: boolean;
 }
 
+/** The results of a run without breaks. */
+export interface Expected {
+  readonly trace: readonly Observation[];
+  /** nats-server has played it. */
+  readonly isOfOracle?: boolean;
+  /** The trace ends here, because nats-server itself has violated the model. */
+  readonly failure?: Finding;
+}
+
 export interface PlayerDeps {
   readonly breaks: Breaks;
   readonly name: string;
   readonly replicas: number;
-  /** The trace of the run without breaks. */
-  readonly expected: readonly Observation[];
+  readonly expected: Expected;
 }
 
 /** A replicated stream may remove a message just after it has replied. */
@@ -52,6 +60,7 @@ export class Player {
   readonly #copy: StreamCopy;
   /** Empty after the first difference, because further ones would follow from it. */
   #expected: readonly Observation[];
+  readonly #hasOracle: boolean;
   #isStuck = false;
   /** The stream's leader after its creation or the last break. */
   #leader: string | undefined;
@@ -62,7 +71,12 @@ export class Player {
     this.#breaks = breaks;
     this.#connection = breaks.connection;
     this.#name = name;
-    this.#expected = expected;
+    this.#expected = expected.trace;
+    this.#hasOracle = expected.isOfOracle === true;
+    if (expected.failure !== undefined) {
+      const { step, kind, detail } = expected.failure;
+      this.findings.push({ step, kind: `nats-server: ${kind}`, detail, isAllowed: true });
+    }
     this.#stream = new StreamSteps(deps, replicas);
     this.#consumers = new ConsumerSteps(deps);
     this.#copy = new StreamCopy(deps);
@@ -107,9 +121,8 @@ export class Player {
     }
     switch (step.kind) {
       case "break":
-        for (const name of this.#copy.exists ? [this.#name, this.#copy.name] : [this.#name]) {
-          await this.#breaks.disturbStream(name);
-        }
+        await this.#breaks.disturbStream(this.#name);
+        await this.#disturbCopy();
         for (const consumer of this.#model.consumers.values()) {
           consumer.noteBreak();
           await this.#consumers.repeatCreation(consumer, this.#breaks.kind === "restore");
@@ -119,10 +132,25 @@ export class Player {
         return await this.#drain();
       case "copy":
         return { result: await this.#copy.perform(step) };
+      case "stall":
+      case "unstall":
+      case "drop":
+        return { result: await this.#copy.control(step) };
       case "publish":
         return { result: await this.#publish(step.messages) };
       default:
         return { result: await this.#stream.perform(step) };
+    }
+  }
+
+  async #disturbCopy(): Promise<void> {
+    const isRestore = this.#breaks.kind === "restore";
+    // A restore deletes the copy first, and with it the paused consumer.
+    if (this.#copy.exists && !(isRestore && this.#copy.isStalled)) {
+      await this.#breaks.disturbStream(this.#copy.name);
+      if (isRestore) {
+        this.#copy.noteRestored();
+      }
     }
   }
 
@@ -186,7 +214,7 @@ export class Player {
     const isAsExpected = async (): Promise<boolean> => {
       info = await this.#stream.settled();
       seen = await this.#stateIn(info, kind === "break" || kind === "drain");
-      return wanted === undefined || Object.keys(seen).every((key) => wanted[key] === seen[key]);
+      return Object.entries(seen).every(([key, value]) => (wanted?.[key] ?? value) === value);
     };
     await this.#connection.becomesTrue(isAsExpected, settleMillis);
     if (kind === "create" || kind === "break") {
@@ -232,10 +260,12 @@ export class Player {
       return;
     }
     this.#expected = [];
-    const detail = `${key} is ${seen[key]} after a ${step.kind}, but ${wanted?.[key]} without breaks`;
+    const other = this.#hasOracle ? "on nats-server" : "without breaks";
+    const detail = `${key} is ${seen[key]} after a ${step.kind}, but ${wanted?.[key]} ${other}`;
     const allowance = allowanceFor(this.#model, {
       key,
       step: step.kind,
+      hasOracle: this.#hasOracle,
       wanted: wanted?.[key] ?? "",
       seen: seen[key] ?? "",
       isRebalanced: (await this.#stream.settled()).cluster?.leader !== this.#leader,

@@ -59,7 +59,10 @@ const featureShares = {
   markers: 12,
 } as const;
 
-export type Feature = keyof typeof featureShares;
+/** Only the sequences about the copy of a work queue use these features. */
+const queueCopyShares = { stall: 75, drop: 30, capped: 30 } as const;
+
+export type Feature = keyof typeof featureShares | keyof typeof queueCopyShares;
 
 const timed: readonly Feature[] = ["ttl", "age", "schedule", "markers"];
 /** These could reject a message that the server adds, or the consumer of a copy. */
@@ -126,7 +129,17 @@ export interface CopyStep {
   readonly filters: readonly string[];
 }
 
-export type Step = StreamStep | ConsumerStep | CopyStep | { readonly kind: "break" | "drain" };
+/** "stall" pauses the copy's consumer on the origin until "unstall". "drop" deletes the copy. */
+export interface CopyControl {
+  readonly kind: "stall" | "unstall" | "drop";
+}
+
+export type Step =
+  | StreamStep
+  | ConsumerStep
+  | CopyStep
+  | CopyControl
+  | { readonly kind: "break" | "drain" };
 export type Script = readonly Step[];
 
 /** Alternative settings, and the feature that they need. */
@@ -183,8 +196,15 @@ const replies = [
   `-NAK {"delay":${hourNanos}}`,
 ];
 
-export function drawScript(seed: number, without: readonly string[] = []): Script {
-  return new ScriptDrawer(seed, without).draw();
+export interface ScriptOptions {
+  /** The features that no script uses. */
+  readonly without?: readonly string[];
+  /** The stream is a work queue, with a copy beside its workers. */
+  readonly isQueueCopy?: boolean;
+}
+
+export function drawScript(seed: number, options: ScriptOptions = {}): Script {
+  return new ScriptDrawer(seed, options).draw();
 }
 
 class ScriptDrawer {
@@ -192,11 +212,15 @@ class ScriptDrawer {
   readonly #features: Set<string>;
   readonly #retention: string;
   readonly #consumers: Set<string> = new Set();
+  readonly #isQueueCopy: boolean;
   #messages = 0;
 
-  constructor(seed: number, without: readonly string[]) {
+  constructor(seed: number, { without = [], isQueueCopy = false }: ScriptOptions) {
     const random = new SimulatedRandom(seed);
-    const drawn = Object.entries(featureShares).filter(([, share]) => random.below(100) < share);
+    // A source excludes the mirror.
+    const ofCopy = { ...queueCopyShares, mirror: 100, source: 50 };
+    const shares = Object.entries({ ...featureShares, ...(isQueueCopy && ofCopy) });
+    const drawn = shares.filter(([, share]) => random.below(100) < share);
     const features = new Set(drawn.map(([name]) => name)).difference(new Set(without));
     for (const [feature, excluded] of exclusions) {
       for (const other of features.has(feature) ? excluded : []) {
@@ -206,7 +230,9 @@ class ScriptDrawer {
     const addsMessages = features.has("schedule") || features.has("markers");
     const interest = addsMessages ? "limits" : "interest";
     const retention = random.pick(["limits", interest, interest, "workqueue", "workqueue"]);
-    this.#retention = features.has("counter") ? "limits" : retention;
+    const usual = features.has("counter") ? "limits" : retention;
+    this.#retention = isQueueCopy ? "workqueue" : usual;
+    this.#isQueueCopy = isQueueCopy;
     this.#random = random;
     this.#features = features;
   }
@@ -217,6 +243,9 @@ class ScriptDrawer {
       .filter(([, feature]) => this.#has(feature))
       .flatMap(([weight, , make]) => Array.from({ length: weight }, () => make));
     const script: Step[] = [this.#create(), this.#add()];
+    if (this.#isQueueCopy) {
+      script.push(this.#copy());
+    }
     let breaks = 0;
     while (script.length < stepsPerScript) {
       const needsConsumer = this.#consumers.size === 0 && random.isOne(3);
@@ -228,7 +257,8 @@ class ScriptDrawer {
         script.push({ kind: "break" });
       }
     }
-    return [...script, { kind: "break" }, { kind: "drain" }];
+    script.push({ kind: "break" }, { kind: "drain" });
+    return this.#has("stall") ? [...script, { kind: "unstall" }] : script;
   }
 
   #has(feature: Feature | null): boolean {
@@ -249,6 +279,7 @@ class ScriptDrawer {
       ["batch", valuesOf("allow_atomic", true)],
       ["counter", valuesOf("allow_msg_counter", true)],
       ["schedule", valuesOf("allow_msg_schedules", true)],
+      ["capped", valuesOf("max_consumers", 1, 2)],
       // A message's TTL may be shorter than the marker's only in a stream like a bucket.
       [
         "markers",
@@ -295,12 +326,6 @@ class ScriptDrawer {
       keep: 0,
       ...random.pick([{}, { keep: 1 + random.below(3) }, { nth: random.below(12) }]),
     });
-    const copy = (): Step => ({
-      kind: "copy",
-      isMirror: this.#has("mirror"),
-      isWorkQueue: random.isOne(2),
-      filters: random.pick([[], [], ...narrowFilters]),
-    });
     const pending = (): Message => ({
       ...this.#message(0),
       subject: scheduleSubject,
@@ -319,9 +344,23 @@ class ScriptDrawer {
       [2, "schedule", () => ({ kind: "publish", messages: [pending()] })],
       [3, "purge", purge],
       [3, "remove", () => ({ kind: "remove", nth: random.below(12), erases: random.isOne(3) })],
-      [8, "mirror", copy],
-      [8, "source", copy],
+      [8, "mirror", () => this.#copy()],
+      [8, "source", () => this.#copy()],
+      [5, "stall", () => ({ kind: "stall" })],
+      [3, "stall", () => ({ kind: "unstall" })],
+      [2, "drop", () => ({ kind: "drop" })],
     ];
+  }
+
+  #copy(): Step {
+    const random = this.#random;
+    const unfiltered = Array.from({ length: this.#isQueueCopy ? 10 : 2 }, () => []);
+    return {
+      kind: "copy",
+      isMirror: this.#has("mirror"),
+      isWorkQueue: random.isOne(2),
+      filters: random.pick([...unfiltered, ...narrowFilters]),
+    };
   }
 
   #add(): Step {
@@ -329,7 +368,9 @@ class ScriptDrawer {
     const isQueue = this.#retention === "workqueue";
     const unused = [..."xyz"].filter((name) => !this.#consumers.has(name));
     const consumer = random.pick(unused.length > 0 ? unused : [..."xyz"]);
-    const likely = isQueue ? [...narrowFilters, ...narrowFilters] : [[], [], [], []];
+    const usual = isQueue ? [...narrowFilters, ...narrowFilters] : [[], [], [], []];
+    // Most jobs should have both a worker and a copy.
+    const likely = this.#isQueueCopy ? [...filters, [], [], [], [], [], []] : usual;
     const own = random.pick([...likely, ...filters]);
     const fromSequence = {
       deliver_policy: "by_start_sequence",

@@ -2,8 +2,8 @@
 // sequences of a batch run at once on separate streams, so that they share the cost of a restart.
 
 import { Breaks, type Deployment, lostIn, undisturbed, type Variant, variants } from "./breaks.ts";
-import { type Finding, Player } from "./player.ts";
-import { drawScript, type Script, type Step } from "./script.ts";
+import { type Expected, type Finding, Player } from "./player.ts";
+import { drawScript, type Script, type ScriptOptions, type Step } from "./script.ts";
 
 /** Provides stopped servers with empty stores for the duration of `use`. */
 export type Deploy = (
@@ -19,8 +19,11 @@ export function variantOf(seed: number): Variant {
   return variants[seed % variants.length] ?? undisturbed;
 }
 
-export function scriptOf(seed: number, variant: Variant, without: readonly string[] = []): Script {
-  return drawScript(seed, [...lostIn(variant), ...without]);
+export function scriptOf(seed: number, variant: Variant, options: ScriptOptions = {}): Script {
+  return drawScript(seed, {
+    ...options,
+    without: [...lostIn(variant), ...(options.without ?? [])],
+  });
 }
 
 export function failuresOf({ findings }: Player): readonly Finding[] {
@@ -36,11 +39,13 @@ async function advanceToBreak(player: Player, keepsLast: boolean): Promise<void>
   }
 }
 
-async function play(
+/** Plays the scripts with the variant's breaks, and compares them with the expected results. */
+export async function play(
   deploy: Deploy,
   scripts: readonly Script[],
   variant: Variant,
-  references: readonly Player[],
+  expected: readonly Expected[],
+  advance: typeof advanceTogether = advanceTogether,
 ): Promise<readonly Player[]> {
   const { servers, replicas } = variant;
   let players: readonly Player[] = [];
@@ -51,22 +56,31 @@ async function play(
     await breaks.connection.required("STREAM.CREATE.DEAD", dead);
     players = scripts.map((script, at) => {
       const name = `S${String(at).padStart(4, "0")}`;
-      return new Player(script, { breaks, name, replicas, expected: references[at]?.trace ?? [] });
+      return new Player(script, {
+        breaks,
+        name,
+        replicas,
+        expected: expected[at] ?? { trace: [] },
+      });
     });
-    for (;;) {
-      await Promise.all(players.map((player) => advanceToBreak(player, true)));
-      // The deliveries of a consumer without acknowledgements are written within this time.
-      await breaks.connection.pause(300);
-      await Promise.all(players.map((player) => advanceToBreak(player, false)));
-      const waiting = players.filter((player) => player.upcoming() === "break");
-      if (waiting.length === 0) {
-        return;
-      }
-      await breaks.disturbServers();
-      await Promise.all(waiting.map((player) => player.advance()));
-    }
+    await advance(players, breaks);
   });
   return players;
+}
+
+async function advanceTogether(players: readonly Player[], breaks: Breaks): Promise<void> {
+  for (;;) {
+    await Promise.all(players.map((player) => advanceToBreak(player, true)));
+    // The deliveries of a consumer without acknowledgements are written within this time.
+    await breaks.connection.pause(300);
+    await Promise.all(players.map((player) => advanceToBreak(player, false)));
+    const waiting = players.filter((player) => player.upcoming() === "break");
+    if (waiting.length === 0) {
+      return;
+    }
+    await breaks.disturbServers();
+    await Promise.all(waiting.map((player) => player.advance()));
+  }
 }
 
 /** For each script, returns the run without breaks if it has failed, and otherwise the variant. */
@@ -78,6 +92,34 @@ export async function playBoth(
   const references = await play(deploy, scripts, undisturbed, []);
   const players = await play(deploy, scripts, variant, references);
   return references.map((one, at) => (failuresOf(one).length > 0 ? one : (players[at] ?? one)));
+}
+
+/** Plays the scripts on nats-server without breaks, and returns the results that are expected. */
+export async function askOracle(
+  deploy: Deploy,
+  scripts: readonly Script[],
+): Promise<readonly Expected[]> {
+  const advanceToEnd = async (player: Player): Promise<void> => {
+    while (player.upcoming() !== undefined) {
+      await player.advance();
+    }
+  };
+  const players = await play(deploy, scripts, undisturbed, [], async (all) => {
+    await Promise.all(all.map(advanceToEnd));
+  });
+  return players.map(({ script, trace, findings: [failure] }) => {
+    // nats-server counts a job that has reached `max_deliver` until the next pull request.
+    const givesUp = JSON.stringify(script).includes("max_deliver");
+    const isCompared = ([key]: [string, string]): boolean =>
+      !(givesUp && key.startsWith("unacknowledged:"));
+    return {
+      isOfOracle: true,
+      trace: trace
+        .slice(0, failure?.step)
+        .map((seen) => Object.fromEntries(Object.entries(seen).filter(isCompared))),
+      ...(failure && { failure }),
+    };
+  });
 }
 
 /** Removes steps for as long as a failure of the same kind remains. */

@@ -1,16 +1,21 @@
 // Keeps a mirror or a sourcing stream of a sequence's stream, and checks that it gets each matching
-// message once. It catches up after every step, so that a later removal cannot race with it.
+// message once. Unless it is stalled, it catches up after every step, so that a later removal
+// cannot race with it.
 
 import type { Json } from "../nats-stores/api-session.ts";
 import { type Connection, errorOf } from "./connection.ts";
-import type { CopyStep } from "./script.ts";
+import type { CopyControl, CopyStep } from "./script.ts";
 import { matches, type StreamModel } from "./stream-model.ts";
 import { presentIn, type StepDeps, streamInfo } from "./stream-steps.ts";
 
+function isOfCopy({ config }: Json): boolean {
+  return config.ack_policy === "flow_control";
+}
+
 export class StreamCopy {
-  readonly name: string;
   /** The origin sequences, in the order in which they were copied. */
-  readonly copied: number[] = [];
+  copied: number[] = [];
+  isStalled = false;
   readonly #connection: Connection;
   readonly #model: StreamModel;
   readonly #origin: string;
@@ -18,12 +23,16 @@ export class StreamCopy {
   #step: CopyStep | null = null;
   /** The copy's last sequence that has been read. */
   #read = 0;
+  #dropped = 0;
 
   constructor({ connection, model, name }: StepDeps) {
     this.#connection = connection;
     this.#model = model;
     this.#origin = name;
-    this.name = `${name}_COPY`;
+  }
+
+  get name(): string {
+    return `${this.#origin}_COPY${this.#dropped || ""}`;
   }
 
   get exists(): boolean {
@@ -45,7 +54,7 @@ export class StreamCopy {
         retention: step.isWorkQueue ? "workqueue" : "limits",
         ...(step.isMirror ? { mirror: origin } : { sources: [origin] }),
       });
-      this.#step = step;
+      this.#follow(step);
       return null;
     }
     // The source edits test the other origins, whose consumers are replaced in several steps.
@@ -57,13 +66,51 @@ export class StreamCopy {
       ...config,
       sources: [origin],
     });
-    this.#step = { ...this.#step, filters: step.filters };
+    this.#follow({ ...this.#step, filters: step.filters });
     return errorOf(reply);
+  }
+
+  #follow(step: CopyStep | null): void {
+    this.#step = step;
+    this.#model.copy = step && { filters: step.filters, copied: this.copied };
+  }
+
+  /** The origin must be a work queue or an interest stream, on which the consumer is durable. */
+  async control({ kind }: CopyControl): Promise<unknown> {
+    if (this.#step === null || (kind !== "drop" && this.isStalled === (kind === "stall"))) {
+      return null;
+    }
+    const connection = this.#connection;
+    const list = `CONSUMER.LIST.${this.#origin}`;
+    this.isStalled = kind === "stall";
+    if (kind === "drop") {
+      const reply = await connection.api(`STREAM.DELETE.${this.name}`);
+      await connection.required(list, null, (all) => !all.consumers.some(isOfCopy));
+      this.#dropped++;
+      this.#read = 0;
+      this.copied = [];
+      this.#follow(null);
+      return errorOf(reply);
+    }
+    // The request of a reconnecting copy could undo the change.
+    const { consumers } = await connection.required(list, null, (all) =>
+      all.consumers.some((one: Json) => isOfCopy(one) && one.push_bound),
+    );
+    const subject = `CONSUMER.PAUSE.${this.#origin}.${consumers.find(isOfCopy).name}`;
+    const request = this.isStalled ? { pause_until: "2100-01-01T00:00:00Z" } : {};
+    return errorOf(await connection.api(subject, request));
+  }
+
+  /** A restored copy has a new consumer, which may acknowledge the copied jobs again. */
+  noteRestored(): void {
+    for (const sequence of this.copied) {
+      this.#model.noteCopied(sequence, this.#model.stored.get(sequence)?.subject ?? "", true);
+    }
   }
 
   /** Waits until the copy has the origin's messages, and the origin knows that. */
   async catchUp(): Promise<void> {
-    if (this.#step === null) {
+    if (this.#step === null || this.isStalled) {
       return;
     }
     const connection = this.#connection;
@@ -79,11 +126,8 @@ export class StreamCopy {
       return owed.every((sequence) => this.copied.includes(sequence));
     });
     if (model.config.retention !== "limits") {
-      const isIdle = ({
-        config,
-        num_ack_pending: unconfirmed,
-        num_pending: pending,
-      }: Json): boolean => config.ack_policy === "flow_control" && unconfirmed + pending === 0;
+      const isIdle = (one: Json): boolean =>
+        isOfCopy(one) && one.num_ack_pending + one.num_pending === 0;
       await connection.required(`CONSUMER.LIST.${this.#origin}`, null, ({ consumers }) =>
         consumers.some(isIdle),
       );
@@ -95,7 +139,7 @@ export class StreamCopy {
   }
 
   async #readNew(): Promise<void> {
-    const { report, stored, finished } = this.#model;
+    const { report, stored } = this.#model;
     for (;;) {
       const request = { seq: this.#read + 1, next_by_subj: ">" };
       const { message } = await this.#connection.api(`STREAM.MSG.GET.${this.name}`, request, 5000);
@@ -112,7 +156,7 @@ export class StreamCopy {
       }
       this.#read = message.seq;
       this.copied.push(sequence);
-      finished.add(sequence);
+      this.#model.noteCopied(sequence, subject);
     }
   }
 }

@@ -49,6 +49,8 @@ export class ConsumerModel {
   exhausted: Set<number> = new Set();
   /** The messages that wait for redelivery, in the order of their `-NAK`. */
   readonly queued: Set<number> = new Set();
+  /** The messages that have ever had a `-NAK` without a delay. */
+  readonly rejected: Set<number> = new Set();
   /** The documented reasons why a restart may change what this consumer delivers. */
   readonly allowances: Set<Allowance> = new Set();
 
@@ -120,8 +122,14 @@ export class StreamModel {
   readonly consumers: Map<string, ConsumerModel> = new Map();
   /** The messages that may be removed even if they are owed to a consumer. */
   readonly #excused: Set<number> = new Set();
-  /** The messages that any consumer or copy has acknowledged. */
-  readonly finished: Set<number> = new Set();
+  /** The messages that a consumer has acknowledged, or a copy while no consumer matched them. */
+  readonly #finished: Set<number> = new Set();
+  /** The copied jobs that no worker's filter matched when their copy was restored. */
+  readonly drainedAgain: Set<number> = new Set();
+  /** The messages that were stored when a consumer was reset or got another filter. */
+  unproven: ReadonlySet<number> = new Set();
+  /** The stream's mirror or source, and the sequences that it has copied. */
+  copy: { readonly filters: readonly string[]; readonly copied: readonly number[] } | null = null;
   /** The messages that had reached `max_deliver` when the ack policy `all` acknowledged them. */
   readonly lingering: Set<number> = new Set();
   /** The messages that a consumer's deliver policy may skip. */
@@ -199,10 +207,11 @@ export class StreamModel {
       const owed = [...this.consumers.values()].filter((one) => one.wants(sequence, subject));
       const isUnneeded =
         retention === "workqueue"
-          ? this.finished.has(sequence)
+          ? this.#finished.has(sequence) && !this.#awaitsCopy(sequence, subject)
           : retention === "interest" && owed.length === 0;
       if (!(isUnneeded || this.#excused.has(sequence))) {
         const names = owed.map(({ name }) => name);
+        names.push(...(this.#awaitsCopy(sequence, subject) ? ["the copy"] : []));
         this.report("vanished", `message ${sequence} on ${subject}, owed to [${names}]`);
       }
     }
@@ -240,6 +249,10 @@ export class StreamModel {
     }
   }
 
+  noteMoved(): void {
+    this.unproven = this.unproven.union(this.stored);
+  }
+
   /** The stored messages that the consumer must still deliver, or see acknowledged. */
   owedTo(consumer: ConsumerModel): number[] {
     return [...this.stored]
@@ -275,10 +288,26 @@ export class StreamModel {
   noteAcknowledged(consumer: ConsumerModel, sequence: number): void {
     consumer.held.delete(sequence);
     // After changes of filters, two consumers of a work queue can have the same job.
-    const isShared = this.config.retention === "workqueue";
+    const isShared =
+      this.config.retention === "workqueue" &&
+      !this.#awaitsCopy(sequence, this.stored.get(sequence)?.subject ?? "");
     for (const one of isShared ? this.consumers.values() : [consumer]) {
       one.acknowledged.add(sequence);
     }
-    this.finished.add(sequence);
+    this.#finished.add(sequence);
+  }
+
+  noteCopied(sequence: number, subject: string, isAgain = false): void {
+    if (!this.consumers.values().some(({ settings }) => matches(settings.filters, subject))) {
+      this.#finished.add(sequence);
+      if (isAgain) {
+        this.drainedAgain.add(sequence);
+      }
+    }
+  }
+
+  #awaitsCopy(sequence: number, subject: string): boolean {
+    const { copy } = this;
+    return copy !== null && matches(copy.filters, subject) && !copy.copied.includes(sequence);
   }
 }
