@@ -109,6 +109,23 @@ groups:
           summary: "{{ $labels.server_id }}: consumers make no progress"
           description: Make sure that their clients are running and acknowledge messages.
 
+      # The check reports the last hour, so this rule does not wait.
+      - alert: MidgeConsumerMissedMessages
+        expr: sum by (job, server_id) (midge_diagnostics{check="consumer_missed"}) > 0
+        for: 0s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.server_id }}: stream limits have removed messages that consumers had not finished"
+          description: Run midge doctor to find the consumers and the limit. Add workers, raise the limit, or set the discard policy to new.
+
+      - alert: MidgeConsumerNearLimit
+        expr: sum by (job, server_id) (midge_diagnostics{check="consumer_near_limit"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: consumers are so far behind that stream limits may soon remove their messages"
+          description: Run midge doctor to find the consumers and the limit. Add workers, or raise the limit.
+
       - alert: MidgeCertificateExpiring
         expr: sum by (job, server_id) (midge_diagnostics{check="certificate"}) > 0
         for: 0s
@@ -127,7 +144,7 @@ groups:
 
       # Covers every other check, except two that are common on healthy servers.
       - alert: MidgeOtherFinding
-        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

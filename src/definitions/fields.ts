@@ -192,6 +192,7 @@ const settingRules: Readonly<Record<SettingKeys[keyof SettingKeys], UpdateRule>>
   [streamKeys.tierLocalBytes]: tierRule,
   [streamKeys.tierLocalAge]: tierRule,
   [consumerKeys.deadLetterSubject]: deadLetterRule,
+  [consumerKeys.allowMissed]: alwaysSafe,
   [consumerKeys.orderKey]: immutable,
   [consumerKeys.orderOnFailure]: safeIf(({ current }) => current !== "block", risks.skips),
 };

@@ -15,6 +15,7 @@ export const extensionKeys = {
     deadLetterSubject: "midge.dead_letter.subject",
     orderKey: "midge.order.key",
     orderOnFailure: "midge.order.on_failure",
+    allowMissed: "midge.allow_missed",
   },
   /** `midge migrate` sets these on streams. */
   migration: {

@@ -24,9 +24,10 @@ function hasFinding(samples: Samples, check: string): boolean {
 }
 
 /**
- * Returns the samples of a healthy cluster, and those with a killed server and a stalled consumer.
+ * Returns the samples of a healthy cluster, of a consumer before and after it misses a message, and
+ * of a killed server with a stalled consumer.
  */
-async function realSamples(): Promise<readonly [Samples, Samples]> {
+async function realSamples(): Promise<Record<"healthy" | "near" | "missed" | "failed", Samples>> {
   await using mesh = await ServerMesh.start(
     [0, 1, 2].map((at) => ({ config: `server_tags: [t${at}], jetstream { store_dir: streams }` })),
   );
@@ -43,6 +44,15 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
       waitMillis,
     );
   const healthy = await until("a healthy cluster", (samples) => !hasFinding(samples, ""));
+  await manager.streams.update("t0", { max_msgs: 1 });
+  await manager.consumers.add("t0", { durable_name: "late", ack_policy: "explicit" });
+  await jetstream(connection).publish("t0");
+  const near = await until("a backlog", (samples) => hasFinding(samples, "consumer_near_limit"));
+  await jetstream(connection).publish("t0");
+  await manager.streams.purge("t0");
+  const missed = await until("a loss", (samples) => hasFinding(samples, "consumer_missed"));
+  await manager.consumers.delete("t0", "late");
+  await manager.streams.update("t0", { max_msgs: -1 });
   await manager.consumers.add("t0", {
     durable_name: "c",
     ack_policy: "explicit",
@@ -57,7 +67,7 @@ async function realSamples(): Promise<readonly [Samples, Samples]> {
     hasFinding(samples, "stream_no_quorum") &&
     hasFinding(samples, "consumer_stalled") &&
     !hasFinding(samples, "health");
-  return [healthy, await until("the failure", isSettled)];
+  return { healthy, near, missed, failed: await until("the failure", isSettled) };
 }
 
 /**
@@ -88,7 +98,7 @@ function testCase(
 
 /** Returns the test file as JSON, which is valid YAML. */
 export async function alertRuleTest(): Promise<string> {
-  const [healthy, failed] = await realSamples();
+  const { healthy, near, missed, failed } = await realSamples();
   const withFinding = (check: string, severity = ""): Samples =>
     new Map(
       Array.from(healthy, ([series, value]) => [
@@ -120,6 +130,10 @@ export async function alertRuleTest(): Promise<string> {
       "MidgeStreamWithoutQuorum",
     ]),
     testCase("failed for one scrape", failed, 1, []),
+    testCase("a burst near a limit", near, 4, []),
+    testCase("a lasting backlog near a limit", near, 15, ["MidgeConsumerNearLimit"]),
+    testCase("a missed message", missed, 1, ["MidgeConsumerMissedMessages"]),
+    testCase("a missed message, later", missed, 15, ["MidgeConsumerMissedMessages"]),
     testCase("not scraped", new Map([['up{job="midge"}', 0]]), 15, ["MidgeScrapeFailing"]),
     testCase("redeliveries", withFinding("consumer_redelivering"), 15, []),
     testCase("a full account", withFinding("publishes_rejected", "error"), 1, [

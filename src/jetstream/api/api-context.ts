@@ -22,6 +22,8 @@ import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
+import type { LimitUse } from "../consumer/limit-use.ts";
+import type { MissedMessages } from "../consumer/missed-messages.ts";
 import type { BusyKey } from "../consumer/order/order-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { EngineSettings } from "../engine-settings.ts";
@@ -208,6 +210,16 @@ export interface ApiConsumer extends ConsumerDescription {
    * whether more remain.
    */
   advanceCount?(): boolean;
+  /**
+   * The messages that the stream's limits removed before the consumer had finished them. Absent
+   * unless the consumer runs here, and null if it has missed none since it started here.
+   */
+  readonly missed?: Pick<MissedMessages, "total" | "lastHour"> | null;
+  /**
+   * The stream limit of which the oldest unfinished message has used at least this share, if there
+   * is one. Absent unless the consumer runs here.
+   */
+  limitUse?(minShare: number): Gradual<LimitUse | null>;
   /**
    * The consumer's state for a backup, up to this stream sequence. With `maxListed`, its lists are
    * truncated to that length.

@@ -6,6 +6,7 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { MessageView } from "../store/message-view.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import type { StreamLimit } from "../stream/limit-removals.ts";
 import type { UnsentDelivery } from "../stream/receiver-state.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { StreamName } from "../stream/stream-name.ts";
@@ -17,7 +18,8 @@ import type { ConsumerDeps } from "./consumer-deps.ts";
 import { Cursor } from "./cursor.ts";
 import type { DeadLetterReason } from "./dead-letter.ts";
 import { MessageSender } from "./message-sender.ts";
-import { isSuspended } from "./one-shot-timer.ts";
+import { MissedMessages } from "./missed-messages.ts";
+import { type Fence, isSuspended } from "./one-shot-timer.ts";
 import type { Pacing } from "./pacing.ts";
 import { idleHeartbeat } from "./receive/status-headers.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
@@ -57,6 +59,8 @@ export type ConsumerCore = Readonly<OwnedCore>;
 
 export class OwnedCore implements RemovalObserver {
   readonly deps: ConsumerDeps;
+  /** Copied from `deps`, which saves a cache miss for each removal and consumer. */
+  readonly #fence: Fence | undefined;
   readonly owner: CoreOwner;
   readonly accountClient: AccountClient;
   readonly sender: MessageSender;
@@ -67,6 +71,8 @@ export class OwnedCore implements RemovalObserver {
   pacing: Pacing | null = null;
   /** Null unless the consumer orders by key. */
   order: CoreOrder | null = null;
+  /** Null until the consumer misses a message. */
+  missed: MissedMessages | null = null;
   config: ConsumerConfig;
   /**
    * The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none.
@@ -83,6 +89,7 @@ export class OwnedCore implements RemovalObserver {
   constructor(deps: ConsumerDeps, owner: CoreOwner) {
     const { stream } = deps;
     this.deps = deps;
+    this.#fence = deps.fence;
     this.owner = owner;
     this.config = deps.config;
     this.ledger = new ConsumerLedger(deps.isAudited);
@@ -136,7 +143,7 @@ export class OwnedCore implements RemovalObserver {
 
   /** See `Fence`. */
   get isFenced(): boolean {
-    return this.deps.fence?.isClosed === true;
+    return this.#fence?.isClosed === true;
   }
 
   get isSuspended(): boolean {
@@ -201,6 +208,12 @@ export class OwnedCore implements RemovalObserver {
 
   noteAcknowledged(): void {
     this.hasAcknowledged = true;
+  }
+
+  /** The limit has removed these messages before the consumer had finished them. */
+  noteMissed(limit: StreamLimit, messages: number): void {
+    this.missed ??= new MissedMessages(this);
+    this.missed.add(limit, messages);
   }
 
   warn(text: string): void {

@@ -15,6 +15,7 @@ import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
+import { type StreamLimit, streamLimit } from "../stream/limit-removals.ts";
 import {
   type Inheritance,
   type ReceiverState,
@@ -43,6 +44,8 @@ import { startSequenceOf } from "./cursor.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
+import { LimitMeter, type LimitUse } from "./limit-use.ts";
+import type { MissedMessages } from "./missed-messages.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
@@ -111,6 +114,10 @@ export class Consumer implements StreamListener, CoreOwner {
   #shortenInactivityTimer: (() => void) | null = null;
   #pauseTimer: OneShotTimer | null = null;
   #order: KeyOrder | null = null;
+  #limitMeter: LimitMeter | null = null;
+  /** The undelivered and the unacknowledged messages before a bulk removal for max_age. */
+  #undeliveredBeforeExpiry = 0;
+  #pendingBeforeExpiry = 0;
   readonly #turn: () => void;
   #filter: SubjectFilter;
   /** Read from the configuration on demand. */
@@ -350,6 +357,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.stopBackgroundWork();
     this.#inactivityTimer?.stop();
     this.#pauseTimer?.stop();
+    this.#limitMeter?.stop();
+    core.missed?.stop();
     for (const owned of this.#owned.splice(0)) {
       owned[Symbol.dispose]();
     }
@@ -481,6 +490,15 @@ export class Consumer implements StreamListener, CoreOwner {
     };
   }
 
+  get missed(): MissedMessages | null {
+    return this.#core.missed;
+  }
+
+  limitUse(minShare: number): Gradual<LimitUse | null> {
+    this.#limitMeter ??= new LimitMeter(this.#core);
+    return this.#limitMeter.measure(minShare);
+  }
+
   backup(lastSequence: number, maxListed?: number): ConsumerBackup {
     return backupOf(this.#core, this.#core, lastSequence, maxListed);
   }
@@ -564,21 +582,50 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#pumpInTime();
   }
 
-  onRemoved(sequence: number, isPurged = false): void {
+  onRemoved(sequence: number, isPurged = false, limit: StreamLimit | null = null): void {
     const core = this.#core;
-    const { store } = this.#deps.stream;
     if (core.isFenced) {
       return;
     }
+    const isAhead = core.cursor.removed(sequence);
+    if (limit !== null && (isAhead || core.ledger.isUnfinished(sequence))) {
+      core.noteMissed(limit, 1);
+    }
+    // Each publish to a full stream comes here for every lagging consumer, whose ledger does not
+    // know the message.
+    if (isAhead && !isPurged && this.#order === null) {
+      return;
+    }
+    const { store } = this.#deps.stream;
     if (isPurged || this.#order !== null) {
       core.removedTicket = store.written;
     }
-    core.cursor.removed(sequence);
     if (isPurged && core.isUndelivered(sequence)) {
       this.#order?.onPurged();
     }
     if (applyRemoval(core.ledger, store, sequence, isPurged, core)) {
       this.touch();
+    }
+  }
+
+  /**
+   * A bulk removal may empty the store without naming its messages, so the missed ones are the
+   * difference between two counts.
+   */
+  onExpiring(below: number): void {
+    const { cursor, ledger } = this.#core;
+    const hasAny = cursor.next < below || ledger.order !== null;
+    this.#undeliveredBeforeExpiry = hasAny ? (cursor.exactPending ?? 0) : 0;
+    this.#pendingBeforeExpiry = ledger.pendingBelow(below);
+  }
+
+  onExpired(below: number): void {
+    const core = this.#core;
+    const before = this.#undeliveredBeforeExpiry;
+    const undelivered = before === 0 ? 0 : Math.max(0, before - core.cursor.pending);
+    const missed = undelivered + this.#pendingBeforeExpiry - core.ledger.pendingBelow(below);
+    if (missed > 0 && !core.isFenced) {
+      core.noteMissed(streamLimit.maxAge, missed);
     }
   }
 

@@ -349,6 +349,19 @@ export class Cursor implements Backlog {
       : this.pendingOf(this.#stream.storedFor(this.#listener));
   }
 
+  /** Like `pending`, but null if the number is not known without a scan. */
+  get exactPending(): number | null {
+    const { pending } = this;
+    const isCountTrivial = this.#lasts === null && this.#listener.filter.isAll;
+    return (this.isCounting && !isCountTrivial) || this.#isUncounted ? null : pending;
+  }
+
+  /** The cursor chooses the first matching message at or after this sequence. */
+  get firstCandidate(): number {
+    const listed = this.#lasts?.nextPresent(0) ?? -1;
+    return listed < 0 ? Math.max(this.#next, this.#resume + 1) : listed;
+  }
+
   /** Fills the view with the next message to deliver for the first time. */
   read(view: MessageView): ReadResult | "later" {
     return this.order === null ? this.readInSequence(view) : this.order.read(view);
@@ -466,15 +479,20 @@ export class Cursor implements Backlog {
     this.#basis -= count;
   }
 
-  /** Adjusts the count after a matching message was removed. */
-  removed(sequence: number): void {
+  /**
+   * Adjusts the count after a matching message was removed. Returns whether the cursor would have
+   * chosen that message.
+   */
+  removed(sequence: number): boolean {
     if (sequence < this.#next) {
-      return;
+      return false;
     }
     const lasts = this.#lasts;
     if (lasts === null || sequence > this.#resume || lasts.remove(sequence)) {
       this.#basis--;
+      return true;
     }
+    return false;
   }
 
   #chosen(

@@ -173,6 +173,11 @@ export class DeadLetters implements RemovalGuard {
     const { ledger, cursor } = this.#core;
     const index = ledger.pending.find(sequence);
     if (index !== -1) {
+      // The removal will find the message given up, which does not count as missed.
+      const limit = this.#core.deps.stream.limitRemovals?.limitOf(sequence) ?? null;
+      if (limit !== null) {
+        this.#core.noteMissed(limit, 1);
+      }
       this.#core.giveUp(index, "expired");
       this.#core.owner.wantPump();
       return true;

@@ -16,6 +16,8 @@ export type {
 } from "../api/cluster-status.ts";
 export type { AssetFailure } from "../assets/account-deps.ts";
 export type { ConsumerPosition, ConsumerStatus } from "../consumer/consumer-status.ts";
+export type { LimitUse } from "../consumer/limit-use.ts";
+export { describeMissed, type MissedCounts, warnsOfMissed } from "../consumer/missed-messages.ts";
 export type { BusyKey, KeyOrderStatus } from "../consumer/order/order-status.ts";
 export type { AsideSize } from "../meta-group/aside-usage.ts";
 export type { AsideData } from "../meta-group/diverged-data.ts";

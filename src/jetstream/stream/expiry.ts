@@ -18,6 +18,7 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import { describedTraitsOf, headerTrait } from "./header-traits.ts";
+import type { LimitRemovals } from "./limit-removals.ts";
 import { type MessageAges, maxSkewMicros } from "./message-ages.ts";
 import type { ProtectedMessages } from "./protected-messages.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
@@ -48,6 +49,7 @@ const futureReviewMicros = 500_000;
 export interface ExpiryDeps {
   readonly store: MessageStore;
   readonly protectedMessages: ProtectedMessages;
+  readonly limitRemovals: LimitRemovals;
   readonly view: StoredView;
   readonly ages: MessageAges;
   readonly timers: Timers;
@@ -260,6 +262,7 @@ export class Expiry {
     const maxChecked = maxCheckedRemovals + (isContinued ? Math.min(stored, maxExtraRemovals) : 0);
     this.#lastSeen = store.state.lastSequence;
     this.#reviewAges(now);
+    this.#deps.limitRemovals.forgetExpired();
     if (protectedMessages.size > 0 && now - this.#checkedMicros >= recheckMicros) {
       this.#checkedMicros = now;
       this.#expireProtected(protectedMessages.sequences);
@@ -392,23 +395,28 @@ export class Expiry {
         return;
       }
       from = sequence + 1;
+      this.#deps.limitRemovals.willExpire(sequence);
       this.#expire(sequence);
     }
   }
 
   #clearBelow(below: number, min: number): void {
-    const { store, commit } = this.#deps;
+    const { store } = this.#deps;
     const { firstSequence, lastSequence } = store.state;
     if (lastSequence === 0) {
       return;
     }
     if (below > lastSequence) {
-      commit({ kind: "purge", filter: "", below, isFew: false }, this.#onRemoved);
+      this.#expireBelow(below);
     } else if (below > firstSequence) {
       const end = endOfRange(store, firstSequence, Math.max(min, maxUncheckedRemovals), below);
-      const some = endOfCached(store, firstSequence + min, end);
-      commit({ kind: "purge", filter: "", below: some, isFew: false }, this.#onRemoved);
+      this.#expireBelow(endOfCached(store, firstSequence + min, end));
     }
+  }
+
+  #expireBelow(below: number): void {
+    this.#deps.limitRemovals.willExpireBelow(below);
+    this.#deps.commit({ kind: "purge", filter: "", below, isFew: false }, this.#onRemoved);
   }
 
   /**

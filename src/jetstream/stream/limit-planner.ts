@@ -13,6 +13,7 @@ import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { Committer, OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
+import { type LimitRemovals, type StreamLimit, streamLimit } from "./limit-removals.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { BatchEntry, Removed, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
@@ -29,6 +30,7 @@ export interface LimitPlannerDeps {
   readonly committer: Committer;
   readonly changes: GradualChanges;
   readonly config: StreamConfig;
+  readonly limitRemovals: LimitRemovals;
   /** False once nothing can be removed any more. */
   readonly isAlive: () => boolean;
   /**
@@ -239,18 +241,28 @@ export class LimitPlanner {
     if (subject !== null) {
       return this.#view.firstAbove(subject, this.#config.maxMessagesPerSubject);
     }
-    return this.#isFull ? this.#view.firstSequence : 0;
+    const limit = this.#exceededLimit;
+    if (limit === null) {
+      return 0;
+    }
+    const { firstSequence } = this.#view;
+    this.#deps.limitRemovals.willEvict(firstSequence, limit);
+    return firstSequence;
   }
 
-  get #isFull(): boolean {
+  get #exceededLimit(): StreamLimit | null {
     const { discard, maxMessages, maxBytes } = this.#config;
     if (discard !== "old" || (maxMessages <= 0 && maxBytes <= 0)) {
-      return false;
+      return null;
     }
     const { messages, bytes } = this.#view;
-    const isOver =
-      (maxMessages > 0 && messages > maxMessages) || (maxBytes > 0 && bytes > maxBytes);
-    return messages > 0 && isOver;
+    const hasTooMany = maxMessages > 0 && messages > maxMessages;
+    if (messages === 0 || maxBytes <= 0 || bytes <= maxBytes) {
+      return hasTooMany ? streamLimit.maxMessages : null;
+    }
+    // A run of publishes can exceed both limits. The tighter one is the one to raise.
+    const isCountTighter = hasTooMany && messages / maxMessages >= bytes / maxBytes;
+    return isCountTighter ? streamLimit.maxMessages : streamLimit.maxBytes;
   }
 
   #findSubjectsOver(): void {

@@ -9,9 +9,11 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { attemptRead, UnreadableError, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
+import type { LimitRemovals, StreamLimit } from "./limit-removals.ts";
 import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { ScheduleTable } from "./schedule/schedule-table.ts";
 import type { ClearEntry, PurgeEntry, Removed, RemoveEntry } from "./stream-entry.ts";
+import type { StreamListener } from "./stream-listener.ts";
 
 /**
  * Up to this many removals are reported to listeners individually. More are reported as one purge.
@@ -24,12 +26,15 @@ export const maxIndividualNotifications = 16;
 const progressMessages = 2048;
 const progressSequences = 8192;
 
+const noListeners: readonly StreamListener[] = [];
+
 export class Removal {
   /** Null unless the configuration allows schedules. */
   schedules: ScheduleTable | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
   readonly #removedIds: RemovedIds | null;
+  readonly #limitRemovals: LimitRemovals;
   readonly #onUnfinished: (entry: PurgeEntry | RemoveEntry) => void;
   readonly #message: MessageView = new MessageView();
   readonly #subject: TextBytes = new TextBytes();
@@ -51,12 +56,14 @@ export class Removal {
     store: MessageStore,
     groups: FilterGroups,
     removedIds: RemovedIds | null,
+    limitRemovals: LimitRemovals,
     onUnfinished: (entry: PurgeEntry | RemoveEntry) => void,
   ) {
     this.#onUnfinished = onUnfinished;
     this.#store = store;
     this.#groups = groups;
     this.#removedIds = removedIds;
+    this.#limitRemovals = limitRemovals;
   }
 
   one(entry: RemoveEntry): Removed {
@@ -79,6 +86,11 @@ export class Removal {
    */
   purge(filter: string, below: number, isFew: boolean, isEviction = false): Removed {
     const { messages } = this.#store.state;
+    const isExpiry = !isFew && isAll(filter) && this.#limitRemovals.isExpiry(below);
+    const expiring = isExpiry ? [...this.#groups.listeners()] : noListeners;
+    for (const listener of expiring) {
+      listener.onExpiring?.(below);
+    }
     this.#isPurging = !isEviction;
     try {
       return isAll(filter)
@@ -88,6 +100,9 @@ export class Removal {
       return this.#interrupted(failure, { kind: "purge", filter, below, isFew: false }, messages);
     } finally {
       this.#isPurging = false;
+      for (const listener of expiring) {
+        listener.onExpired?.(below);
+      }
     }
   }
 
@@ -389,19 +404,20 @@ export class Removal {
 
   #notify(sequence: number, subject: TextBytes): void {
     this.schedules?.removed(sequence);
+    const limit = this.#limitRemovals.limitOf(sequence);
     for (const group of this.#groups.matchingBytes(subject)) {
-      this.#notifyGroup(group, sequence);
+      this.#notifyGroup(group, sequence, limit);
     }
   }
 
-  #notifyGroup({ listeners }: FilterGroup, sequence: number): void {
+  #notifyGroup({ listeners }: FilterGroup, sequence: number, limit: StreamLimit | null): void {
     if (listeners.length === 1) {
-      listeners[0]?.onRemoved(sequence, this.#isPurging);
+      listeners[0]?.onRemoved(sequence, this.#isPurging, limit);
       return;
     }
     // The list is copied because a listener may remove itself or another.
     for (const listener of [...listeners]) {
-      listener.onRemoved(sequence, this.#isPurging);
+      listener.onRemoved(sequence, this.#isPurging, limit);
     }
   }
 }

@@ -9,6 +9,8 @@ import type { MessageStore, StoreState } from "../store/message-store.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
 import type { TierStatus } from "../tier/upload/tier-status.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
+import type { LimitRemovals } from "./limit-removals.ts";
+import type { MessageAges } from "./message-ages.ts";
 import type { ProtectedMessages } from "./protected-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
 import type { WaitingGets } from "./read/waiting-gets.ts";
@@ -50,6 +52,10 @@ export interface StreamAccess {
   readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly protectedMessages?: ProtectedMessages;
+  /** Absent if the stream is offline. */
+  readonly limitRemovals?: Pick<LimitRemovals, "limitOf">;
+  /** Absent if the stream is offline. */
+  readonly ages?: Pick<MessageAges, "agesFrom" | "clock">;
   /** Absent if the stream is offline. */
   readonly origins?: { backedUp(withHistory?: boolean): object | undefined };
   /** Whether `midge migrate` is still filling the stream. Absent if it is offline. */

@@ -3,6 +3,7 @@
 
 import type { MessageView } from "../store/message-view.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
+import type { StreamLimit } from "./limit-removals.ts";
 
 /**
  * A count of undelivered messages that follows bulk removals, so that it never has to be repeated.
@@ -31,9 +32,15 @@ export interface StreamListener {
   onStored(lastSequence: number): void;
   /**
    * A message was removed by something other than this listener's acknowledgement. `isPurged` is
-   * true if a purge removed it.
+   * true if a purge removed it. `limit` is set if this server removed it for that limit.
    */
-  onRemoved(sequence: number, isPurged?: boolean): void;
+  onRemoved(sequence: number, isPurged?: boolean, limit?: StreamLimit | null): void;
+  /**
+   * This server is about to remove the messages below this sequence in bulk, for max_age.
+   * `onExpired` follows, after `onPurged` if any message was removed.
+   */
+  onExpiring?(below: number): void;
+  onExpired?(below: number): void;
   /** Absent or null unless the listener counts its undelivered messages. */
   readonly backlog?: Backlog | null;
   /**

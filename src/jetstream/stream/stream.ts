@@ -33,6 +33,7 @@ import { FilterGroups } from "./filter-groups.ts";
 import { GradualChanges } from "./gradual-changes.ts";
 import { LaterRemovals } from "./later-removals.ts";
 import { LimitPlanner } from "./limit-planner.ts";
+import { LimitRemovals } from "./limit-removals.ts";
 import { MessageAges } from "./message-ages.ts";
 import { ProtectedMessages } from "./protected-messages.ts";
 import { Ingest } from "./publish/ingest.ts";
@@ -97,6 +98,7 @@ export class Stream implements StreamCore {
   readonly #visibility: Visibility;
   readonly #retention: Retention;
   readonly #limits: LimitPlanner;
+  readonly limitRemovals: LimitRemovals;
   readonly committer: Committer;
   readonly #removal: Removal;
   readonly #apply: Apply;
@@ -158,7 +160,8 @@ export class Stream implements StreamCore {
     this.#visibility = new Visibility(store.state.lastSequence);
     this.batches = new Batches(this, deps.batchTotals);
     this.origins = new Origins(this, deps);
-    this.#removal = new Removal(store, this.#groups, view.gone, (entry) => this.#later.add(entry));
+    this.limitRemovals = new LimitRemovals(store);
+    this.#removal = this.#makeRemoval();
     this.#apply = this.#makeApply();
     this.#later = this.#makeLaterRemovals();
     const target = this.#commitTarget();
@@ -178,19 +181,10 @@ export class Stream implements StreamCore {
       ...removing,
       committer,
       config,
+      limitRemovals: this.limitRemovals,
       onUnreadable: () => this.#later.retry(),
     });
-    this.#expiry = new Expiry({
-      store,
-      protectedMessages: this.protectedMessages,
-      view,
-      ages: this.ages,
-      timers: this.timers,
-      longWork,
-      committer,
-      commit: this.propose.bind(this),
-      storeMarker: (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft),
-    });
+    this.#expiry = this.#makeExpiry(longWork);
     this.#queue = new AckQueue(deps.accountClient, config.name, deps.settings.domain);
     this.publishing = new Publishing({
       stream: this,
@@ -252,6 +246,27 @@ export class Stream implements StreamCore {
       lastSequence: () => this.view.lastSequence,
       onStep: () => this.#expiry.clockStepped(),
       warn: (text) => this.log.warn(`JetStream stream '${this.account} > ${this.name}': ${text}`),
+    });
+  }
+
+  #makeRemoval(): Removal {
+    return new Removal(this.store, this.#groups, this.#view.gone, this.limitRemovals, (entry) =>
+      this.#later.add(entry),
+    );
+  }
+
+  #makeExpiry(longWork: Pick<JobQueue, "add">): Expiry {
+    return new Expiry({
+      store: this.store,
+      protectedMessages: this.protectedMessages,
+      limitRemovals: this.limitRemovals,
+      view: this.#view,
+      ages: this.ages,
+      timers: this.timers,
+      longWork,
+      committer: this.committer,
+      commit: this.propose.bind(this),
+      storeMarker: (draft: MessageDraft): unknown => this.publishing.storeFromOrigin(draft),
     });
   }
 
@@ -656,6 +671,7 @@ export class Stream implements StreamCore {
         this.#isAbandoning = true;
         this.#changes.cancel();
         this.#isAbandoning = false;
+        this.limitRemovals.clear();
         return replies;
       },
     };

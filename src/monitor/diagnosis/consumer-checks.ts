@@ -1,10 +1,17 @@
-// Checks whether a consumer makes progress. The sample must come from the leader, because followers
-// do not know its clients.
+// Checks whether a consumer makes progress and keeps ahead of its stream's limits. The sample must
+// come from the leader, because followers do not know its clients.
 
 import { plural } from "../../base/plural.ts";
 import { millisPerSecond, nanosPerSecond } from "../../base/time-units.ts";
+import { extensionKeys } from "../../formats/extension-keys.ts";
 import { goDuration } from "../../formats/go-time.ts";
-import type { BusyKey, KeyOrderStatus } from "../../jetstream/public/status.ts";
+import {
+  type BusyKey,
+  describeMissed,
+  type KeyOrderStatus,
+  type LimitUse,
+  type MissedCounts,
+} from "../../jetstream/public/status.ts";
 import type { Finding } from "./diagnostic.ts";
 import type { StreamName } from "./stream-checks.ts";
 
@@ -19,6 +26,8 @@ const idleMillis = 10 * 60 * 1000;
 /** A key counts as stuck when later messages have waited this long for the same message. */
 const stuckSeconds = 60;
 const maxKeysListed = 3;
+/** The share of a stream's limit from which a consumer is warned that it may miss messages. */
+export const nearRemoval = 0.8;
 
 export interface ConsumerSample {
   readonly name: string;
@@ -47,6 +56,10 @@ export interface ConsumerSample {
   readonly deadLetterProblem: string;
   /** Absent or null unless the consumer orders by key. */
   readonly keyOrder?: KeyOrderStatus | null;
+  /** The messages missed in the last hour. Absent if the consumer may miss messages. */
+  readonly missed?: MissedCounts;
+  /** Absent or null unless its oldest unfinished message has used `nearRemoval` of a limit. */
+  readonly limitUse?: LimitUse | null;
 }
 
 type Problem = Omit<Finding, "subject" | "asset">;
@@ -120,9 +133,41 @@ function* problemsOf(consumer: ConsumerSample, wallMillis: number): Iterable<Pro
         "make sure that a stream captures the dead letter subject and has space; until then, the original messages stay in their stream, even if they have expired; if the disk or a storage limit is full, purge or limit the dead letters' stream, or free other space",
     };
   }
+  yield* limitProblemsOf(consumer);
   if (consumer.keyOrder) {
     yield* keyOrderProblemsOf(consumer.keyOrder);
   }
+}
+
+function* limitProblemsOf({ missed = [], limitUse }: ConsumerSample): Iterable<Problem> {
+  if (missed.length > 0) {
+    yield {
+      check: "consumer_missed",
+      severity: "warning",
+      problem: describeMissed(missed),
+      advice: limitAdvice(missed.map(([limit]) => limit)),
+    };
+  }
+  if (limitUse) {
+    const { limit, sequence, share } = limitUse;
+    const percent = Math.min(100, Math.floor(share * 100));
+    const cause = limit === "max_age" ? "has used" : "and the later ones fill";
+    yield {
+      check: "consumer_near_limit",
+      severity: "warning",
+      problem: `may soon miss messages: its oldest unfinished message (sequence ${sequence}) ${cause} ${percent}% of the stream's ${limit}`,
+      advice: limitAdvice([limit]),
+    };
+  }
+}
+
+function limitAdvice(limits: readonly LimitUse["limit"][]): string {
+  const raise = `raise ${limits.join(" and ")}`;
+  // `discard: new` has no effect on max_age.
+  const remedies = limits.every((limit) => limit === "max_age")
+    ? `add workers, or ${raise}`
+    : `add workers, ${raise}, or set discard: new so that a full stream rejects publishes`;
+  return `${remedies}; if the consumer may skip messages, set its metadata ${extensionKeys.consumer.allowMissed} to "true"`;
 }
 
 function* keyOrderProblemsOf(status: KeyOrderStatus): Iterable<Problem> {

@@ -49,6 +49,8 @@ export const checkNames = [
   "consumer_stalled",
   "consumer_redelivering",
   "consumer_idle",
+  "consumer_missed",
+  "consumer_near_limit",
   "dead_letters_waiting",
   "keys_blocked",
   "key_stuck",

@@ -1,17 +1,18 @@
 // Runs all checks on the state of this server. The dashboard and the doctor command merge the
 // results of all servers, and /metrics counts them.
 
-import { forEachInBatches, type Gradual } from "../../base/gradual.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { Fields, parseJsonObject } from "../../formats/json-fields.ts";
-import type {
-  ApiConsumer,
-  ApiStream,
-  ClusterStatus,
-  ReplicationProgress,
-  SourceStatus,
+import {
+  type ApiConsumer,
+  type ApiStream,
+  type ClusterStatus,
+  type ReplicationProgress,
+  type SourceStatus,
+  warnsOfMissed,
 } from "../../jetstream/public/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { bucketState } from "../../replication/bucket-fitness.ts";
@@ -32,7 +33,7 @@ import {
   unresolvedRoute,
 } from "./cluster-checks.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
-import { type ConsumerSample, checkConsumer } from "./consumer-checks.ts";
+import { type ConsumerSample, checkConsumer, nearRemoval } from "./consumer-checks.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkAsideData, checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
@@ -85,8 +86,8 @@ const certificates: readonly (readonly [TlsListener, string])[] = [
   ["leafnodes", "leaf node certificate"],
 ];
 
-/** Null marks a point at which the work may pause. */
-type Findings = Iterable<Finding | null>;
+/** Null marks a point at which the work may pause, and undefined one at which it must. */
+type Findings = Iterable<Finding | null | undefined>;
 
 export class LocalDiagnosis {
   readonly roster: ClusterRoster;
@@ -104,11 +105,15 @@ export class LocalDiagnosis {
     // A server that reaches fewer servers than another does cannot tell whether a stream has a
     // leader.
     const isCutOff = (this.#fitness?.unreached ?? 0) > 0;
-    yield* forEachInBatches(this.#findings(health.body), scanBatchSize, (finding) => {
-      if (finding !== null && !(isCutOff && finding.check === "stream_no_quorum")) {
+    let visited = 0;
+    for (const finding of this.#findings(health.body)) {
+      if (finding && !(isCutOff && finding.check === "stream_no_quorum")) {
         onFinding(finding);
       }
-    });
+      if (finding === undefined || ++visited % scanBatchSize === 0) {
+        yield;
+      }
+    }
   }
 
   *#findings(health: HealthBody): Findings {
@@ -339,7 +344,7 @@ export class LocalDiagnosis {
     const clock = this.#view.jetStream()?.context.clock ?? this.#clock;
     for (const consumer of stream.consumers()) {
       if (consumer.offlineReason === "") {
-        const sample = consumerSample(consumer);
+        const sample = { ...consumerSample(consumer), ...(yield* limitSample(consumer)) };
         const asset = [named.account, named.name, sample.name];
         yield* checkConsumer(named, sample, clock.wallMillis());
         yield* checkMetadata("consumer", asset, consumer.config.metadata);
@@ -418,6 +423,14 @@ function consumerSample(consumer: ApiConsumer): ConsumerSample {
     deadLetterProblem: status.deadLetters?.problem ?? "",
     keyOrder: status.keyOrder ?? null,
   };
+}
+
+function* limitSample(consumer: ApiConsumer): Gradual<Pick<ConsumerSample, "missed" | "limitUse">> {
+  if (consumer.limitUse === undefined || !warnsOfMissed(consumer.config)) {
+    return {};
+  }
+  const limitUse = yield* consumer.limitUse(nearRemoval);
+  return { missed: consumer.missed?.lastHour ?? [], limitUse };
 }
 
 function oldestPendingOf(consumer: ApiConsumer): ConsumerSample["oldestPending"] {

@@ -460,6 +460,14 @@ const keyOrderColumns: Columns<KeyOrderStatus> = {
   ],
 };
 
+const missedColumns: Columns<ConsumerRow> = {
+  missed_messages: [
+    "Messages that max_age, max_msgs or max_bytes removed before the consumer had finished them; 0 on a follower",
+    ({ consumer }) => consumer.missed?.total ?? 0,
+    "counter",
+  ],
+};
+
 function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Generator<string> {
   const { exposition, jetStream } = scrape;
   const consumers = below(streams, (row) =>
@@ -476,6 +484,7 @@ function* consumerMetrics(scrape: Scrape, streams: readonly StreamRow[]): Genera
     yield "";
   }
   yield* exposition.table(`${jetStream}_consumer_`, consumerColumns(scrape), rows, consumerLabels);
+  yield* exposition.table("midge_consumer_", missedColumns, rows, consumerLabels);
   const ordered = rows
     .values()
     .map((row) => (row.keyOrder && row.of.isLeader ? { ...row.keyOrder, row } : null));

@@ -382,6 +382,27 @@ export class ConsumerLedger {
     this.deliveredConsumer = isEmpty ? this.floorConsumer : highestConsumer;
   }
 
+  /** The number of pending messages below this sequence. */
+  pendingBelow(sequence: number): number {
+    const { pending } = this;
+    if (sequence > this.deliveredStream) {
+      return pending.size;
+    }
+    let count = 0;
+    for (let at = pending.first(); at !== -1 && pending.sequence(at) < sequence; count++) {
+      at = pending.after(at);
+    }
+    return count;
+  }
+
+  /** Whether the message is pending or backlogged. One that was given up is neither. */
+  isUnfinished(sequence: number): boolean {
+    return (
+      this.order?.backlogged.has(sequence) === true ||
+      (this.pending.size > 0 && this.pending.find(sequence) !== -1)
+    );
+  }
+
   /** Whether the consumer still needs this message, which matches its filter. */
   needs(sequence: number, awaitsAcks: boolean): boolean {
     if (sequence > this.deliveredStream || this.order?.backlogged.has(sequence)) {

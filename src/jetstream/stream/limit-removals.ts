@@ -1,0 +1,104 @@
+// Remembers which messages the stream's leader has decided to remove for max_age, max_msgs or
+// max_bytes, so that consumers learn the cause when the removal is applied. The log does not record
+// causes, so a follower knows none, and only the server that decided a removal can count it.
+
+import { clearList, countBelow } from "../../base/lists.ts";
+import type { MessageStore } from "../store/message-store.ts";
+
+export const limitNames = ["max_age", "max_msgs", "max_bytes"] as const;
+export type LimitName = (typeof limitNames)[number];
+
+/** Indexes of `limitNames`. A number is cheaper than a name for counting each removal. */
+export const streamLimit = { maxAge: 0, maxMessages: 1, maxBytes: 2 } as const;
+export type StreamLimit = (typeof streamLimit)[keyof typeof streamLimit];
+
+export class LimitRemovals {
+  readonly #store: MessageStore;
+  /**
+   * The ranges of sequences that were evicted for size, in ascending order. Applied ones are
+   * dropped, so their number is bounded by the entries in flight.
+   */
+  readonly #firsts: number[] = [];
+  readonly #lasts: number[] = [];
+  readonly #limits: StreamLimit[] = [];
+  /** The messages that expiry has found individually in one step, and the protected ones. */
+  readonly #aged: Set<number> = new Set();
+  /** The end of the last range that expiry has removed as a whole. */
+  #agedBelow = 0;
+
+  constructor(store: MessageStore) {
+    this.#store = store;
+  }
+
+  /** Call this before the stream's oldest message is evicted. */
+  willEvict(sequence: number, limit: StreamLimit): void {
+    const at = this.#lasts.length - 1;
+    if (at >= 0 && this.#lasts[at] === sequence - 1 && this.#limits[at] === limit) {
+      this.#lasts[at] = sequence;
+    } else {
+      this.#beginRange(sequence, limit);
+    }
+  }
+
+  #beginRange(sequence: number, limit: StreamLimit): void {
+    const lasts = this.#lasts;
+    const applied = countBelow(lasts, this.#store.state.firstSequence);
+    // An eviction that failed to read its message is repeated with the same sequence.
+    if (applied === lasts.length || sequence <= (lasts.at(-1) ?? 0)) {
+      this.#clearRanges();
+    } else if (2 * applied >= lasts.length) {
+      this.#firsts.splice(0, applied);
+      lasts.splice(0, applied);
+      this.#limits.splice(0, applied);
+    }
+    this.#firsts.push(sequence);
+    lasts.push(sequence);
+    this.#limits.push(limit);
+  }
+
+  #clearRanges(): void {
+    clearList(this.#firsts);
+    clearList(this.#lasts);
+    clearList(this.#limits);
+  }
+
+  /** The message has reached max_age. It may be removed by itself, or by a delete marker. */
+  willExpire(sequence: number): void {
+    this.#aged.add(sequence);
+  }
+
+  /** All messages below this sequence have reached max_age. */
+  willExpireBelow(sequence: number): void {
+    this.#agedBelow = sequence;
+  }
+
+  /** Call this before each step of expiry. */
+  forgetExpired(): void {
+    for (const sequence of this.#aged) {
+      if (!this.#store.isPresent(sequence)) {
+        this.#aged.delete(sequence);
+      }
+    }
+  }
+
+  /** The entries in flight were abandoned, so another leader decides about their messages. */
+  clear(): void {
+    this.#clearRanges();
+    this.#aged.clear();
+    this.#agedBelow = 0;
+  }
+
+  /** Returns the limit for which this single message is removed, or null for any other cause. */
+  limitOf(sequence: number): StreamLimit | null {
+    const at = countBelow(this.#lasts, sequence);
+    if (at < this.#firsts.length && (this.#firsts[at] ?? 0) <= sequence) {
+      return this.#limits[at] ?? null;
+    }
+    return this.#aged.size > 0 && this.#aged.has(sequence) ? streamLimit.maxAge : null;
+  }
+
+  /** Whether a bulk removal of the messages below this sequence removes only expired ones. */
+  isExpiry(below: number): boolean {
+    return below <= this.#agedBelow;
+  }
+}
