@@ -27,6 +27,13 @@ import { ExportButton } from "./message-export.tsx";
 const pageSize = 20;
 const minuteMillis = 60_000;
 const noFilter = { subject: "", header: "", text: "", from: 0, since: "", until: "" };
+/** By retention. Such a list may be out of date a moment after it was loaded. */
+const emptyTexts: Readonly<Record<string, string>> = {
+  workqueue:
+    "No jobs were found when this list was loaded. Jobs leave a work queue when they are acknowledged.",
+  interest:
+    "No messages were found when this list was loaded. They leave this stream when all its consumers have acknowledged them.",
+};
 
 interface MessagesProps {
   readonly route: Route;
@@ -205,9 +212,10 @@ function SearchStatus({
   readonly isScan: boolean;
 }): JSX.Element | null {
   const { messages, rest, isRunning } = search;
+  const retention = useContext(StreamSettings)?.retention;
   const searched = `${plural(search.searched, "message")} searched, ${count(messages.length)} found`;
   if (!isRunning && (rest === null || rest.count <= 0)) {
-    const none = messages.length === 0 ? "No messages." : "";
+    const none = messages.length === 0 ? (emptyTexts[String(retention)] ?? "No messages.") : "";
     return isScan || none !== "" ? (
       <p class="quiet" role="status">
         {isScan ? `${searched}.` : none}
@@ -262,6 +270,9 @@ function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): vo
   const { rest } = search;
   const { before, header = "", text = "" } = query;
   const arrived = lastSequence - newest;
+  // With any other retention, the new messages may have left the stream again.
+  const isKept = useContext(StreamSettings)?.retention === "limits";
+  const latest = isKept ? `${count(arrived)} new: show the latest` : "Show the latest";
   return (
     <Panel title="Messages">
       <SearchForm
@@ -279,7 +290,7 @@ function MessageList(props: MessagesProps & { onSearch(filter: MessageQuery): vo
       <ErrorText text={search.error} />
       {before !== undefined && (arrived > 0 || before <= newest) ? (
         <button type="button" onClick={() => setPage(firstPage(query))}>
-          {arrived > 0 ? `${count(arrived)} new: show the latest` : "Back to the latest"}
+          {arrived > 0 ? latest : "Back to the latest"}
         </button>
       ) : null}
       <SearchStatus search={search} isScan={header !== "" || text !== ""} />

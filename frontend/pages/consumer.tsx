@@ -46,7 +46,7 @@ interface ConsumerProps {
 }
 
 function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
-  const { config, delivered, cluster } = consumer;
+  const { config, delivered, cluster, missed = 0 } = consumer;
   const limit = Number(config["max_ack_pending"] ?? 0);
   const blocked = blockedKeyCount(consumer);
   const push = consumer.push_bound === true ? "a subscriber is bound" : "no subscriber";
@@ -66,6 +66,12 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
         Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? ", paused" : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
+        Missed:
+          missed === 0 ? (
+            "none"
+          ) : (
+            <em class="bad">{count(missed)}, removed by the stream's limits</em>
+          ),
         Redelivered: count(consumer.num_redelivered),
         Delivered: `up to ${delivered.stream_seq}${delivered.last_active ? `, last ${ago(delivered.last_active)}` : ""}`,
         Acknowledged: `up to ${consumer.ack_floor.stream_seq}`,

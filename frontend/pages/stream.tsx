@@ -2,6 +2,7 @@
 // consumers, graphs and configuration.
 
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import { pathOf } from "../api/http.ts";
 import type { ConsumerInfo, Source, StreamInfo } from "../api/responses.ts";
 import { usePolled } from "../api/use-polled.ts";
@@ -45,7 +46,7 @@ function nameColumn(account: string, stream: string): Column<ConsumerInfo> {
   return {
     title: "Consumer",
     render: (consumer) => {
-      const { name, offline, paused = false } = consumer;
+      const { name, offline, paused = false, missed = 0 } = consumer;
       const blocked = blockedKeyCount(consumer);
       return (
         <>
@@ -55,6 +56,15 @@ function nameColumn(account: string, stream: string): Column<ConsumerInfo> {
           {paused ? <em> paused</em> : null}
           {offline === "" ? null : <em class="bad"> {visible(offline)}</em>}
           {blocked === 0 ? null : <em class="bad"> {plural(blocked, "key")} blocked</em>}
+          {missed === 0 ? null : (
+            <em
+              class="bad"
+              title="The stream's limits removed these messages before the consumer had finished them."
+            >
+              {" "}
+              {count(missed)}&nbsp;missed
+            </em>
+          )}
         </>
       );
     },
@@ -150,6 +160,24 @@ function Summary({ info }: { readonly info: StreamInfo }): JSX.Element {
         ...(cluster?.replicas?.length ? { Replicas: <Replicas cluster={cluster} /> } : {}),
       }}
     />
+  );
+}
+
+interface DigestProps {
+  readonly info: StreamInfo;
+  readonly isOpen: boolean;
+  onToggle(): void;
+}
+
+/** On a phone, this line replaces the summary, so that the tabs are on the first screen. */
+function Digest({ info: { state }, isOpen, onToggle }: DigestProps): JSX.Element {
+  return (
+    <p class="digest">
+      <span>{state && `${plural(state.messages, "message")}, ${bytes(state.bytes)}`}</span>
+      <button type="button" aria-expanded={isOpen} onClick={onToggle}>
+        {isOpen ? "Hide details" : "Details and actions"}
+      </button>
+    </p>
   );
 }
 
@@ -263,9 +291,12 @@ function tabsOf(route: Route, info: StreamInfo, isOwn: boolean): readonly Tab[] 
   return [...tabs, { name: "configuration", title: "Configuration", render: configuration }];
 }
 
-/** A link that names no tab opens the one that its other parameters belong to. */
-function openTabIn(route: Route): string {
-  const implied = offsetIn(route) > 0 ? "consumers" : "";
+/**
+ * A link that names no tab opens the one that its other parameters belong to. A work queue opens on
+ * its consumers, because its messages leave as fast as they are processed.
+ */
+function openTabIn(route: Route, { config }: StreamInfo): string {
+  const implied = offsetIn(route) > 0 || config.retention === "workqueue" ? "consumers" : "";
   return route.query.get("tab") ?? (hasSearch(route) ? "messages" : implied);
 }
 
@@ -274,6 +305,7 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
   const path = pathOf("dashboard/stream", { account, name, offset: offsetIn(route), limit });
   const { value, error } = usePolled<StreamInfo>(path, 2000);
   const isOwn = useSession()?.account === account;
+  const [isOpen, setOpen] = useState(false);
   const noun = kindOf(name).noun.replace(/^./, (first) => first.toUpperCase());
   return (
     <>
@@ -282,16 +314,19 @@ export function Stream({ route }: { readonly route: Route }): JSX.Element {
         {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
         {value === null ? null : (
           <>
-            <Summary info={value} />
-            {value.tiered_storage && <TierDetails status={value.tiered_storage} />}
-            <Origins info={value} />
-            {isOwn ? <StreamActions info={value} /> : <LoginHint account={account} />}
+            <Digest info={value} isOpen={isOpen} onToggle={() => setOpen(!isOpen)} />
+            <div class={isOpen ? "" : "optional"}>
+              <Summary info={value} />
+              {value.tiered_storage && <TierDetails status={value.tiered_storage} />}
+              <Origins info={value} />
+              {isOwn ? <StreamActions info={value} /> : <LoginHint account={account} />}
+            </div>
           </>
         )}
       </Panel>
       {value === null ? null : (
         <StreamSettings.Provider value={value.config}>
-          <Tabs route={route} tabs={tabsOf(route, value, isOwn)} open={openTabIn(route)} />
+          <Tabs route={route} tabs={tabsOf(route, value, isOwn)} open={openTabIn(route, value)} />
         </StreamSettings.Provider>
       )}
     </>

@@ -24,6 +24,11 @@ export async function goTo(page: Page, hash: string): Promise<void> {
   await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
 }
 
+/** At the width of a phone, a stream's summary and actions are folded. */
+export function openDetails(page: Page): Promise<void> {
+  return page.getByRole("button", { name: "Details and actions" }).click();
+}
+
 export function panelOf(page: Page, title: string): Locator {
   return page.locator(".panel", { has: page.locator("> h2", { hasText: title }) });
 }

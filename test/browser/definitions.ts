@@ -4,7 +4,7 @@
 import { join } from "node:path";
 import { Kvm } from "@nats-io/kv";
 import { runProgram } from "../support/server-process.ts";
-import { attack, confirm, ensure, goTo, openDialog } from "./browser-checks.ts";
+import { attack, confirm, ensure, goTo, openDetails, openDialog } from "./browser-checks.ts";
 import type { Workplace } from "./development.ts";
 import { waitMillis } from "./test-cluster.ts";
 
@@ -58,6 +58,7 @@ async function checkAccount({ checks, page, server }: Workplace): Promise<void> 
 async function checkOmission({ pageOf }: Workplace): Promise<void> {
   await using reader = await pageOf("reader");
   await goTo(reader, "#/stream/APP/KV_carts");
+  await openDetails(reader);
   const dialog = await openDialog(reader, title);
   await dialog.getByText("The text lacks the consumers of KV_carts").waitFor();
 }
@@ -65,6 +66,7 @@ async function checkOmission({ pageOf }: Workplace): Promise<void> {
 async function checkPermission({ pageOf }: Workplace): Promise<void> {
   await using guest = await pageOf("guest");
   await goTo(guest, "#/stream/APP/KV_carts");
+  await openDetails(guest);
   const dialog = await openDialog(guest, title);
   await dialog.getByText("This user may not publish to $JS.API.STREAM.INFO.KV_carts").waitFor();
 }

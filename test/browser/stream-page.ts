@@ -3,7 +3,7 @@
 import { jetstream } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
 import type { Page } from "playwright-core";
-import { confirm, ensure, goTo, openDialog, panelOf } from "./browser-checks.ts";
+import { confirm, ensure, goTo, openDetails, openDialog, panelOf } from "./browser-checks.ts";
 import type { Workplace } from "./development.ts";
 
 const jobs = "#/stream/APP/JOBS";
@@ -23,7 +23,8 @@ async function checkTabs({ checks, connection, manager, page }: Workplace): Prom
   await jetstream(connection).publish("jobs.mail", '{"to":"ada"}');
   await jetstream(connection).publish("jobs.print", '{"pages":2}');
   await goTo(page, jobs);
-  await ensureTab(page, "Messages");
+  await ensureTab(page, "Consumers");
+  await openTab(page, "Messages");
   await page.getByText('{"pages":2}').waitFor();
   await checks.screenshotBothWidths(page, "tab-messages");
   for (const [title, panel, text] of [
@@ -48,7 +49,7 @@ async function checkLinks({ checks, connection, page }: Workplace): Promise<void
   await ensureTab(page, "Keys");
   await page.getByText("dark").waitFor();
   await checks.screenshotBothWidths(page, "tab-keys");
-  await goTo(page, `${jobs}?offset=50`);
+  await goTo(page, "#/stream/APP/KV_tabs?offset=50");
   await ensureTab(page, "Consumers");
   await goTo(page, "#/stream/APP/KV_tabs?text=dark");
   await ensureTab(page, "Messages");
@@ -78,11 +79,60 @@ async function checkTexts({ manager, page }: Workplace): Promise<void> {
   await manager.streams.delete("JOBS");
 }
 
+async function checkBusyQueue({ checks, connection, manager, page }: Workplace): Promise<void> {
+  await manager.streams.add({ name: "BUSY", subjects: ["busy"], retention: "workqueue" });
+  await manager.consumers.add("BUSY", { durable_name: "workers", ack_policy: "explicit" });
+  await goTo(page, "#/stream/APP/BUSY?tab=messages");
+  await page.getByText("Jobs leave a work queue when they are acknowledged").waitFor();
+  await jetstream(connection).publish("busy");
+  await (await (await jetstream(connection).consumers.get("BUSY", "workers")).next())?.ackAck();
+  await page.getByRole("button", { name: "Show the latest", exact: true }).waitFor();
+  await checks.screenshotBothWidths(page, "empty-queue");
+  await manager.streams.delete("BUSY");
+}
+
+async function checkMissed({ checks, connection, manager, page }: Workplace): Promise<void> {
+  await manager.streams.add({ name: "FULL", subjects: ["full.*"], max_msgs: 10 });
+  await manager.consumers.add("FULL", { durable_name: "billing", ack_policy: "explicit" });
+  await manager.consumers.add("FULL", { durable_name: "audit", filter_subject: "full.audit" });
+  for (let left = 1244; left > 0; left--) {
+    connection.publish("full.order");
+  }
+  await goTo(page, "#/stream/APP/FULL?tab=consumers");
+  await page.getByRole("row", { name: /billing 1,234\smissed/ }).waitFor();
+  await checks.screenshotBothWidths(page, "missed-row");
+  await page.getByRole("link", { name: "billing" }).click();
+  await page.getByText("1,234, removed by the stream's limits").waitFor();
+  await checks.screenshotBothWidths(page, "missed-consumer");
+  await goTo(page, "#/");
+  await page.getByText("missed 1234 messages in the last hour").waitFor();
+  await page.getByText("may soon miss messages").waitFor();
+  await checks.screenshotBothWidths(page, "missed-health");
+  await manager.streams.delete("FULL");
+}
+
+async function checkPhone({ checks, manager, page }: Workplace): Promise<void> {
+  const subjects = Array.from({ length: 40 }, (_, at) => `warehouse.${at}.orders.>`);
+  await manager.streams.add({ name: "WIDE", subjects });
+  await page.setViewportSize({ width: 390, height: 560 });
+  await goTo(page, "#/stream/APP/WIDE");
+  await ensureTab(page, "Messages");
+  const box = await page.locator(".tabs").boundingBox();
+  ensure(box !== null && box.y + box.height <= 560, `the tabs begin at ${box?.y} pixels`);
+  await openDetails(page);
+  await page.getByRole("button", { name: "Purge…" }).waitFor();
+  await checks.screenshotBothWidths(page, "stream-details");
+  await manager.streams.delete("WIDE");
+}
+
 export async function checkStreamPage(place: Workplace): Promise<void> {
   for (const [name, check] of [
-    ["a stream opens on its messages, and each tab has its own link", checkTabs],
+    ["a work queue opens on its consumers, and each tab has its own link", checkTabs],
     ["a link without a tab opens the one that its parameters belong to", checkLinks],
     ["a work queue's summary and its consumer's dialog read plainly", checkTexts],
+    ["an empty work queue says that acknowledged jobs leave", checkBusyQueue],
+    ["missed messages appear in the consumer's row, on its page and as a problem", checkMissed],
+    ["on a phone, a stream's tabs are on the first screen", checkPhone],
   ] as const) {
     await place.checks.check(name, () => check(place));
   }
