@@ -10,6 +10,7 @@ import {
   ensure,
   focusOf,
   goTo,
+  openDetails,
   openDialog,
 } from "./browser-checks.ts";
 import { retried, type TestCluster, waitMillis } from "./test-cluster.ts";
@@ -202,6 +203,9 @@ const dataActions: readonly Action[] = [
 
 async function begin(page: Page, { title, path, prepare, fields }: Action): Promise<Locator> {
   await goTo(page, `#/${path}`);
+  if (page.viewportSize()?.width === 390 && /^stream\/[^/]+\/[^/]+$/.test(path)) {
+    await openDetails(page);
+  }
   await prepare?.(page);
   return await openDialog(page, title, fields);
 }

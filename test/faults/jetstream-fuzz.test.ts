@@ -122,7 +122,8 @@ test("whatever is sent to JetStream, it is answered or ignored", async () => {
     client.send("SUB sane.answer 1\r\nSUB sane.fetched 2\r\nSUB sane.settled 3\r\n");
     expect(await assets(client)).toBe(configs);
     await checkSane(client, rounds + 1);
-    expect(again.log()).not.toMatch(/\[(?:ERR|WRN|FTL)\]/);
+    // A generated limit may remove the messages of a generated consumer.
+    expect(again.log()).not.toMatch(/\[(?:ERR|WRN|FTL)\](?!.* missed \d+ messages? in the last)/);
   } finally {
     rmSync(store, { recursive: true, force: true });
   }

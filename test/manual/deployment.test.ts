@@ -152,6 +152,16 @@ describe.if(canRun)("the deployment guide", () => {
       expect(shell.output).toContain("4 unchanged");
       expect(shell.output).not.toContain("FAILED");
       expect(logs().match(/Entering lame duck mode/g)).toHaveLength(3);
+      expect(logs()).not.toMatch(/ missed \d+ message/);
+      await run(
+        `for host in "\${HOSTS[@]}"; do
+          curl -sf --cacert "$NATS_CA" -u "monitor:$(cat passwords/monitor)" "https://$host:8222/metrics"
+        done >run/metrics && echo "Metrics are saved"`,
+        "Metrics are saved",
+      );
+      const missed = /^midge_(?:consumer_missed|diagnostics.*"consumer_(?:missed|near_limit)").*/gm;
+      const samples = own("run/metrics").match(missed) ?? [];
+      expect(new Set(samples.map((line) => line.split(" ").at(-1)))).toEqual(new Set(["0"]));
     },
     maxProcedureMillis,
   );
