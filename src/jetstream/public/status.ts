@@ -22,6 +22,7 @@ export type { BusyKey, KeyOrderStatus } from "../consumer/order/order-status.ts"
 export type { AsideSize } from "../meta-group/aside-usage.ts";
 export type { AsideData } from "../meta-group/diverged-data.ts";
 export type { AwaitedServer, WantedStreams } from "../meta-group/stream-survey.ts";
+export { storedMillisFrom } from "../store/message-reads.ts";
 export type { MessageStore } from "../store/message-store.ts";
 export type { DeletionStatus } from "../store/pending-deletions.ts";
 export type { ScrubStatus } from "../store/scrubber.ts";

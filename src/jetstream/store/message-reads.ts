@@ -2,7 +2,7 @@
 // message for one that does not exist. These functions do not throw, and also take lost messages
 // into account.
 
-import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { MessageStore } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
@@ -207,6 +207,19 @@ export function throwIfAwaited(store: MessageStore, from: number): void {
 export function firstExisting({ state, integrity }: MessageStore): number {
   const awaited = integrity?.awaited.nextPresent(0) ?? -1;
   return awaited < 0 ? state.firstSequence : Math.min(awaited, state.firstSequence);
+}
+
+/**
+ * Returns the timestamp of the first message at or after `from`, or null if there is none or it
+ * cannot be read now.
+ */
+export function storedMillisFrom(store: MessageStore, from: number): number | null {
+  const sequence = store.nextPresent(from);
+  const message = new MessageView();
+  const isRead =
+    sequence <= store.state.lastSequence &&
+    attemptRead(() => store.describe(sequence, message)) === true;
+  return isRead ? message.timeMicros / microsPerMilli : null;
 }
 
 function resultOf(

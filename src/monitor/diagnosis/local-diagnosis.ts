@@ -34,6 +34,7 @@ import {
 } from "./cluster-checks.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer, nearRemoval } from "./consumer-checks.ts";
+import { stalledCopy, withStalledCopy } from "./copy-checks.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkAsideData, checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
@@ -346,7 +347,8 @@ export class LocalDiagnosis {
       if (consumer.offlineReason === "") {
         const sample = { ...consumerSample(consumer), ...(yield* limitSample(consumer)) };
         const asset = [named.account, named.name, sample.name];
-        yield* checkConsumer(named, sample, clock.wallMillis());
+        const stalled = stalledCopy(stream, consumer, sample, clock.wallMillis());
+        yield* withStalledCopy(checkConsumer(named, sample, clock.wallMillis()), stalled);
         yield* checkMetadata("consumer", asset, consumer.config.metadata);
       }
       yield null;

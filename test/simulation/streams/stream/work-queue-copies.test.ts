@@ -4,7 +4,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { presentIn } from "../../../support/sequences/stream-steps.ts";
 import type { Received } from "../../host/simulated-client.ts";
-import { CopySites, range } from "../support/copy-sites.ts";
+import { CopySites, edge, range } from "../support/copy-sites.ts";
 
 setDefaultTimeout(120_000);
 
@@ -313,6 +313,38 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
     expect(await queue.stored()).toEqual(range(3, 6));
     const counts = { num_ack_pending: 2, num_pending: 2 };
     expect(await queue.sites.api("CONSUMER.INFO.S.W")).toMatchObject(counts);
+  });
+
+  test("doctor names a copy that is full, and not one that keeps up", async () => {
+    const queue = await Queue.of(replicas);
+    const { sites } = queue;
+    const stalled = (): Promise<readonly string[]> => sites.diagnosed(/acknowledged nothing/);
+    await queue.addArchive(full);
+    await queue.addArchive({}, "B");
+    await sites.run(70_000);
+    await sites.write(5, "a", 0, 0);
+    expect(await stalled()).toEqual([]);
+    await sites.run(70_000);
+    expect(await stalled()).toEqual(["S"]);
+    await sites.adviceFor(
+      0,
+      /^consumer_stalled consumer 'A > S > JS_SRC_\w+': the sourcing stream 'A > A' in domain hub has acknowledged nothing for 1m10s, so the stream keeps [45] messages for it$/,
+    );
+    await queue.unstall();
+    await sites.run(70_000);
+    // The worker's backlog is old, but the copies wait only for the new job.
+    await sites.write(1, "a", 0, 0);
+    expect(await stalled()).toEqual([]);
+  });
+
+  test("doctor names a mirror whose site is down", async () => {
+    const { sites } = await Queue.of(replicas);
+    await sites.startEdge();
+    await sites.create("M", { mirror: { ...origin, external: { api: "$JS.hub.API" } } }, edge);
+    await sites.run(2000);
+    sites.kill(edge);
+    await sites.write(3, "a", 0, 70_000);
+    await sites.adviceFor(0, /the mirror 'A > M' in domain edge .* keeps 3 messages for it$/);
   });
 
   test("more finished jobs than one step removes are released with the copy", async () => {
