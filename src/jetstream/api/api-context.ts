@@ -188,6 +188,10 @@ export interface ApiStream {
   /** Excludes direct consumers. */
   readonly consumerCount: number;
   readonly consumerSet: ConsumerChanges;
+  /** Whether this consumer is damaged, and keeps the stream offline until it is deleted. */
+  isOfflineFor(consumer: string): boolean;
+  /** Deletes a consumer at a client's request. */
+  deleteConsumer(name: string, onDone: OnApiDone): void;
 }
 
 export interface ApiConsumer extends ConsumerDescription {

@@ -117,13 +117,17 @@ function replyWithPage(
   }
 }
 
-/** `CONSUMER.DELETE.<stream>.<consumer>`; an offline consumer may be deleted too. */
+/**
+ * `CONSUMER.DELETE.<stream>.<consumer>`; an offline consumer may be deleted too, and so may a
+ * damaged one that keeps its stream offline.
+ */
 export function deleteConsumer(call: ApiCall): void {
-  const stream = call.stream(call.token(2));
   const name = call.token(3);
+  const found = call.context.catalog.find(call.account, call.token(2));
+  const stream = found?.isOfflineFor(name) ? found : call.stream(call.token(2));
   const consumer = stream?.consumer(name) ?? null;
   if (stream !== null && call.check(consumer !== null, apiErrors.consumerNotFound)) {
-    stream.consumerSet.remove(name, "asked", (error) => {
+    stream.deleteConsumer(name, (error) => {
       if (error === null && consumer !== null && !consumer.config.direct) {
         call.context.catalog.consumersChanged(stream, -1, consumer);
       }

@@ -142,13 +142,16 @@ function* recoverConsumer(
   const { description, offlineReason } = readConsumer(found);
   const where = `${stream.slice(0, -1)} > ${description.name}'`;
   const quoted = JSON.stringify(description.name);
-  // An unsupported consumer takes its stream offline. A damaged one does so only if the retention
-  // policy would otherwise remove messages that it may still need.
+  // An unsupported consumer takes its stream offline. A damaged one does so until it is deleted,
+  // and only if the retention policy would otherwise remove messages that it may still need.
   const retainsMessages = local.access.config.retention !== "limits";
   if (offlineReason !== "") {
     log.warn(`  Detected unsupported consumer ${where}: ${offlineReason}`);
-    if (found.description !== null || retainsMessages) {
-      local.takeOffline(`stopped - unsupported consumer ${quoted}`);
+    const reason = `stopped - unsupported consumer ${quoted}`;
+    if (found.description !== null) {
+      local.takeOffline(reason);
+    } else if (retainsMessages) {
+      local.takeOfflineFor(description.name, reason);
     }
     local.consumerSet.adoptOffline(offlineConsumer(description, offlineReason));
     return;
@@ -157,7 +160,7 @@ function* recoverConsumer(
     yield* local.consumerSet.recover(description);
   } catch (failure) {
     if (retainsMessages) {
-      local.takeOffline(`stopped - consumer ${quoted} could not be recovered`);
+      local.takeOfflineFor(description.name, `stopped - consumer ${quoted} could not be recovered`);
     }
     log.warn(`    Error adding consumer ${where}: ${messageOf(failure)}`);
     local.consumerSet.adoptOffline(

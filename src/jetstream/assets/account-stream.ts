@@ -4,7 +4,7 @@ import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { ApiConsumer, ApiStream, OnApiDone } from "../api/api-context.ts";
-import { apiErrors } from "../api-error.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { ConsumerLog } from "../consumer/state/consumer-store.ts";
 import { removedFromStream, unmetRequirement } from "../guarantees.ts";
@@ -28,6 +28,11 @@ export class AccountStream implements ApiStream {
    */
   keptReplica: ReplicaId | undefined;
   #offlineReason = "";
+  /** Whether the stream stays offline even when its damaged consumers have been deleted. */
+  #staysOffline = false;
+  /** The damaged consumers that keep the stream offline, each with its reason. */
+  readonly #damaged: Map<string, string> = new Map();
+  #isStarted = false;
   /** The update in progress, and the callbacks that wait for it. */
   #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;
   readonly #deps: ConsumersDeps;
@@ -83,12 +88,61 @@ export class AccountStream implements ApiStream {
 
   /** Stops serving the stream, because part of it cannot be recovered. */
   takeOffline(reason: string): void {
+    this.#staysOffline = true;
+    this.#stopFor(reason);
+  }
+
+  /** Like `takeOffline`, but only until the consumer is deleted. Retention must be suspended. */
+  takeOfflineFor(consumer: string, reason: string): void {
+    this.#damaged.set(consumer, reason);
+    if (!this.#staysOffline) {
+      this.#stopFor(reason);
+    }
+  }
+
+  #stopFor(reason: string): void {
     this.#offlineReason = reason;
     this.#consumers.closedError = apiErrors.streamOfflineReason(reason);
     this.stream?.stop();
   }
 
+  isOfflineFor(consumer: string): boolean {
+    return this.#damaged.has(consumer);
+  }
+
+  deleteConsumer(name: string, onDone: OnApiDone): void {
+    this.consumerSet.remove(name, "asked", (failure) => {
+      if (failure === null && this.#damaged.delete(name)) {
+        this.#reviewOffline();
+      }
+      onDone(failure);
+    });
+  }
+
+  #reviewOffline(): void {
+    const { closedError } = this.#consumers;
+    if (this.#staysOffline || !isOfflineError(closedError)) {
+      return;
+    }
+    const [remaining] = this.#damaged.values();
+    if (remaining !== undefined) {
+      this.#stopFor(remaining);
+      return;
+    }
+    this.#offlineReason = "";
+    this.#consumers.closedError = null;
+    // The operator is about to recreate the consumer, which must find its messages.
+    this.stream?.resumeRetention(true);
+    if (this.#isStarted) {
+      this.start();
+    }
+    this.#deps.accountDeps.log.notice(
+      `JetStream stream '${this.access.account} > ${this.name}' is online again, because its damaged consumers were deleted`,
+    );
+  }
+
   start(): void {
+    this.#isStarted = true;
     if (this.#offlineReason === "") {
       this.stream?.start();
     }
@@ -203,4 +257,9 @@ export class AccountStream implements ApiStream {
     await this.consumerSet.stop(reason);
     await this.stream?.close();
   }
+}
+
+/** False for the errors of a stream that has since been closed or deleted. */
+function isOfflineError(error: ApiError | null): boolean {
+  return error?.errCode === apiErrors.streamOfflineReason("").errCode;
 }

@@ -229,14 +229,15 @@ export class Retention {
 
   /**
    * Call this once all consumers are listening. Removes what would have been removed meanwhile, or
-   * before a crash.
+   * before a crash, unless `keepsUnneeded` is set.
    */
-  resume(): void {
+  resume(keepsUnneeded: boolean): void {
     const { retention } = this.#config;
     const hasLostConsumer = this.#hasSkippedRemoval && retention === "interest";
     this.#isSuspended = false;
     this.#hasSkippedRemoval = false;
-    if (hasLostConsumer || (retention !== "limits" && this.#groups.listenerCount > 0)) {
+    const isDue = hasLostConsumer || (retention !== "limits" && this.#groups.listenerCount > 0);
+    if (isDue && !keepsUnneeded) {
       this.removeUnneeded(1, null);
     }
   }

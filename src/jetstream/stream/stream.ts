@@ -456,8 +456,8 @@ export class Stream implements StreamCore {
     this.#retention.suspend();
   }
 
-  resumeRetention(): void {
-    this.guarded(() => this.#retention.resume())();
+  resumeRetention(keepsUnneeded = false): void {
+    this.guarded(() => this.#retention.resume(keepsUnneeded))();
   }
 
   /**

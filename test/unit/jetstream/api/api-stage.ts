@@ -223,6 +223,14 @@ export class StageStream implements ApiStream {
   get consumerCount(): number {
     return this.all.size;
   }
+
+  isOfflineFor(): boolean {
+    return false;
+  }
+
+  deleteConsumer(name: string, onDone: OnApiDone): void {
+    this.consumerSet.remove(name, "asked", onDone);
+  }
 }
 
 export class StageAccount implements ApiAccount {
