@@ -36,6 +36,15 @@ import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
 import { FinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushTarget } from "./flush-list.ts";
 import type { InputPauses } from "./input-pauses.ts";
+import {
+  type InputState,
+  type LifeCycle,
+  open,
+  reasonAfterInput,
+  recordedReason,
+  toClosed,
+  toEnding,
+} from "./life-cycle.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type {
   BlockedState,
@@ -122,16 +131,10 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
   #session: ConnectionSession | null = null;
-  /** While suspended, input stays in the slot or in `#waiting` until resumeInput(). */
-  #isSuspended = false;
-  #isDeferred = false;
+  #life: LifeCycle = open;
+  #input: InputState = "flowing";
+  /** Mirrors the socket, to save calls. */
   #isPaused = false;
-  #isClosed = false;
-  #isSocketClosed = false;
-  /** Set if no more input is accepted, while a rate limit delays some of the earlier input. */
-  #reasonAfterInput: ClosedReason | null = null;
-  /** Set by `halfClose`. It replaces the reason with which the peer then closes the connection. */
-  #halfClosedReason: ClosedReason | null = null;
   #mustSendViolation = false;
   #waiting: Uint8Array[] | null = null;
   readonly #output: ConnectionOutput;
@@ -171,7 +174,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     this.#output.trace = trace;
     if (handshake === null) {
       session.greet();
-      if (this.#isClosed) {
+      if (this.isClosed) {
         return;
       }
       session.awaitPeer();
@@ -194,7 +197,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#life.kind === "closed";
   }
 
   get linkKind(): LinkKind | null {
@@ -205,12 +208,8 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     return kind === "leafnode" ? kind : null;
   }
 
-  get #isDiscardingInput(): boolean {
-    return this.#output.isEnded && this.#halfClosedReason === null;
-  }
-
   get isSuspended(): boolean {
-    return this.#isSuspended;
+    return this.#input !== "flowing";
   }
 
   get session(): ConnectionSession | null {
@@ -243,7 +242,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   // --- socket events
 
   data(chunk: Uint8Array): void {
-    if (this.#isClosed || this.#isDiscardingInput) {
+    if (this.isClosed || this.#life.kind === "disconnected") {
       this.#limited?.discard(chunk);
       return;
     }
@@ -261,7 +260,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       } catch (error) {
         this.#closeAfter(error);
       }
-    } else if (this.#isSuspended || this.#waitsForLink()) {
+    } else if (this.isSuspended || this.#waitsForLink()) {
       this.#waiting ??= [];
       this.#waiting.push(chunk);
     } else {
@@ -277,14 +276,14 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   drain(): void {
     if (this.#output.hasFinalWrites) {
       this.#output.continueFinalWrites();
-    } else if (!this.#isClosed) {
+    } else if (!this.isClosed) {
       this.flush();
       this.#deps.slowConsumers.releaseReady();
     }
   }
 
   peerEnded(): boolean {
-    return this.#closesAfterInput(closedReason.clientClosed);
+    return this.#endsAfterInput(closedReason.clientClosed);
   }
 
   /** Only the socket calls this. All other callers use `closeFor`. */
@@ -292,48 +291,57 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn,
     // it must still cancel the will.
     while (
-      this.#isDeferred &&
-      !this.#isClosed &&
+      this.#input === "deferred" &&
+      !this.isClosed &&
       this.#decoder === this.#session?.decoder &&
       this.kind === "tcp" &&
       this.tls === null
     ) {
       this.resumeInput();
     }
-    this.#isSocketClosed = true;
     this.#output.dropFinalWrites();
     this.#deps.lingering.forget(this.socket);
-    if (
-      error !== undefined &&
-      this.kind === "websocket" &&
-      !this.#isClosed &&
-      !this.#output.isEnded
-    ) {
+    if (this.isClosed) {
+      return;
+    }
+    if (error !== undefined && this.kind === "websocket" && !this.#output.isEnded) {
       this.#deps.log.error(`${this.label} - read error: ${error.message}`);
     }
     const reason = error === undefined ? closedReason.clientClosed : closedReason.readError;
-    if (!this.#closesAfterInput(reason)) {
+    const mustWait = this.#hasWaitingInput;
+    this.#life = toEnding(this.#life, "socketClosed", reason);
+    if (mustWait) {
+      this.#notifyEnding();
+    } else {
       this.closeFor(reason);
     }
   }
 
-  /**
-   * If a rate limit, a pause or a half-closed connection may be delaying input, postpones the close
-   * until that is processed, and returns true.
-   */
-  #closesAfterInput(reason: ClosedReason): boolean {
+  /** Whether a rate limit, a pause or a half-close may be delaying input. */
+  get #hasWaitingInput(): boolean {
     const limited = this.#limited;
-    const mustWait =
-      limited?.hasBacklog ||
-      (this.#isSuspended &&
-        (this.#reasonAfterInput !== null || this.#deps.inputPauses.isWaiting(this))) ||
-      (this.#isSuspended && (limited !== null || this.#halfClosedReason !== null));
-    if (mustWait) {
-      this.#reasonAfterInput ??= reason;
-      limited?.onDisconnected();
-      this.#session?.onPeerClosed?.();
+    return (
+      limited?.hasBacklog === true ||
+      (this.isSuspended &&
+        (this.#life.kind !== "open" || limited !== null || this.#deps.inputPauses.isWaiting(this)))
+    );
+  }
+
+  /** If input is waiting, postpones the close until that is processed, and returns true. */
+  #endsAfterInput(reason: ClosedReason): boolean {
+    if (!this.#hasWaitingInput) {
+      return false;
     }
-    return mustWait;
+    if (reasonAfterInput(this.#life) === null) {
+      this.#life = toEnding(this.#life, "inputEnded", reason);
+    }
+    this.#notifyEnding();
+    return true;
+  }
+
+  #notifyEnding(): void {
+    this.#limited?.onDisconnected();
+    this.#session?.onPeerClosed?.();
   }
 
   // --- bytes in
@@ -344,7 +352,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    */
   #reviewPause(): void {
     this.#setPaused(
-      (this.#isSuspended || this.#limited?.isFull === true) && !this.#isDiscardingInput,
+      (this.isSuspended || this.#limited?.isFull === true) && this.#life.kind !== "disconnected",
     );
   }
 
@@ -354,7 +362,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    */
   suspendInput(): void {
     this.#decoder.saveInput(this.slot);
-    this.#isSuspended = true;
+    this.#input = "suspended";
     this.#reviewPause();
   }
 
@@ -363,23 +371,21 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (!this.#deps.inputPauses.mustWait(this)) {
       return false;
     }
-    this.#isSuspended = true;
-    this.#isDeferred = false;
+    this.#input = "suspended";
     this.#reviewPause();
     return true;
   }
 
   /** Resumes processing input after suspendInput(). */
   resumeInput(): void {
-    if (!this.#isSuspended || this.#isClosed || this.#waitsForLink()) {
+    if (!this.isSuspended || this.isClosed || this.#waitsForLink()) {
       return;
     }
-    this.#isSuspended = false;
-    this.#isDeferred = false;
+    this.#input = "flowing";
     this.lastInMillis = this.#deps.clock.monotonicMillis();
     this.#deps.slowConsumers.recorder.start(this);
     this.#run(this.#decoder.resume(this.slot));
-    while (!this.#isSuspended && !this.#isClosed && this.#waiting !== null) {
+    while (!this.isSuspended && !this.isClosed && this.#waiting !== null) {
       const chunk = this.#waiting.shift();
       if (chunk === undefined) {
         this.#waiting = null;
@@ -387,13 +393,13 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
         this.#receive(chunk, this.#deps.clock.monotonicMillis());
       }
     }
-    if (this.#isClosed) {
+    if (this.isClosed) {
       return;
     }
-    const reason = this.#reasonAfterInput;
+    const reason = reasonAfterInput(this.#life);
     if (reason === null) {
       this.#reviewPause();
-    } else if (!this.#closesAfterInput(reason)) {
+    } else if (!this.#endsAfterInput(reason)) {
       this.closeFor(reason);
     }
   }
@@ -403,8 +409,8 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * resumed.
    */
   continueBacklog(): void {
-    if (!this.#isSuspended && !this.#isClosed) {
-      this.#isSuspended = true;
+    if (!this.isSuspended && !this.isClosed) {
+      this.#input = "suspended";
       this.resumeInput();
     }
   }
@@ -443,7 +449,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
         slowConsumers.recorder.start(this);
         rowsToPart = laterPartRows;
       }
-      shouldContinue = !this.#isClosed && next !== outcome.done && this.#actOn(next);
+      shouldContinue = !this.isClosed && next !== outcome.done && this.#actOn(next);
       if (next === outcome.op) {
         // A mapped or traced publish also produces rows, or has already routed them.
         router.route();
@@ -481,7 +487,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     const { fabric } = this.#deps;
     const full = wasRouted ? fabric.takeStall() : noSlot;
     const fullLink = this.linkKind === null ? noSlot : fabric.takeFullLink();
-    if (this.#isClosed || this.#isSuspended || this.#mustSendViolation) {
+    if (this.isClosed || this.isSuspended || this.#mustSendViolation) {
       return false;
     }
     return (
@@ -519,9 +525,9 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     const isOver = isBehind || (after !== outcome.op && publishing.isSpent);
     if (isOver) {
       this.suspendInput();
-      this.#isDeferred = true;
+      this.#input = "deferred";
       publishing.add("publisher", () => {
-        if (this.#isDeferred) {
+        if (this.#input === "deferred") {
           this.resumeInput();
         }
       });
@@ -534,11 +540,11 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (what === outcome.op) {
       const result = this.#decide();
       this.#mustSendViolation = result === opResult.resumeAndReport;
-      return result !== opResult.stop && !this.#isClosed;
+      return result !== opResult.stop && !this.isClosed;
     }
     if (what === outcome.flush) {
       this.#deps.flushList.flushFilled();
-      return !this.#isClosed;
+      return !this.isClosed;
     }
     const kind = this.linkKind === null ? "direct" : "indirect";
     return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy, kind);
@@ -573,7 +579,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       return false;
     }
     receiver.flushTouched();
-    if (this.#isClosed) {
+    if (this.isClosed) {
       return true;
     }
     if (!slowConsumers.mustSuspend(receiver, kind, this)) {
@@ -610,7 +616,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
 
   /** Appends to the outbox, which is flushed at the end of the turn. */
   write(bytes: Uint8Array): void {
-    if (!this.#isClosed) {
+    if (!this.isClosed) {
       this.#deps.fabric.write(this.slot, bytes);
       this.#deps.flushList.want();
     }
@@ -656,7 +662,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   onDue(nowMillis: number): void {
     if (this.#handshake !== null) {
       this.#handshake.onDue();
-    } else if (!this.#isClosed) {
+    } else if (!this.isClosed) {
       this.#session?.onDue(nowMillis);
     }
   }
@@ -688,14 +694,15 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * changes nothing.
    */
   disconnectKeepingInput(reason: ClosedReason, lastLine: Uint8Array | null = null): boolean {
-    const stays = this.#closesAfterInput(reason);
-    if (stays && !this.#isSocketClosed && !this.#output.isEnded) {
+    const stays = this.#endsAfterInput(reason);
+    if (stays && this.#life.kind === "inputEnded" && !this.#output.isEnded) {
       const session = this.#session;
       const last = session?.closingPacket ? session.closingPacket(reason) : lastLine;
       if (last !== null) {
         this.write(last);
       }
       const finalBytes = this.#output.takeFinalWrites();
+      this.#life = toEnding(this.#life, "disconnected", reason);
       this.#output.isEnded = true;
       this.#deps.slowConsumers.onUnblocked(this);
       this.#setPaused(false);
@@ -713,7 +720,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (this.#handshake !== null) {
       this.closeFor(reason);
     }
-    if (this.#isClosed || this.#output.isEnded || this.blockedState !== null) {
+    if (this.isClosed || this.#output.isEnded || this.blockedState !== null) {
       return false;
     }
     const lastPacket = this.#session?.closingPacket?.(reason);
@@ -721,7 +728,9 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       this.write(lastPacket);
       this.flush();
     }
-    this.#halfClosedReason = reason;
+    if (this.#life.kind === "open") {
+      this.#life = toEnding(this.#life, "halfClosed", reason);
+    }
     this.#output.isEnded = true;
     this.socket.shutdown(reason);
     return true;
@@ -743,10 +752,11 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * the first reason is recorded.
    */
   closeFor(given: ClosedReason): void {
-    if (this.#isClosed) {
+    if (this.isClosed) {
       return;
     }
-    const reason = this.#halfClosedReason ?? given;
+    const former = this.#life;
+    const reason = recordedReason(former, given);
     const deps = this.#deps;
     deps.wheel.clear(this);
     const lastPacket = this.#handshake === null ? this.#session?.closingPacket?.(reason) : null;
@@ -757,23 +767,22 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       this.#limited?.discard(chunk);
     }
     const onSlotClosed = deps.onClosing(this, reason);
-    this.#isClosed = true;
-    this.#isSuspended = false;
+    this.#life = toClosed(former);
+    this.#input = "flowing";
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;
-    const isMute = this.#isSocketClosed || withoutFinalWrites.has(reason);
+    const isMute = former.kind === "socketClosed" || withoutFinalWrites.has(reason);
     const finalBytes = isMute ? [] : this.#output.takeFinalWrites();
     deps.slowConsumers.onUnblocked(this);
     deps.closingSlots.close(this.slot);
     this.#session?.onClosed(reason);
     onSlotClosed();
     deps.flushList.want();
-    if (this.#isSocketClosed || this.#isDiscardingInput) {
+    if (former.kind === "socketClosed" || former.kind === "disconnected") {
       return;
     }
     if (withoutFinalWrites.has(reason) || this.#output.isEnded) {
-      this.#isSocketClosed = true;
       this.socket.end(reason);
       return;
     }
