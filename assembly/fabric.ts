@@ -7,6 +7,7 @@ import {
   dropOutbox,
   takeOverflowed as nextOverflowed,
   takeTouched as nextTouched,
+  moveOutbox,
   noteAppended,
   outboxBytes as outboxBytesOf,
   outboxLength as outboxLengthOf,
@@ -508,6 +509,17 @@ export function took(index: u32, count: u32): void {
 
 export function pendingBytes(index: u32): u32 {
   return slotAt(index).pending;
+}
+
+/** Moves the outbox to a new slot and returns its index, or 0 if all slots are in use. */
+export function detachOutbox(index: u32): u32 {
+  const from = slotAt(index);
+  const to = takeSlot();
+  if (to == null) {
+    return 0;
+  }
+  moveOutbox(from, to);
+  return to.index;
 }
 
 export function setCeiling(index: u32, bytes: u32): void {

@@ -346,6 +346,17 @@ export function took(slot: Slot, count: u32): void {
   freeBlock(block);
 }
 
+/** Gives the pending output to a slot that has none, without copying it. */
+export function moveOutbox(from: Slot, to: Slot): void {
+  to.firstBlock = from.firstBlock;
+  to.lastBlock = from.lastBlock;
+  to.writePointer = from.writePointer;
+  to.writeEnd = from.writeEnd;
+  to.pending = from.pending;
+  from.firstBlock = 0;
+  dropOutbox(from);
+}
+
 /** Frees the pending output and removes the slot from the touched and overflowed lists. */
 export function dropOutbox(slot: Slot): void {
   while (slot.firstBlock != 0) {

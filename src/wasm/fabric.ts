@@ -580,6 +580,12 @@ export interface Fabric {
   took(slot: SlotIndex, count: number): void;
   /** The total number of bytes in the slot's outbox. */
   pendingBytes(slot: SlotIndex): number;
+  /**
+   * Moves the outbox to a new slot, so that it outlasts its connection. Only the methods above that
+   * read an outbox, and `closeSlot`, may be used on the result. It is `noSlot`, and the outbox
+   * stays, if all slots are in use.
+   */
+  detachOutbox(slot: SlotIndex): SlotIndex;
   /** The slot is not reported as full at or below this many pending bytes. It begins at 0. */
   setCeiling(slot: SlotIndex, bytes: number): void;
   /** Above this many pending bytes, a slot that is also above its ceiling is reported as full. */

@@ -78,6 +78,7 @@ export interface FabricExports {
   took(slot: number, count: number): void;
   pendingBytes(slot: number): number;
   setAvoided(slot: number, isAvoided: number): void;
+  detachOutbox(slot: number): number;
   setCeiling(slot: number, bytes: number): void;
   setStallBytes(bytes: number): void;
   setMaxPending(bytes: number, linkBytes: number): void;

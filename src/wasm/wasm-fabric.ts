@@ -619,6 +619,10 @@ export class WasmFabric implements Fabric {
     this.#exports.setAvoided(slot, isAvoided ? 1 : 0);
   }
 
+  detachOutbox(slot: SlotIndex): SlotIndex {
+    return this.#exports.detachOutbox(slot) as SlotIndex;
+  }
+
   setCeiling(slot: SlotIndex, bytes: number): void {
     this.#exports.setCeiling(slot, Math.min(bytes, 0x7fffffff));
   }

@@ -667,6 +667,15 @@ export class PlainFabric implements Fabric {
     this.#state.slot(slot).isAvoided = isAvoided;
   }
 
+  detachOutbox(slot: SlotIndex): SlotIndex {
+    const from = this.#state.slot(slot);
+    const to = this.#state.slot(this.openSlot(from.options));
+    [from.outbox, to.outbox] = [to.outbox, from.outbox];
+    this.#state.touched.delete(slot);
+    this.#state.overflowed.delete(slot);
+    return to.index;
+  }
+
   setCeiling(slot: SlotIndex, bytes: number): void {
     this.#state.slot(slot).ceilingBytes = bytes;
   }

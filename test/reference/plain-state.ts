@@ -91,7 +91,7 @@ export class PlainSlot {
   readonly index: SlotIndex;
   options: SlotOptions;
   readonly counters: Counters = new Counters();
-  readonly outbox: PlainOutbox = new PlainOutbox();
+  outbox: PlainOutbox = new PlainOutbox();
   readonly replies: PlainReplies = new PlainReplies();
   readonly subscriptions: Map<string, PlainSubscription> = new Map();
   /** Received input that has not been consumed yet. */

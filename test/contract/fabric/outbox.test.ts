@@ -53,6 +53,34 @@ describeFabrics("outboxes", (implementation) => {
     }
   });
 
+  test("a detached outbox outlasts its slot, with the large messages that it shares", () => {
+    const here = stage();
+    const { fabric } = here;
+    const [leaving, staying, publisher] = [here.client(), here.client(), here.client()];
+    const body = "0123456789".repeat(60_000);
+    leaving.send("SUB a 1\r\n");
+    staying.send("SUB a 1\r\n");
+    publisher.send(`PUB a ${body.length}\r\n${body}\r\nPUB a 1\r\nx\r\n`);
+    const expected = `MSG a 1 ${body.length}\r\n${body}\r\nMSG a 1 1\r\nx\r\n`;
+    let seen = leaving.take(100);
+    const detached = fabric.detachOutbox(leaving.slot);
+    expect(fabric.pendingBytes(leaving.slot)).toBe(0);
+    expect(all(() => fabric.takeTouched())).toEqual([staying.slot]);
+    fabric.closeSlot(leaving.slot);
+    expect(staying.received()).toBe(expected);
+    publisher.send(`PUB a ${body.length}\r\n${"y".repeat(body.length)}\r\n`);
+    expect(fabric.pendingBytes(detached)).toBe(expected.length - seen.length);
+    while (fabric.outboxLength(detached) > 0) {
+      const [offset, length] = [fabric.outboxOffset(detached), fabric.outboxLength(detached)];
+      seen += Buffer.from(
+        fabric.outboxBytes(detached).subarray(offset, offset + length),
+      ).toString();
+      fabric.took(detached, length);
+    }
+    expect(seen).toBe(expected);
+    expect(fabric.closeSlot(detached)).toBeTrue();
+  });
+
   test("the server may write more than a block at once", () => {
     const here = stage();
     const client = here.client();
