@@ -43,6 +43,13 @@ export interface Socket {
    * block, -1 if closed.
    */
   write(bytes: Uint8Array, offset: number, length: number): number;
+  /**
+   * The bytes that `write` has accepted, but that wait because the peer or the network is slow.
+   * Absent or 0 where the system does not tell.
+   */
+  unsentBytes?(): number;
+  /** Whether input has been read from the system, but not passed to `data` yet. */
+  hasUndelivered?(): boolean;
   /** No more data() until resume(). A paused socket may not notice that the peer left. */
   pause(): void;
   resume(): void;

@@ -8,7 +8,8 @@ import { loneClient } from "../disk/lone-client.ts";
 import { exitingOnError, rethrowFatal } from "../fatal-errors.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
 import { plainAddress } from "./network-failure.ts";
-import { Retransmissions, tcpOptionsOf } from "./retransmissions.ts";
+import { Retransmissions } from "./retransmissions.ts";
+import { type TcpOptions, tcpOptionsOf, unsentBytesOf } from "./tcp-options.ts";
 
 /**
  * After this many small chunks, a socket counts as "steady" (usually low-volume). See
@@ -123,11 +124,22 @@ export class BunSocket implements Socket {
   }
 
   hastenRetransmissions(): void {
-    const socket = this.#socket;
-    const descriptor = (): number => (!this.#closed && "fd" in socket ? Number(socket.fd) : -1);
-    const own = retransmissions.get(this) ?? new Retransmissions(tcpOptionsOf(descriptor));
+    const own = retransmissions.get(this) ?? new Retransmissions(this.#tcpOptions());
     retransmissions.set(this, own);
     own.hasten();
+  }
+
+  unsentBytes(): number {
+    return unsentBytesOf(this.#tcpOptions());
+  }
+
+  hasUndelivered(): boolean {
+    return this.#reading?.isBehind === true;
+  }
+
+  #tcpOptions(): TcpOptions {
+    const socket = this.#socket;
+    return tcpOptionsOf(() => (!this.#closed && "fd" in socket ? Number(socket.fd) : -1));
   }
 
   redirect(handlers: SocketHandlers): void {
@@ -218,13 +230,19 @@ export class BunSocket implements Socket {
   peerEnded(): void {
     this.#hasPeerEnded = true;
     const end = (): void => {
-      if (!this.#closed && (this.#reading?.isBehind || this.#handlers.peerEnded?.() !== true)) {
+      if (!this.#closed && this.#handlers.peerEnded?.() !== true) {
         this.#socket.end();
       }
     };
     // The replies to the peer's last requests must go out first, and the scheduler may run before
     // this turn's flush.
-    setImmediate(exitingOnError, () => loopScheduler.connections.begin("disconnect", end));
+    const endSoon = (): void =>
+      void setImmediate(exitingOnError, () => loopScheduler.connections.begin("disconnect", end));
+    if (this.#reading?.isBehind === true) {
+      this.#reading.whenEmpty(endSoon);
+    } else {
+      endSoon();
+    }
   }
 
   close(failure: Error | undefined): void {

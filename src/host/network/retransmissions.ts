@@ -2,14 +2,9 @@
 // network would otherwise stay unused for as long again as the outage lasted. The connection keeps
 // its data and, after the outage, its usual settings (decision 0084).
 
-import { FFIType } from "bun:ffi";
-import { cFunctions } from "../c-library.ts";
 import { exitingOnError } from "../fatal-errors.ts";
-import { system } from "../system/system.ts";
+import { option, type TcpOptions } from "./tcp-options.ts";
 
-const tcpLevel = 6;
-/** TCP_NODELAY, TCP_INFO, TCP_USER_TIMEOUT, and TCP_RTO_MAX_MS of Linux 6.15. */
-const option = { noDelay: 1, info: 11, userTimeout: 18, maxTimeout: 44 } as const;
 /** Offsets in struct tcp_info. */
 const infoAt = {
   retransmits: 2,
@@ -40,12 +35,6 @@ const checkMillis = 250;
  */
 const deadlineFromMillis = 8000;
 
-export interface TcpOptions {
-  /** Both return false if the socket is closed or the kernel lacks the option. */
-  get(name: number, into: ArrayBufferView): boolean;
-  set(name: number, value: number): boolean;
-}
-
 interface Outage {
   readonly retransmits: number;
   /**
@@ -55,34 +44,6 @@ interface Outage {
   readonly elapsedMillis: number;
   /** An interval that is long enough for the connection's round trip. */
   readonly intervalMillis: number;
-}
-
-function loadCalls() {
-  const { i32, ptr } = FFIType;
-  return cFunctions({
-    getsockopt: { args: [i32, i32, i32, ptr, ptr], returns: i32 },
-    setsockopt: { args: [i32, i32, i32, ptr, i32], returns: i32 },
-  });
-}
-
-let calls: ReturnType<typeof loadCalls> = null;
-
-/** `descriptor` must return -1 after the socket has closed, because its number may be reused. */
-export function tcpOptionsOf(descriptor: () => number): TcpOptions {
-  calls ??= system.isLinux ? loadCalls() : null;
-  const size = Int32Array.BYTES_PER_ELEMENT;
-  return {
-    get: (name, { buffer, byteLength }) =>
-      calls?.getsockopt(
-        descriptor(),
-        tcpLevel,
-        name,
-        new Uint8Array(buffer),
-        Int32Array.of(byteLength),
-      ) === 0,
-    set: (name, value) =>
-      calls?.setsockopt(descriptor(), tcpLevel, name, Int32Array.of(value), size) === 0,
-  };
 }
 
 export class Retransmissions {

@@ -224,10 +224,11 @@ class Exchange implements WebRequest {
   }
 
   read(): Promise<Uint8Array | null> {
-    if (this.isAborted) {
+    const incoming = this.#incoming;
+    // A caller may close its connection as soon as it has sent its request.
+    if (this.isAborted && !incoming.complete) {
       return Promise.reject(connectionClosed);
     }
-    const incoming = this.#incoming;
     const part: Uint8Array | null = incoming.read();
     if (part !== null || incoming.complete) {
       return Promise.resolve(part);

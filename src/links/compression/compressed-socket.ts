@@ -121,6 +121,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
     return taken;
   }
 
+  unsentBytes(): number {
+    return this.#unsent.length + (this.#socket.unsentBytes?.() ?? 0);
+  }
+
   #writePlain(bytes: Uint8Array, offset: number, length: number): number {
     const taken = this.#socket.write(bytes, offset, Math.min(length, this.#plainBytes));
     this.#plainBytes -= Math.max(taken, 0);
@@ -159,6 +163,10 @@ export class CompressedSocket implements Socket, SocketHandlers {
     if (this.#deliveredChunks === before) {
       this.partialData();
     }
+  }
+
+  hasUndelivered(): boolean {
+    return this.#later !== null || this.#socket.hasUndelivered?.() === true;
   }
 
   partialData(): void {
