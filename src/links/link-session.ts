@@ -56,6 +56,10 @@ const maxInputGapMillis = 3000;
  * deadline can end a circular wait.
  */
 const maxSuspendedProbingMillis = 5000;
+/** A burst has ended when no input has arrived for this long. */
+const burstGapMillis = 250;
+/** A burst postpones a probe by at most this long, because only a PING shows a link's backlog. */
+const maxProbeDelayMillis = 5000;
 /** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
@@ -127,6 +131,8 @@ export abstract class LinkSession implements Link {
   #nextPingMillis = 0;
   /** When the last probe was due, or the last PING or PONG was sent. */
   #probedMillis = 0;
+  /** Since when a burst has postponed the probe that is due. */
+  #postponedMillis: number | null = null;
   /** The bytes that had been sent at the peer's last probe. */
   #probedOutBytes = 0;
   /** The counters when a probe of this route was last due. */
@@ -465,6 +471,7 @@ export abstract class LinkSession implements Link {
     const now = deps.clock.monotonicMillis();
     const isProbe = now - this.#probedMillis >= diallerProbeMillis / 2;
     this.#probedMillis = now;
+    this.#postponedMillis = null;
     connection.write(pongLine);
     deps.broker.slowConsumers.onPeerReading(connection);
     if (isProbe && this.#isRegistered && !connection.isClosed) {
@@ -555,6 +562,7 @@ export abstract class LinkSession implements Link {
 
   #sendPing(onPong: OnPong | null): void {
     this.#probedMillis = this.deps.clock.monotonicMillis();
+    this.#postponedMillis = null;
     if (this.#awaitedPongs.oldestMillis === null) {
       this.#askedMillis = this.#probedMillis;
     }
@@ -572,6 +580,10 @@ export abstract class LinkSession implements Link {
       return;
     }
     this.#sendPing(onFlushed);
+  }
+
+  get awaitsPong(): boolean {
+    return this.#awaitedPongs.oldestMillis !== null;
   }
 
   protected get sendsProbes(): boolean {
@@ -655,11 +667,34 @@ export abstract class LinkSession implements Link {
       if (nowMillis < provenMillis) {
         return provenMillis;
       }
+      if (this.#waitsForBurst(nowMillis)) {
+        return nowMillis + burstGapMillis;
+      }
       this.probe();
       return nowMillis + pauseMillis;
     }
     // All unused links are checked in one wake-up.
     return (Math.floor(nowMillis / diallerProbeMillis) + 1) * diallerProbeMillis;
+  }
+
+  /** Whether the other server keeps this link open until its last messages are read. */
+  protected get drainsBeforeStop(): boolean {
+    return this.isMovable;
+  }
+
+  /**
+   * A stopping nats-server closes its socket while the system still sends the end of a burst. A
+   * probe would cause a reset, which discards that end.
+   */
+  #waitsForBurst(nowMillis: number): boolean {
+    const { isSuspended, socket, lastInMillis } = this.connection;
+    const isInBurst =
+      !this.drainsBeforeStop &&
+      (isSuspended || socket.hasUndelivered?.() || nowMillis - lastInMillis < burstGapMillis);
+    const sinceMillis = this.#postponedMillis ?? nowMillis;
+    const mustWait = isInBurst && nowMillis - sinceMillis < maxProbeDelayMillis;
+    this.#postponedMillis = mustWait ? sinceMillis : null;
+    return mustWait;
   }
 
   /**
@@ -701,6 +736,11 @@ export abstract class LinkSession implements Link {
   /** Like `end`, with a custom error text. */
   endWith(text: string, reason: ClosedReason): void {
     this.end({ text, closes: true, isSent: true, reason });
+  }
+
+  /** Messages for a queue group must go to the members that can still receive them. */
+  onPeerClosed(): void {
+    this.deps.broker.fabric.setAvoided(this.connection.slot, true);
   }
 
   abstract onClosed(reason: ClosedReason): void;

@@ -70,6 +70,10 @@ export class GatewaySession extends MeshSession {
     return (this.dialTarget ?? this.connect)?.isSystemGateway === true;
   }
 
+  protected override get drainsBeforeStop(): boolean {
+    return this.isMovable || this.isSystemGateway;
+  }
+
   override get followsPartner(): boolean {
     return this.isSystemGateway && this.#partner?.connection.isClosed === false;
   }

@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
+import { hasMeshFeature } from "../../formats/peer-features.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { SlotOptions } from "../../wasm/fabric.ts";
@@ -85,6 +86,10 @@ export class RouteSession extends MeshSession {
   /** One connection to each server is enough to notice that the server has restarted. */
   protected override get sendsProbes(): boolean {
     return this.poolSlot?.index === 0;
+  }
+
+  protected override get drainsBeforeStop(): boolean {
+    return hasMeshFeature(this.info, "standbyGroups");
   }
 
   protected override livenessOfPeer(): PeerLiveness {

@@ -27,6 +27,25 @@ describe("an inbound leaf node", () => {
     expect(rig.links).toEqual([]);
   });
 
+  test.each([
+    ["nats-server gets no probe in the first five seconds of a burst", false, 0],
+    ["Midge is probed during a burst", true, 3],
+  ])("that is %s", async (_name, movesLinks, earlyProbes) => {
+    const rig = new LeafnodeRig();
+    const leaf = await rig.dial({ movesLinks });
+    const probesDuring = async (millis: number): Promise<number> => {
+      const before = leaf.pings;
+      for (let passed = 0; passed < millis; passed += 50) {
+        leaf.send("LMSG a 2\r\nhi\r\n");
+        await rig.run(50);
+      }
+      return leaf.pings - before;
+    };
+    await rig.run(10_000);
+    expect(await probesDuring(4000)).toBe(earlyProbes);
+    expect(await probesDuring(3000)).toBeGreaterThan(0);
+  });
+
   const refusals: readonly (readonly [string, string, Partial<LinkConnect>])[] = [
     ["a client", "attempted to connect to leaf node port", { lang: "go" }],
     ["a cluster with blanks", "cluster name cannot contain spaces", { cluster: "a b" }],

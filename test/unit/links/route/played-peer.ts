@@ -24,6 +24,7 @@ export class PlayedPeer implements SocketHandlers {
   #text = "";
   #connections = 0;
   isClosed = false;
+  pings = 0;
   answersPings = true;
 
   constructor(name: string, said: Partial<LinkInfo> = {}) {
@@ -45,7 +46,9 @@ export class PlayedPeer implements SocketHandlers {
 
   data(chunk: Uint8Array): void {
     this.#text += decoder.decode(chunk);
-    if (this.answersPings && /^PING\r\n/m.test(decoder.decode(chunk))) {
+    const isPing = /^PING\r\n/m.test(decoder.decode(chunk));
+    this.pings += Number(isPing);
+    if (this.answersPings && isPing) {
       this.send("PONG\r\n");
     }
   }
