@@ -19,6 +19,7 @@ import type { ServerInfo } from "../protocol/server-info.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import type { AccountIndex, SlotIndex } from "../wasm/fabric-handles.ts";
 import { Admissions } from "./admission/admissions.ts";
+import { ClosingBacklogs } from "./connection/closing-backlogs.ts";
 import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection, ConnectionDeps } from "./connection/connection.ts";
 import { logClosing } from "./connection/connection-label.ts";
@@ -104,6 +105,7 @@ export class Broker {
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
   readonly closingSlots: ClosingSlots;
+  readonly closingBacklogs: ClosingBacklogs;
   readonly inputPauses: InputPauses;
   readonly silentPeers: SilentPeers;
   readonly requesters: SlotRequesters;
@@ -147,6 +149,8 @@ export class Broker {
     this.rates = this.#openRateLimiter();
     this.admissions = this.#openAdmissions();
     this.#lingering = new Lingering(clock, timers);
+    const writeDeadlineMillis = (): number => this.#limits.writeDeadlineMillis;
+    this.closingBacklogs = new ClosingBacklogs({ fabric, clock, timers, log, writeDeadlineMillis });
     const longWork = timers.scheduler.connections;
     this.closingSlots = new ClosingSlots(fabric, longWork);
     this.#wheel = new DeadlineWheel(clock, timers, wheelTickMillis, longWork, (connection, now) =>
@@ -275,6 +279,7 @@ export class Broker {
     this.imports.stop();
     this.slowConsumers.stop();
     this.#lingering.stop();
+    this.closingBacklogs.stop();
   }
 
   // --- accounts
@@ -538,6 +543,7 @@ export class Broker {
       lingering: this.#lingering,
       inputPauses: this.inputPauses,
       closingSlots: this.closingSlots,
+      closingBacklogs: this.closingBacklogs,
       wheel: this.#wheel,
       rejections: this.rejections,
       publishing: this.#publishing,

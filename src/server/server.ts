@@ -51,7 +51,7 @@ import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, optionalService, type Pending, Services } from "./service.ts";
-import { publishBacklogs } from "./shutdown-waits.ts";
+import { finishInput, writeBacklogs } from "./shutdown-waits.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 
 const seedBytes = 4;
@@ -365,7 +365,7 @@ export class Server implements RunningState {
       durationMillis: lameDuckDurationMillis,
       graceMillis: lameDuckGraceMillis,
       disconnect: (client) =>
-        this.#after(publishBacklogs(this, [client]), () =>
+        this.#after(finishInput(this, [client]), () =>
           this.#links?.drain.isWanted
             ? this.#links.drain.disconnect(client)
             : client.connection.closeFor(closedReason.serverShutdown),
@@ -389,14 +389,14 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
-    this.#after(publishBacklogs(this, this.broker.connections.clients), () => this.#stopServices());
+    this.#after(finishInput(this, this.broker.connections.open), () => this.#stopServices());
   }
 
   #stopServices(): void {
     // HTTP requests need JetStream to finish, or to remove the chunks of an interrupted upload.
     this.#after(this.#links?.drain.isWanted ? this.#leave() : this.httpGateway.leave(), () =>
       this.#after(this.services.stop(), () =>
-        this.#after(this.#links?.drain.flushLinks() ?? null, () => this.#stopBroker()),
+        this.#after(this.#links?.drain.flushLinks() ?? null, () => this.#closeConnections()),
       ),
     );
   }
@@ -418,9 +418,15 @@ export class Server implements RunningState {
     }
   }
 
+  /** No input is processed from here on, so the backlogs cannot grow. */
+  #closeConnections(): void {
+    this.#links?.drain[Symbol.dispose]();
+    this.broker.closeAll(closedReason.serverShutdown);
+    this.#after(writeBacklogs(this), () => this.#stopBroker());
+  }
+
   #stopBroker(): void {
     const { log, timers } = this.host;
-    this.#links?.drain[Symbol.dispose]();
     this.broker.stop();
     this.services.close();
     // The last writes are flushed at the end of this turn.

@@ -1,33 +1,62 @@
 // Implements the bounded waits of a shutdown that every server needs, with or without links.
 
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
+import { InputProgress } from "../broker/connection/input-progress.ts";
 import type { Host } from "../ports/host.ts";
 import type { Pending, ServerParts } from "./service.ts";
 
 const pollMillis = 5;
-/** A stopping server waits this long for the messages that rate limits have delayed. */
-const maxBacklogMillis = 2000;
+/**
+ * A stopping server waits this long for the input that its peers had sent before. A stream can
+ * suspend a publisher for four seconds.
+ */
+const maxInputMillis = 5000;
 
-/** Lifts the rate limits of these clients, and resolves when their backlogs are published. */
-export function publishBacklogs(
-  { broker, host }: ServerParts,
-  clients: Iterable<OpenConnection>,
-): Pending {
-  const limited = [...clients].filter(({ connection }) => connection.limited !== null);
-  for (const { connection } of limited) {
-    broker.rates.lift(connection);
-  }
-  const isDone = (): boolean => !limited.some(({ connection }) => connection.limited?.hasBacklog);
-  return isDone() ? null : until(host, isDone, maxBacklogMillis);
+/**
+ * Lifts the rate limits of these connections, and resolves when the server has processed what they
+ * have sent so far.
+ */
+export function finishInput({ broker, host }: ServerParts, all: Iterable<OpenConnection>): Pending {
+  let behind = Array.from(all, ({ connection }) => ({
+    connection,
+    input: new InputProgress(connection),
+  }));
+  const { timers } = host;
+  const isDone = async (): Promise<boolean> => {
+    for (const { connection, input } of behind) {
+      // A client that was still logging in may have got its limits since the last time.
+      broker.rates.lift(connection);
+      input.mark();
+    }
+    // The sockets are read between the ends of two turns.
+    await new Promise<void>((resolve) => timers.endOfTurn(() => timers.endOfTurn(resolve)));
+    behind = behind.filter(
+      ({ connection, input }) => input.isBehind || connection.limited?.hasBacklog === true,
+    );
+    return behind.length === 0;
+  };
+  const wait = async (): Promise<void> => {
+    const endMillis = host.clock.monotonicMillis() + maxInputMillis;
+    while (!(await isDone()) && host.clock.monotonicMillis() < endMillis) {
+      await pause(host);
+    }
+  };
+  return behind.length === 0 ? null : wait();
 }
 
-export async function until(
-  { clock, timers }: Host,
-  isDone: () => boolean,
-  maxMillis: number,
-): Promise<void> {
-  const endMillis = clock.monotonicMillis() + maxMillis;
-  while (!isDone() && clock.monotonicMillis() < endMillis) {
-    await new Promise<void>((resolve) => timers.after(pollMillis, resolve));
+/** Resolves when the backlogs of closed connections are written. Each has its own time limit. */
+export function writeBacklogs({ broker, host }: ServerParts): Pending {
+  const isDone = (): boolean => broker.closingBacklogs.isEmpty;
+  return isDone() ? null : until(host, isDone, Number.POSITIVE_INFINITY);
+}
+
+export async function until(host: Host, isDone: () => boolean, maxMillis: number): Promise<void> {
+  const endMillis = host.clock.monotonicMillis() + maxMillis;
+  while (!isDone() && host.clock.monotonicMillis() < endMillis) {
+    await pause(host);
   }
+}
+
+function pause({ timers }: Host): Promise<void> {
+  return new Promise((resolve) => timers.after(pollMillis, resolve));
 }

@@ -3,7 +3,6 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Socket } from "../../ports/network.ts";
-import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { LimitedInput } from "../rate/limited-input.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
@@ -32,23 +31,24 @@ interface Writer extends FlushTarget, Receiver {
   readonly socket: Socket;
   readonly limited: LimitedInput | null;
   lastActiveMillis: number;
-  closeFor(reason: ClosedReason): void;
+  writeFailed(): void;
 }
 
 export class ConnectionOutput {
-  /**
-   * The socket has been given its final bytes, although the connection stays for the rest of its
-   * input.
-   */
-  isEnded = false;
   trace: ProtocolTrace | null = null;
   readonly #connection: Writer;
   readonly #deps: OutputDeps;
+  #isEnded = false;
   #finalWrites: FinalWrites | null = null;
 
   constructor(connection: Writer, deps: OutputDeps) {
     this.#connection = connection;
     this.#deps = deps;
+  }
+
+  /** The socket gets no more bytes, although the connection may stay for the rest of its input. */
+  get isEnded(): boolean {
+    return this.#isEnded;
   }
 
   flush(): void {
@@ -66,8 +66,9 @@ export class ConnectionOutput {
       }
       const taken = this.#writeBlock(length);
       if (taken < 0) {
-        connection.closeFor(closedReason.writeError);
-        return;
+        this.#isEnded = true;
+        connection.writeFailed();
+        continue;
       }
       if (taken > 0) {
         fabric.took(connection.slot, taken);
@@ -84,9 +85,15 @@ export class ConnectionOutput {
     }
   }
 
+  /** Discards all further output. */
+  end(): void {
+    this.#isEnded = true;
+    this.#deps.slowConsumers.onUnblocked(this.#connection);
+  }
+
   /** Returns the number of bytes that the socket accepted, or -1 if it is closed. */
   #writeBlock(length: number): number {
-    if (this.isEnded) {
+    if (this.#isEnded) {
       return length;
     }
     const connection = this.#connection;
@@ -94,10 +101,8 @@ export class ConnectionOutput {
     const bytes = fabric.outboxBytes(connection.slot);
     const offset = fabric.outboxOffset(connection.slot);
     const taken = connection.socket.write(bytes, offset, length);
-    if (taken < 0 && connection.limited !== null) {
-      // The peer's last messages may still wait for a rate limit. The socket's close event ends the
-      // connection after them.
-      return length;
+    if (taken < 0) {
+      return taken;
     }
     connection.limited?.deliveries?.scanner.scan(bytes.subarray(offset, offset + taken));
     if (taken > 0 && this.trace !== null) {
@@ -107,6 +112,21 @@ export class ConnectionOutput {
       connection.lastActiveMillis = this.#deps.clock.monotonicMillis();
     }
     return taken;
+  }
+
+  /** Writes what the socket accepts now, beyond the turn's budget. */
+  writeAvailable(): void {
+    const { fabric } = this.#deps;
+    const { slot } = this.#connection;
+    for (let length = fabric.outboxLength(slot); length > 0; length = fabric.outboxLength(slot)) {
+      const taken = this.#writeBlock(length);
+      if (taken > 0) {
+        fabric.took(slot, taken);
+      }
+      if (taken < length) {
+        return;
+      }
+    }
   }
 
   /**

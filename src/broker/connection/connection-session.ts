@@ -30,6 +30,10 @@ export interface ConnectionSession {
   readonly sharesReplication?: boolean;
   /** Whether this is a gateway's second connection, which carries only the system account. */
   readonly isSystemGateway?: boolean;
+  /** Only a link has it. It is false until the other server has been identified. */
+  readonly isRegistered?: boolean;
+  /** Only a link has it. The other server has not confirmed that it has read all output. */
+  readonly awaitsPong?: boolean;
   /** The text that follows the address in log messages. It is "" or starts with a space. */
   readonly logSuffix: string;
   /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */
@@ -55,9 +59,8 @@ export interface ConnectionSession {
    */
   closingPacket?(reason: ClosedReason): Uint8Array | null;
   /**
-   * Called if the peer is disconnected, but the connection stays until a rate limit has admitted
-   * the rest of its input. It is called again after each part of that input, which may contain
-   * subscriptions.
+   * Called if the peer is disconnected, but the connection stays for the rest of its input. It is
+   * called again after each part of that input, which may contain subscriptions.
    */
   onPeerClosed?(): void;
   /** Called after the connection and its slot are closed. */

@@ -21,6 +21,7 @@ import type { LimitedInput } from "../rate/limited-input.ts";
 import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
 import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
+import type { ClosingBacklogs } from "./closing-backlogs.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
@@ -72,6 +73,7 @@ export interface ConnectionDeps extends OutputDeps {
   readonly log: Log;
   readonly inputPauses: InputPauses;
   readonly closingSlots: ClosingSlots;
+  readonly closingBacklogs: ClosingBacklogs;
   readonly wheel: DeadlineWheel<Connection>;
   /** Shares the time of a turn among publishers whose messages cause much work. */
   readonly publishing: JobQueue;
@@ -100,6 +102,8 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   lastInMillis: number;
   /** The monotonic time at which more than a PING was last received or sent. */
   lastActiveMillis: number;
+  /** The bytes that the socket has delivered. */
+  receivedBytes = 0;
   /** Maintained by the deadline wheel. */
   dueTick = 0;
   /** Set while the socket is full. */
@@ -247,6 +251,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
+    this.receivedBytes += chunk.length;
     this.#deps.inputPauses.noteRunning(now);
     if (chunk.length !== pingLength || chunk[1] !== letterO) {
       this.lastInMillis = now;
@@ -288,17 +293,6 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
 
   /** Only the socket calls this. All other callers use `closeFor`. */
   close(error?: Error): void {
-    // An MQTT client may send DISCONNECT and close at once. If that packet only waits for its turn,
-    // it must still cancel the will.
-    while (
-      this.#input === "deferred" &&
-      !this.isClosed &&
-      this.#decoder === this.#session?.decoder &&
-      this.kind === "tcp" &&
-      this.tls === null
-    ) {
-      this.resumeInput();
-    }
     this.#output.dropFinalWrites();
     this.#deps.lingering.forget(this.socket);
     if (this.isClosed) {
@@ -308,40 +302,48 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       this.#deps.log.error(`${this.label} - read error: ${error.message}`);
     }
     const reason = error === undefined ? closedReason.clientClosed : closedReason.readError;
-    const mustWait = this.#hasWaitingInput;
     this.#life = toEnding(this.#life, "socketClosed", reason);
-    if (mustWait) {
-      this.#notifyEnding();
+    if (this.#endsAfterInput(reason)) {
+      this.#output.end();
     } else {
       this.closeFor(reason);
     }
   }
 
-  /** Whether a rate limit, a pause or a half-close may be delaying input. */
-  get #hasWaitingInput(): boolean {
-    const limited = this.#limited;
-    return (
-      limited?.hasBacklog === true ||
-      (this.isSuspended &&
-        (this.#life.kind !== "open" || limited !== null || this.#deps.inputPauses.isWaiting(this)))
-    );
+  /**
+   * Called when the socket accepts no more output. It still delivers the input that it has
+   * received, and then reports its close.
+   */
+  writeFailed(): void {
+    if (!this.#carriesMessages) {
+      this.closeFor(closedReason.writeError);
+    } else if (this.#life.kind === "open") {
+      this.#life = toEnding(this.#life, "halfClosed", closedReason.writeError);
+      this.#session?.onPeerClosed?.();
+    }
+  }
+
+  /** A link sends no messages before it is registered, and must not replace a newer one later. */
+  get #carriesMessages(): boolean {
+    return this.#handshake === null && this.#session?.isRegistered !== false;
+  }
+
+  /** Whether the connection remains only to process its input. */
+  get isEnding(): boolean {
+    return reasonAfterInput(this.#life) !== null;
   }
 
   /** If input is waiting, postpones the close until that is processed, and returns true. */
   #endsAfterInput(reason: ClosedReason): boolean {
-    if (!this.#hasWaitingInput) {
+    if (!((this.isSuspended || this.#limited?.hasBacklog) && this.#carriesMessages)) {
       return false;
     }
-    if (reasonAfterInput(this.#life) === null) {
+    if (!this.isEnding) {
       this.#life = toEnding(this.#life, "inputEnded", reason);
     }
-    this.#notifyEnding();
-    return true;
-  }
-
-  #notifyEnding(): void {
     this.#limited?.onDisconnected();
     this.#session?.onPeerClosed?.();
+    return true;
   }
 
   // --- bytes in
@@ -684,13 +686,14 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * processed, at the limited rate.
    */
   sendViolationKeepingInput(result: ClosingViolation): void {
-    if (!this.disconnectKeepingInput(result.reason, errorLine(result))) {
+    const isLimited = this.#limited !== null;
+    if (!(isLimited && this.disconnectKeepingInput(result.reason, errorLine(result)))) {
       this.sendViolation(result);
     }
   }
 
   /**
-   * Disconnects the peer, and stays for its backlog. Without a backlog, it returns false and
+   * Disconnects the peer, and stays for its waiting input. If none waits, it returns false and
    * changes nothing.
    */
   disconnectKeepingInput(reason: ClosedReason, lastLine: Uint8Array | null = null): boolean {
@@ -703,8 +706,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       }
       const finalBytes = this.#output.takeFinalWrites();
       this.#life = toEnding(this.#life, "disconnected", reason);
-      this.#output.isEnded = true;
-      this.#deps.slowConsumers.onUnblocked(this);
+      this.#output.end();
       this.#setPaused(false);
       this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
     }
@@ -731,7 +733,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (this.#life.kind === "open") {
       this.#life = toEnding(this.#life, "halfClosed", reason);
     }
-    this.#output.isEnded = true;
+    this.#output.end();
     this.socket.shutdown(reason);
     return true;
   }
@@ -745,6 +747,16 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     account: string | undefined = this.#session?.account?.name,
   ): void {
     this.#deps.rejections.note(cause, account);
+  }
+
+  /** Whether an orderly close drops input. The reason of any other close explains the loss. */
+  #dropsInput(reason: ClosedReason): boolean {
+    const isOrderly =
+      reason === closedReason.serverShutdown ||
+      reason === closedReason.duplicateClientId ||
+      (this.isEnding && this.linkKind !== null);
+    const isWaiting = this.isSuspended || this.socket.hasUndelivered?.() === true;
+    return isOrderly && isWaiting && this.#carriesMessages;
   }
 
   /**
@@ -766,29 +778,42 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     for (const chunk of this.#waiting ?? []) {
       this.#limited?.discard(chunk);
     }
+    if (this.#dropsInput(reason)) {
+      deps.log.warn(`${this.label} - Dropped the input that was still waiting (${reason})`);
+    }
     const onSlotClosed = deps.onClosing(this, reason);
     this.#life = toClosed(former);
     this.#input = "flowing";
     this.#waiting = null;
     this.#handshake?.end();
     this.#handshake = null;
-    const isMute = former.kind === "socketClosed" || withoutFinalWrites.has(reason);
+    const ownsSocket = former.kind !== "socketClosed" && former.kind !== "disconnected";
+    const isHandedOver = ownsSocket && reason === closedReason.serverShutdown && this.#handOver();
+    const isMute = !ownsSocket || isHandedOver || withoutFinalWrites.has(reason);
     const finalBytes = isMute ? [] : this.#output.takeFinalWrites();
     deps.slowConsumers.onUnblocked(this);
     deps.closingSlots.close(this.slot);
     this.#session?.onClosed(reason);
     onSlotClosed();
     deps.flushList.want();
-    if (former.kind === "socketClosed" || former.kind === "disconnected") {
+    if (!ownsSocket) {
       return;
     }
-    if (withoutFinalWrites.has(reason) || this.#output.isEnded) {
+    if (withoutFinalWrites.has(reason) || (this.#output.isEnded && !isHandedOver)) {
       this.socket.end(reason);
       return;
     }
     // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would
     // lose the final writes.
     this.#setPaused(false);
-    this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
+    if (!isHandedOver) {
+      this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
+    }
+  }
+
+  /** Returns whether the peer is behind, so that its socket stays open for its backlog. */
+  #handOver(): boolean {
+    this.#output.writeAvailable();
+    return this.#deps.closingBacklogs.takeOver(this);
   }
 }

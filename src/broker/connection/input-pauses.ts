@@ -118,10 +118,6 @@ export class InputPauses {
     return true;
   }
 
-  isWaiting(connection: Pausable): boolean {
-    return this.#waiting.has(connection);
-  }
-
   #isAffected({ slot }: Pausable): boolean {
     const sender = this.#senderAt(slot);
     if (!sender?.account) {

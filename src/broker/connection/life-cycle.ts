@@ -1,5 +1,6 @@
 // Defines the states of a connection between its opening and its close, and the transitions that
-// are allowed. In each of the three states before "closed", only waiting input keeps it open.
+// are allowed. Whatever ends a connection, the input that it has received is processed first,
+// unless the server closes it at once.
 
 import { assert } from "../../base/assert.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";

@@ -239,6 +239,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   /** Messages for a queue group must go to the members that can still receive them. */
   onPeerClosed(): void {
+    this.admission.onPeerClosed(this.#deps.authTimeoutMillis);
     this.#dropSubscriptions();
   }
 

@@ -4,6 +4,7 @@
 
 import { userKeyOf } from "../../auth/identity.ts";
 import { utf8Bytes } from "../../base/text.ts";
+import { InputProgress } from "../../broker/connection/input-progress.ts";
 import { allowed } from "../../broker/session/publish-inspection.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
@@ -90,8 +91,16 @@ export class AcceptedClient implements Device, ConnectedClient {
     );
   }
 
-  get isSuspended(): boolean {
-    return this.session.connection.isSuspended;
+  get hasLeft(): boolean {
+    return this.session.connection.isEnding;
+  }
+
+  get connectionId(): number {
+    return this.session.connection.cid;
+  }
+
+  watchInput(): InputProgress {
+    return new InputProgress(this.session.connection);
   }
 
   get hasEnded(): boolean {
@@ -420,6 +429,11 @@ export class AcceptedClient implements Device, ConnectedClient {
     this.#retiredFrom ??= this.stored === null ? "clean" : "stored";
     this.#receiver = null;
     this.stored = null;
+  }
+
+  publishWithoutSession(): void {
+    this.retire(true);
+    this.session.resume();
   }
 
   onClosed(): void {

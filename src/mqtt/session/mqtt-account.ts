@@ -3,6 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";
+import type { InputProgress } from "../../broker/connection/input-progress.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -61,8 +62,14 @@ export interface ConnectedClient extends SessionOwner {
   readonly stored: StoredSession | null;
   /** The session log has, or will have, a session for this connection. */
   readonly usesLog: boolean;
-  /** The client's input is not being read. */
-  readonly isSuspended: boolean;
+  /** The client has closed its connection, which remains for its input. */
+  readonly hasLeft: boolean;
+  /** Rises with the time at which the connection was accepted. */
+  readonly connectionId: number;
+  /** Observes the input that the client has sent so far. */
+  watchInput(): InputProgress;
+  /** Publishes the messages of a client that has left, without giving it the session. */
+  publishWithoutSession(): void;
   /** Disconnects the client and returns true if its client id belongs to another user. */
   rejectIfForeign(connected?: SessionOwner): boolean;
   /** The client has disconnected, and remains only until a rate limit has admitted its backlog. */
@@ -77,20 +84,19 @@ export interface ConnectedClient extends SessionOwner {
   end(code: ReasonCode): void;
 }
 
-/** A new connection waits no longer than this for the one that it replaces. */
-const maxTakeoverDelayMillis = 100;
+/** A new connection waits this long if the one that it replaces is on another server. */
+const remoteTakeoverDelayMillis = 100;
 const pollMillis = 2;
-/**
- * The older connection has read what was waiting in its socket after this many turns without a
- * pause.
- */
+/** The sockets have been read after this many turns. */
 const readingTurns = 2;
 
 interface TakeoversDeps<Client> {
   readonly clock: Clock;
   readonly timers: Pick<StreamClient, "soon" | "after">;
   /** Returns the connection that has this client id now. */
-  connectedClient(clientId: string): Pick<ConnectedClient, "isSuspended"> | undefined;
+  connectedClient(clientId: string): Pick<ConnectedClient, "watchInput"> | undefined;
+  /** A new connection waits no longer than this for the one that it replaces. */
+  maxDelayMillis(): number;
   onTurn(client: Client): void;
 }
 
@@ -160,6 +166,7 @@ export class MqttAccount implements Disposable {
       clock,
       timers: this.#streams,
       connectedClient: (clientId) => this.clients.get(clientId),
+      maxDelayMillis: () => apiTimeoutMillis(deps),
       onTurn: (client: ConnectedClient) => this.#register(client),
     });
     this.groups = this.#owned.use(
@@ -233,6 +240,11 @@ export class MqttAccount implements Disposable {
     if (client.rejectIfForeign(former)) {
       return;
     }
+    // An auth callout can admit a device's next connection before the one that it has closed.
+    if (client.hasLeft && former !== undefined && former.connectionId > client.connectionId) {
+      client.publishWithoutSession();
+      return;
+    }
     if (
       former?.isDisconnected === false &&
       client.connectedAtMillis - former.connectedAtMillis < flapMillis
@@ -270,7 +282,7 @@ export class MqttAccount implements Disposable {
   afterFormerServer(clientId: string, action: () => void): void {
     const session = this.store?.state.sessions.get(clientId);
     if (session?.will && session.owner !== null && session.owner.server !== this.server) {
-      this.#streams.after(maxTakeoverDelayMillis, action);
+      this.#streams.after(remoteTakeoverDelayMillis, action);
     } else {
       action();
     }
@@ -624,7 +636,7 @@ class Takeovers<Client extends { readonly clientId: string }> {
 
   /** Calls `onTurn` when the client may have its id, which is at once if the id is free. */
   add(client: Client): void {
-    const { clock, timers, connectedClient, onTurn } = this.#deps;
+    const { clock, connectedClient, onTurn } = this.#deps;
     const { clientId } = client;
     const line = this.#waiting.get(clientId);
     if (line === undefined && connectedClient(clientId) === undefined) {
@@ -634,7 +646,7 @@ class Takeovers<Client extends { readonly clientId: string }> {
     const now = clock.monotonicMillis();
     this.#waiting.set(clientId, (line ?? new Map<Client, number>()).set(client, now));
     if (line === undefined) {
-      timers.soon(() => this.#check(clientId, 0));
+      this.#observe(clientId, connectedClient(clientId)?.watchInput());
     }
   }
 
@@ -642,21 +654,32 @@ class Takeovers<Client extends { readonly clientId: string }> {
     this.#waiting.get(client.clientId)?.delete(client);
   }
 
-  #check(clientId: string, turns: number): void {
-    const { clock, timers, connectedClient, onTurn } = this.#deps;
+  #observe(clientId: string, input: InputProgress | undefined, turns = 0): void {
+    if (turns === 0) {
+      input?.mark();
+    }
+    if (turns > readingTurns) {
+      this.#check(clientId, input);
+    } else {
+      this.#deps.timers.soon(() => this.#observe(clientId, input, turns + 1));
+    }
+  }
+
+  #check(clientId: string, input: InputProgress | undefined): void {
+    const { clock, timers, connectedClient, maxDelayMillis, onTurn } = this.#deps;
     const [client, since = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
-    const connected = connectedClient(clientId);
-    const deadline = since + maxTakeoverDelayMillis;
     if (client === undefined) {
       this.#waiting.delete(clientId);
-    } else if (connected?.isSuspended && clock.monotonicMillis() < deadline) {
-      timers.after(pollMillis, () => this.#check(clientId, 0));
-    } else if (connected !== undefined && turns < readingTurns) {
-      timers.soon(() => this.#check(clientId, turns + 1));
+    } else if (input?.isBehind && clock.monotonicMillis() < since + maxDelayMillis()) {
+      timers.after(pollMillis, () => this.#observe(clientId, input));
     } else {
       this.remove(client);
       onTurn(client);
-      this.#check(clientId, 0);
+      if (this.#waiting.get(clientId)?.size === 0) {
+        this.#waiting.delete(clientId);
+      } else {
+        this.#observe(clientId, connectedClient(clientId)?.watchInput());
+      }
     }
   }
 }

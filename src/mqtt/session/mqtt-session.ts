@@ -528,6 +528,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   }
 
   onPeerClosed(): void {
+    this.admission.onPeerClosed(this.deps.authTimeoutMillis());
     this.#accepted?.onPeerClosed();
   }
 

@@ -182,8 +182,9 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
   test("whose socket turns out closed at a write is closed as a write error", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
-    client.socket.isClosed = true;
+    client.socket.isShutDown = true;
     client.say("PING\r\n");
+    client.socket.hangUp();
     expect(reasons(rig)).toEqual(["Write Error"]);
   });
 

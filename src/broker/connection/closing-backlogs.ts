@@ -1,0 +1,204 @@
+// Writes the backlogs of the connections that a stopping server has closed. It then keeps each
+// socket open until the peer closes it, because input that reaches a closed socket causes a reset,
+// which discards the bytes that are still on their way.
+
+import { nanosPerMilli } from "../../base/time-units.ts";
+import { Timer } from "../../base/timer.ts";
+import { goDuration } from "../../formats/go-time.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Log } from "../../ports/log.ts";
+import type { Socket, SocketHandlers } from "../../ports/network.ts";
+import type { Timers } from "../../ports/timers.ts";
+import { closedReason } from "../../protocol/closed-reason.ts";
+import type { Fabric } from "../../wasm/fabric.ts";
+import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
+import type { ConnectionSession } from "./connection-session.ts";
+import type { WriteLimits } from "./receiver.ts";
+
+/** A stopping server gives up on a receiver that has read nothing for this long. */
+export const maxUnreadMillis = 2000;
+/** A socket accepts bytes long before it reports that it is writable. */
+const probeMillis = 50;
+
+export interface ClosingBacklogsDeps {
+  readonly fabric: Fabric;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** Applies to the connections that have no write limits of their own. */
+  writeDeadlineMillis(): number;
+}
+
+interface Closing {
+  readonly socket: Socket;
+  readonly slot: SlotIndex;
+  readonly label: string;
+  readonly lastInMillis: number;
+  readonly writeLimits: WriteLimits | null;
+  readonly session: Pick<ConnectionSession, "awaitsPong"> | null;
+}
+
+class ClosingBacklog implements SocketHandlers {
+  readonly #deps: ClosingBacklogsDeps;
+  readonly #socket: Socket;
+  readonly #label: string;
+  /** Another server keeps sending while it reads. A client's input proves nothing. */
+  readonly #isInputProgress: boolean;
+  readonly #beganMillis: number;
+  readonly #deadlineMillis: number;
+  readonly #onEnded: () => void;
+  /** Has only the outbox. It is `noSlot` when the socket has accepted all of that. */
+  #slot: SlotIndex;
+  #unsentBytes: number;
+  #progressMillis: number;
+  #state: "writing" | "awaitingClose" | "ended" = "writing";
+
+  constructor(deps: ClosingBacklogsDeps, closing: Closing, unsent: number, onEnded: () => void) {
+    const { fabric, clock } = deps;
+    const hasOutbox = fabric.pendingBytes(closing.slot) > 0;
+    this.#deps = deps;
+    this.#socket = closing.socket;
+    this.#label = closing.label;
+    this.#isInputProgress = closing.session?.awaitsPong !== undefined;
+    this.#beganMillis = clock.monotonicMillis();
+    this.#deadlineMillis = closing.writeLimits?.writeDeadlineMillis ?? deps.writeDeadlineMillis();
+    this.#onEnded = onEnded;
+    this.#slot = hasOutbox ? fabric.detachOutbox(closing.slot) : noSlot;
+    this.#unsentBytes = unsent;
+    this.#progressMillis = hasOutbox || unsent > 0 ? this.#beganMillis : closing.lastInMillis;
+    if (hasOutbox && this.#slot === noSlot) {
+      this.#report(fabric.pendingBytes(closing.slot), "no connection slot is free");
+    }
+  }
+
+  data(): void {
+    if (this.#isInputProgress) {
+      this.#progressMillis = this.#deps.clock.monotonicMillis();
+    }
+  }
+
+  drain(): void {
+    const { fabric, clock } = this.#deps;
+    const slot = this.#slot;
+    while (slot !== noSlot && fabric.outboxLength(slot) > 0) {
+      const length = fabric.outboxLength(slot);
+      const taken = this.#socket.write(fabric.outboxBytes(slot), fabric.outboxOffset(slot), length);
+      if (taken > 0) {
+        fabric.took(slot, taken);
+        this.#progressMillis = clock.monotonicMillis();
+      }
+      if (taken < length) {
+        return;
+      }
+    }
+    if (this.#state === "writing") {
+      this.#state = "awaitingClose";
+      this.#release();
+      this.#socket.shutdown(closedReason.serverShutdown);
+    }
+  }
+
+  /** A peer that has only ended its own output still gets its backlog. */
+  peerEnded(): boolean {
+    return this.#state === "writing";
+  }
+
+  close(): void {
+    this.#end("the receiver closed the connection");
+  }
+
+  probe(nowMillis: number): void {
+    this.drain();
+    const unsentBytes = this.#socket.unsentBytes?.() ?? 0;
+    if (unsentBytes < this.#unsentBytes) {
+      this.#progressMillis = nowMillis;
+    }
+    this.#unsentBytes = unsentBytes;
+    if (nowMillis - this.#beganMillis >= this.#deadlineMillis) {
+      const deadline = goDuration(this.#deadlineMillis * nanosPerMilli);
+      this.giveUp(`the write deadline of ${deadline} has passed`);
+    } else if (nowMillis - this.#progressMillis >= maxUnreadMillis) {
+      this.giveUp(
+        `the receiver has read nothing for ${goDuration(maxUnreadMillis * nanosPerMilli)}`,
+      );
+    }
+  }
+
+  giveUp(cause: string): void {
+    this.#end(cause);
+    this.#socket.end(closedReason.serverShutdown);
+  }
+
+  #end(cause: string): void {
+    const unsentBytes = this.#socket.unsentBytes?.() ?? 0;
+    const bytes = this.#slot === noSlot ? 0 : this.#deps.fabric.pendingBytes(this.#slot);
+    if (this.#state !== "ended" && bytes + unsentBytes > 0) {
+      this.#report(bytes, cause, unsentBytes);
+    }
+    this.#state = "ended";
+    this.#release();
+    this.#onEnded();
+  }
+
+  #release(): void {
+    if (this.#slot !== noSlot) {
+      this.#deps.fabric.closeSlot(this.#slot);
+    }
+    this.#slot = noSlot;
+  }
+
+  #report(bytes: number, cause: string, unsentBytes = 0): void {
+    const more = unsentBytes > 0 ? `, and ${unsentBytes} more in the socket may not arrive` : "";
+    this.#deps.log.warn(`${this.#label} - Discarded ${bytes} bytes of backlog${more}: ${cause}`);
+  }
+}
+
+export class ClosingBacklogs {
+  readonly #deps: ClosingBacklogsDeps;
+  readonly #backlogs: Set<ClosingBacklog> = new Set();
+  readonly #timer = new Timer();
+
+  constructor(deps: ClosingBacklogsDeps) {
+    this.#deps = deps;
+  }
+
+  get isEmpty(): boolean {
+    return this.#backlogs.size === 0;
+  }
+
+  /**
+   * Takes over the socket and the outbox of a connection whose slot is about to be closed. Returns
+   * false, and changes nothing, if the peer is not known to be behind.
+   */
+  takeOver(closing: Closing): boolean {
+    const { fabric, clock, timers } = this.#deps;
+    const { socket, slot, session, lastInMillis } = closing;
+    const unsentBytes = socket.unsentBytes?.() ?? 0;
+    // A proxy or the other server's system may buffer what a link has not confirmed.
+    const isUnconfirmed =
+      session?.awaitsPong === true && clock.monotonicMillis() - lastInMillis < maxUnreadMillis;
+    if (fabric.pendingBytes(slot) + unsentBytes === 0 && !isUnconfirmed) {
+      return false;
+    }
+    const backlog = new ClosingBacklog(this.#deps, closing, unsentBytes, () => {
+      if (this.#backlogs.delete(backlog) && this.isEmpty) {
+        this.#timer.stop();
+      }
+    });
+    this.#backlogs.add(backlog);
+    this.#timer.repeat(timers, probeMillis, () => {
+      for (const one of this.#backlogs) {
+        one.probe(clock.monotonicMillis());
+      }
+    });
+    socket.redirect(backlog);
+    backlog.drain();
+    return true;
+  }
+
+  stop(): void {
+    for (const backlog of this.#backlogs) {
+      backlog.giveUp("the server has stopped");
+    }
+  }
+}
