@@ -1,0 +1,127 @@
+// Stops a server while its link to another server has a backlog on a thin line. The other server's
+// subscriber must still get every message that the stopping server has confirmed.
+
+import { connect, createServer, type Socket } from "node:net";
+import { untilReached } from "./cell-run.ts";
+import { faultsOf, untilReceived } from "./oracle.ts";
+import type { Peer } from "./peer.ts";
+import { at, type ServerEnding, Site } from "./site.ts";
+import { clientPort, openPeer, type Ports } from "./transports.ts";
+
+export const linkKinds = [
+  "leaf node",
+  "leaf node over WebSocket",
+  "hub",
+  "route",
+  "gateway",
+] as const;
+
+export interface LinkCell {
+  readonly profile: "plain" | "TLS";
+  readonly ending: ServerEnding;
+  /** What the stopping server is to the other one. */
+  readonly link: (typeof linkKinds)[number];
+}
+
+/** The line needs longer for the burst than the round trips of a stopping server may take. */
+const burst = { count: 750, size: 16_000 };
+const bytesPerMilli = 3000;
+
+/** Relays connections to a port, and carries one of their directions slowly. */
+async function thinLine(
+  port: number,
+  isThinTowards: boolean,
+): Promise<{ port: number } & Disposable> {
+  const sockets = new Set<Socket>();
+  const carry = (from: Socket, to: Socket, isThin: boolean): void => {
+    sockets.add(from);
+    from.on("error", () => to.destroy()).on("end", () => to.end());
+    from.on("data", (chunk) => {
+      to.write(chunk);
+      if (isThin) {
+        from.pause();
+        setTimeout(() => from.resume(), chunk.length / bytesPerMilli);
+      }
+    });
+  };
+  const server = createServer({ allowHalfOpen: true }, (near) => {
+    const far = connect({ host: "127.0.0.1", port, allowHalfOpen: true });
+    carry(near, far, isThinTowards);
+    carry(far, near, !isThinTowards);
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = server.address();
+  return {
+    port: typeof address === "object" ? (address?.port ?? 0) : 0,
+    [Symbol.dispose]: (): void => {
+      server.close();
+      for (const socket of sockets) {
+        socket.destroy();
+      }
+    },
+  };
+}
+
+/** The configuration of the server that accepts the link, and of the one that dials the line. */
+function blocksOf({ link }: LinkCell, linePort: number, isDialling: boolean) {
+  return (ports: Ports, tls: string): string => {
+    const address = `127.0.0.1:${linePort}`;
+    if (link === "route") {
+      const own = isDialling ? `routes: ["nats://${address}"]` : `advertise: "${address}"`;
+      return `cluster { name: c, ${at(ports.route)}, ${own}\n${tls} }`;
+    }
+    if (link === "gateway") {
+      const own = isDialling
+        ? `name: near, gateways: [{ name: far, url: "nats://${address}" }]`
+        : `name: far, advertise: "${address}"`;
+      return `gateway { ${at(ports.gateway)}, ${own}\n${tls} }`;
+    }
+    const scheme = link === "leaf node over WebSocket" ? `ws${tls && "s"}` : "nats";
+    return isDialling
+      ? `leafnodes { remotes: [{ url: "${scheme}://${address}", compression: off\n${tls} }] }`
+      : `leafnodes { ${at(ports.leaf)}, no_advertise: true, compression: off\n${tls} }`;
+  };
+}
+
+/** Returns the faults. */
+export async function runLinkCell(cell: LinkCell): Promise<string[]> {
+  const { profile, ending, link } = cell;
+  await using owned = new AsyncDisposableStack();
+  let linePort = 0;
+  const siteOf = (name: string, isDialling: boolean): Site =>
+    new Site(name, {
+      profile,
+      isEmbedded: name === "stopping" && ending === "stop()",
+      hasJetStream: false,
+      config: "",
+      links: (ports, tls) => blocksOf(cell, linePort, isDialling)(ports, tls),
+    });
+  const stopping = owned.use(siteOf("stopping", link !== "hub"));
+  const staying = owned.use(siteOf("staying", link === "hub"));
+  const [accepting, dialling] = link === "hub" ? [stopping, staying] : [staying, stopping];
+  const listener =
+    link === "route" || link === "gateway" ? link : link.endsWith("t") ? "ws" : "leaf";
+  linePort = owned.use(await thinLine(accepting.ports[listener], link !== "hub")).port;
+  await accepting.start();
+  await dialling.start();
+  const connectTo = async (site: Site): Promise<Peer> => {
+    const peer = await openPeer(site, clientPort, `at-${site.name}`);
+    owned.use(peer.line).send(peer.greeting({}));
+    return peer;
+  };
+  const [publisher, receiver] = [await connectTo(stopping), await connectTo(staying)];
+  await receiver.subscribe("data");
+  await receiver.subscribe("probe");
+  await untilReached(publisher, receiver);
+  publisher.line.send(publisher.burst("data", burst.count, burst.size));
+  await publisher.flush();
+  const hasBacklog = (receiver.received.get("data")?.length ?? 0) < burst.count;
+  const code = await stopping.end(ending);
+  const expected = [{ receiver, subject: "data", count: burst.count }];
+  await untilReceived(expected);
+  return [
+    ...faultsOf(expected),
+    ...(hasBacklog ? [] : ["the link had no backlog"]),
+    ...(code === 0 ? [] : [`the server exited with ${code}`]),
+  ];
+}

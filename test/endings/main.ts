@@ -1,0 +1,72 @@
+// Runs the whole matrix of endings, prints each fault, and exits with 1 if there was one.
+// Usage: bun run test:endings [--rounds N] [--workers N] [--only REGEXP]
+
+import { parseArgs } from "node:util";
+import { print } from "../compare/estates/command-line.ts";
+import { matrix } from "./matrix.ts";
+
+interface Result {
+  readonly name: string;
+  readonly faults: readonly string[];
+}
+
+/** Most of a cell's time is spent waiting. A process has the ports for about twice as many. */
+const cellsPerWorker = 6;
+/** A stride that is coprime to the number of cells mixes those that wait with those that work. */
+const stride = 7919;
+
+const { values: flags } = parseArgs({
+  options: {
+    rounds: { type: "string", default: "1" },
+    workers: { type: "string", default: "3" },
+    only: { type: "string", default: "" },
+    // Set for a worker process: its index.
+    worker: { type: "string" },
+  },
+});
+const cells = matrix.filter(({ name }) => new RegExp(flags.only).test(name));
+const total = cells.length * Number(flags.rounds);
+const workers = Number(flags.workers);
+
+async function work(first: number): Promise<void> {
+  let next = first;
+  const runCells = async (): Promise<void> => {
+    while (next < total) {
+      const cell = cells[(next * stride) % cells.length];
+      next += workers;
+      const faults = await cell?.run().catch((error: unknown) => [String(error)]);
+      print(JSON.stringify({ name: cell?.name, faults }));
+    }
+  };
+  await Promise.all(Array.from({ length: cellsPerWorker }, runCells));
+}
+
+/** Returns whether every cell passed. */
+async function supervise(): Promise<boolean> {
+  let passed = 0;
+  const follow = async (index: number): Promise<void> => {
+    const command = [process.execPath, ...process.argv.slice(1), `--worker=${index}`];
+    const child = Bun.spawn(command, { stderr: "inherit" });
+    let text = "";
+    for await (const chunk of child.stdout.pipeThrough(new TextDecoderStream())) {
+      const lines = (text + chunk).split("\n");
+      text = lines.pop() ?? "";
+      for (const { name, faults } of lines.map((line): Result => JSON.parse(line))) {
+        if (faults.length === 0) {
+          passed += 1;
+        } else {
+          print(`${name}: ${faults.join("; ")}`);
+        }
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: workers }, (_, index) => follow(index)));
+  print(`${passed} of ${total} cells passed in ${Math.round(performance.now() / 1000)} s`);
+  return passed === total && total > 0;
+}
+
+if (flags.worker === undefined) {
+  process.exitCode = (await supervise()) ? 0 : 1;
+} else {
+  await work(Number(flags.worker));
+}

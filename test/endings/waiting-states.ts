@@ -1,0 +1,164 @@
+// Defines what the input of a connection waits for when the connection or the server ends, and the
+// configuration and services that force each of these states.
+
+import { createAccount } from "@nats-io/nkeys";
+import { signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
+import type { Login, Peer } from "./peer.ts";
+
+export const waitingStates = [
+  "nothing",
+  "turn budget",
+  "full receiver",
+  "stream backlog",
+  "rate limit",
+  "bcrypt",
+  "auth callout",
+  "account lookup",
+] as const;
+export type WaitingState = (typeof waitingStates)[number];
+
+export interface Waiting extends Disposable {
+  readonly config: string;
+  /** The login of every peer but the publishers. */
+  readonly observer: Login;
+  /** Set if the publishers send their messages behind a login that is still being checked. */
+  readonly refusedLogin: Login | null;
+  /** Links have no rate limits, and send no messages before they are accepted. */
+  readonly appliesToLinks: boolean;
+  /** Whether the publishers' account has JetStream. */
+  readonly hasJetStream: boolean;
+  readonly publisher: Login;
+  /** The burst of each of so many publishers. */
+  burst(publishers: number): { readonly count: number; readonly size: number };
+  /** Starts a service that the logins need. */
+  serve?(connect: () => Promise<Peer>): Promise<void>;
+  /** Lets the service respond. */
+  release?(): void;
+}
+
+export const maxPendingBytes: number = 16 * 1024 * 1024;
+export const largeBytes = 16_000;
+
+const open: Waiting = {
+  // The system account of a cell makes the server expect a login.
+  config: "authorization { timeout: 30 }",
+  observer: {},
+  publisher: {},
+  refusedLogin: null,
+  appliesToLinks: true,
+  hasJetStream: true,
+  burst: () => ({ count: 100, size: 16 }),
+  [Symbol.dispose]: () => undefined,
+};
+
+const observer = { user: "observer", pass: "secret" };
+const publisher = { user: "publisher", pass: "secret" };
+const withUsers = { ...open, observer, publisher, appliesToLinks: false };
+const refusedLogin = { ...publisher, pass: "wrong" };
+let hash: string | null = null;
+
+function users(ofPublisher: string, more = ""): string {
+  const entries = `{ user: observer, password: secret }, { user: publisher, ${ofPublisher} }`;
+  return `authorization { timeout: 30, users: [${entries}]\n${more} }`;
+}
+
+function authCallout(): Waiting {
+  const issuer = createAccount();
+  const released = Promise.withResolvers<void>();
+  const responseTo = (token: string): string => {
+    const { nats } = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());
+    const subject = nats.user_nkey;
+    const isRight = nats.connect_opts.pass === publisher.pass;
+    const jwt = signToken(issuer, { kind: "user", subject, more: { aud: "$G" } });
+    const result = isRight ? { jwt } : { error: "wrong password" };
+    const more = { aud: nats.server_id.id };
+    return signToken(issuer, { kind: "authorization_response", subject, nats: result, more });
+  };
+  const callout = `auth_callout { issuer: ${issuer.getPublicKey()}, auth_users: [observer] }`;
+  return {
+    ...withUsers,
+    config: users("password: unused", callout),
+    refusedLogin,
+    serve: async (connect) => {
+      const service = await connect();
+      service.onMessage = async ({ reply, body }): Promise<void> => {
+        await released.promise;
+        service.line.send(service.publication(reply, responseTo(body)));
+      };
+      await service.subscribe("$SYS.REQ.USER.AUTH");
+    },
+    release: released.resolve,
+  };
+}
+
+/** The publishers' account is fetched at their login. It reaches the observers by imports. */
+function accountLookup(): Waiting {
+  const operator = new TestOperator();
+  const [known, fetched] = [operator.account("known"), operator.account("fetched")];
+  const services = ["data.>", "will.>", "probe"].map((subject) => ({ subject, type: "service" }));
+  const imports = services.map((service) => ({ ...service, account: known.id }));
+  const tokens = new Map([
+    [operator.system.id, operator.system.token()],
+    [known.id, known.token({ exports: services })],
+    [fetched.id, fetched.token({ imports })],
+  ]);
+  const released = Promise.withResolvers<void>();
+  const accountServer = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: async ({ url }) => {
+      const id = url.split("/").at(-1) ?? "";
+      if (id === fetched.id) {
+        await released.promise;
+      }
+      return new Response(tokens.get(id) ?? "", {
+        status: id === "" || tokens.has(id) ? 200 : 404,
+      });
+    },
+  });
+  const loginTo = (account: TestAccount): Login => {
+    const credentials = new TextDecoder().decode(account.credentials({ bearer_token: true }));
+    return { jwt: credentials.split("\n")[1] ?? "" };
+  };
+  return {
+    ...withUsers,
+    config: `operator: ${operator.token()}\nresolver: URL(${accountServer.url}accounts/)\nauthorization { timeout: 30 }`,
+    observer: loginTo(known),
+    publisher: loginTo(fetched),
+    refusedLogin: loginTo(operator.account("unknown")),
+    hasJetStream: false,
+    release: released.resolve,
+    [Symbol.dispose]: () => void accountServer.stop(true),
+  };
+}
+
+/** The cell adds the receivers and streams that the first states need. */
+export function waitingFor(state: WaitingState): Waiting {
+  switch (state) {
+    case "nothing":
+      return open;
+    case "turn budget":
+      return { ...open, burst: (publishers) => ({ count: Math.ceil(3000 / publishers), size: 8 }) };
+    case "full receiver":
+      return {
+        ...open,
+        config: `${open.config}\nmax_pending: ${maxPendingBytes}`,
+        burst: () => ({ count: 8, size: largeBytes }),
+      };
+    case "stream backlog":
+      return { ...open, burst: () => ({ count: 400, size: 100 }) };
+    case "rate limit":
+      return {
+        ...withUsers,
+        config: users("password: secret, rate_limit { messages: 400, message_burst: 20 }"),
+        burst: (publishers) => ({ count: Math.ceil(200 / publishers), size: 16 }),
+      };
+    case "bcrypt":
+      hash ??= Bun.password.hashSync(publisher.pass, { algorithm: "bcrypt", cost: 8 });
+      return { ...withUsers, config: users(`password: "${hash}"`), refusedLogin };
+    case "auth callout":
+      return authCallout();
+    case "account lookup":
+      return accountLookup();
+  }
+}

@@ -1,0 +1,121 @@
+// Runs a sample of the matrix of endings, and tests devices that leave and return with their client
+// ID. `bun run test:endings` runs the whole matrix.
+
+import { expect, test } from "bun:test";
+import { required } from "../../src/base/assert.ts";
+import { maxQuickTakeovers } from "../../src/mqtt/session/mqtt-account.ts";
+import { matrix } from "../endings/matrix.ts";
+import { faultsOf, untilReceived } from "../endings/oracle.ts";
+import type { Login, Peer } from "../endings/peer.ts";
+import { Site } from "../endings/site.ts";
+import { clientPort, openPeer, type Transport } from "../endings/transports.ts";
+
+/** Every ending, profile and waiting state occurs at least once. */
+const sample = [
+  "peers, TLS, standalone, turn budget",
+  "peers, TLS, standalone, bcrypt",
+  "peers, TLS, cluster, stream backlog",
+  "peers, plain, standalone, full receiver",
+  "peers, plain, embedded standalone, account lookup",
+  "peers, TLS first, standalone, auth callout",
+  "SIGTERM, TLS, standalone, full receiver",
+  "SIGTERM, plain, standalone, rate limit",
+  "SIGTERM, plain, cluster, nothing",
+  "SIGTERM, TLS, leaf node over WebSocket, thin line",
+  "lame duck mode, PROXY, cluster, full receiver",
+  "stop(), plain, embedded standalone, bcrypt",
+];
+
+test.each(sample)("nothing is lost: %s", async (name) => {
+  const cell = matrix.find((one) => one.name === name);
+  expect(await required(cell, "the cell").run()).toEqual([]);
+});
+
+const mqtt: Transport = { name: "mqtt", protocol: "MQTT", listener: "mqtt" };
+const [hashed, plain] = [
+  { user: "hashed", pass: "secret" },
+  { user: "plain", pass: "secret" },
+];
+
+async function deviceSite(owned: AsyncDisposableStack, more = "") {
+  const hash = await Bun.password.hash(hashed.pass, { algorithm: "bcrypt", cost: 10 });
+  const users = `{ user: hashed, password: "${hash}" }, { user: plain, password: secret }`;
+  const config = `authorization { timeout: 30, users: [${users}] }\n${more}`;
+  const site = owned.use(
+    new Site("a", { profile: "TLS", isEmbedded: false, hasJetStream: true, config }),
+  );
+  await site.start();
+  const open = async (name: string, transport: Transport, login?: Login): Promise<Peer> => {
+    const peer = await openPeer(site, transport, name);
+    owned.use(peer.line);
+    if (login !== undefined) {
+      peer.line.send(peer.greeting(login));
+      await peer.flush();
+    }
+    return peer;
+  };
+  const receiver = await open("receiver", clientPort, plain);
+  await receiver.subscribe("data");
+  return { site, open, receiver };
+}
+
+test("a device that returns again and again during its login is accepted, and keeps its order", async () => {
+  await using owned = new AsyncDisposableStack();
+  const { open, receiver } = await deviceSite(owned);
+  const count = 2 * maxQuickTakeovers;
+  for (let number = 0; number < count; number++) {
+    const device = await open("device", mqtt);
+    device.line.send(device.greeting(hashed) + device.publication("data", `${number}`));
+    device.end("DISCONNECT");
+  }
+  const last = await open("device", mqtt, hashed);
+  last.line.send(last.publication("data", `${count}`));
+  const expected = [{ receiver, subject: "data", count: count + 1 }];
+  await untilReceived(expected);
+  expect(faultsOf(expected)).toEqual([]);
+});
+
+test("a device that has left does not displace its next connection, which was admitted first", async () => {
+  await using owned = new AsyncDisposableStack();
+  const { site, open, receiver } = await deviceSite(owned);
+  const [former, next] = [await open("device", mqtt), await open("device", mqtt)];
+  site.freeze();
+  former.line.send(former.greeting(hashed) + former.burst("data", 5, 1));
+  former.end("DISCONNECT");
+  next.line.send(next.greeting(plain));
+  site.thaw();
+  const expected = [{ receiver, subject: "data", count: 5 }];
+  await untilReceived(expected);
+  await next.flush();
+  expect(faultsOf(expected)).toEqual([]);
+});
+
+test("a device that returns while a full receiver delays its earlier messages does not overtake them", async () => {
+  await using owned = new AsyncDisposableStack();
+  const { site, open, receiver } = await deviceSite(owned, "max_pending: 16MB");
+  const [former, next] = [await open("device", mqtt, plain), await open("device", mqtt)];
+  const send = (from: number, to: number): void => {
+    for (let number = from; number < to; number++) {
+      former.line.send(former.publication("data", `${number}`.padEnd(16_000)));
+    }
+  };
+  receiver.line.pause();
+  let count = 0;
+  // From 12 MiB on, the server lets a publisher add about 5 MB in a second.
+  while (
+    !/"pending_bytes":1[3-6]\d{6}/.test(JSON.stringify(await site.page("/connz"))) &&
+    count < 2000
+  ) {
+    send(count, count + 16);
+    count += 16;
+    await former.flush();
+  }
+  send(count, count + 120);
+  former.end("DISCONNECT");
+  next.line.send(next.greeting(plain) + next.publication("data", `${count + 120}`));
+  await next.flush();
+  receiver.line.resume();
+  const expected = [{ receiver, subject: "data", count: count + 121 }];
+  await untilReceived(expected);
+  expect(faultsOf(expected)).toEqual([]);
+});
