@@ -20,6 +20,7 @@ import type { Caller } from "../http-gateway/sessions.ts";
 import type { HttpGatewayStatus } from "../monitor/server-view.ts";
 import type { WebListener } from "../ports/http.ts";
 import type { Pending, ServerParts, Service } from "./service.ts";
+import { afterNextRead } from "./shutdown-waits.ts";
 
 /** A stopping server waits this long for HTTP requests to finish. */
 const maxFinishMillis = 2000;
@@ -33,6 +34,7 @@ export class HttpGatewayService implements Service {
   url: string | null = null;
   readonly #deps: ServerParts;
   #running: { readonly gateway: HttpGateway; readonly listener: WebListener } | null = null;
+  #refusing: Pending = null;
   #finished: Pending = null;
   #isDraining = false;
 
@@ -63,11 +65,18 @@ export class HttpGatewayService implements Service {
     }
   }
 
-  drain(): void {
+  /** A request that has reached the server before the signal is still served. */
+  drain(): Pending {
+    const running = this.#running;
     this.#isDraining = true;
     this.#deps.tls.httpGatewayListener = null;
-    this.#running?.listener.stop();
-    void this.#running?.gateway.sessions.drain();
+    this.#refusing ??=
+      running &&
+      afterNextRead(this.#deps.host).then(() => {
+        running.listener.stop();
+        void running.gateway.sessions.drain();
+      });
+    return this.#refusing;
   }
 
   leave(): Pending {
@@ -75,8 +84,8 @@ export class HttpGatewayService implements Service {
   }
 
   stop(): Pending {
-    this.drain();
-    this.#finished ??= this.#running && this.#finish(this.#running.gateway);
+    const gateway = this.#running?.gateway;
+    this.#finished ??= this.drain()?.then(() => gateway && this.#finish(gateway)) ?? null;
     return this.#finished;
   }
 

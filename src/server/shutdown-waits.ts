@@ -21,15 +21,13 @@ export function finishInput({ broker, host }: ServerParts, all: Iterable<OpenCon
     connection,
     input: new InputProgress(connection),
   }));
-  const { timers } = host;
   const isDone = async (): Promise<boolean> => {
     for (const { connection, input } of behind) {
       // A client that was still logging in may have got its limits since the last time.
       broker.rates.lift(connection);
       input.mark();
     }
-    // The sockets are read between the ends of two turns.
-    await new Promise<void>((resolve) => timers.endOfTurn(() => timers.endOfTurn(resolve)));
+    await afterNextRead(host);
     behind = behind.filter(
       ({ connection, input }) => input.isBehind || connection.limited?.hasBacklog === true,
     );
@@ -55,6 +53,11 @@ export async function until(host: Host, isDone: () => boolean, maxMillis: number
   while (!isDone() && host.clock.monotonicMillis() < endMillis) {
     await pause(host);
   }
+}
+
+/** The sockets are read between the ends of two turns. */
+export function afterNextRead({ timers }: Host): Promise<void> {
+  return new Promise((resolve) => timers.endOfTurn(() => timers.endOfTurn(resolve)));
 }
 
 function pause({ timers }: Host): Promise<void> {
