@@ -44,6 +44,8 @@ class Run {
   readonly #delivered: Map<string, Map<number, string>> = new Map();
   readonly #history: string[] = [];
   #jumpedMillis = 0;
+  /** Such a consumer chooses its messages again whenever it starts, which the model does not. */
+  #hasLastPerSubject = false;
 
   constructor(world: TierWorld, replicas: number, seed: number) {
     const random = new SimulatedRandom(seed);
@@ -153,6 +155,7 @@ class Run {
     this.#history.push(JSON.stringify(config));
     await this.#world.api(`CONSUMER.CREATE.S.${name}`, { stream_name: "S", config });
     model.addConsumer(name, filters, policy);
+    this.#hasLastPerSubject ||= policy === "last_per_subject";
     this.#ackPolicies.set(name, ackPolicy);
     this.#delivered.set(name, new Map());
   }
@@ -248,7 +251,7 @@ class Run {
   async #jump(): Promise<void> {
     const { cluster } = this.#world;
     const end = this.#now + jumpMillis;
-    const isDisturbed = this.#random.isOne(4);
+    const isDisturbed = this.#random.isOne(4) && !this.#hasLastPerSubject;
     const restarts = isDisturbed && this.#replicas === 1 && this.#model.config.storage === "file";
     const stepsDown = isDisturbed && this.#replicas > 1;
     this.#history.push(`jump ${JSON.stringify({ restarts, stepsDown })}`);
