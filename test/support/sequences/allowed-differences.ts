@@ -29,6 +29,9 @@ export function allowanceFor(model: StreamModel, difference: Difference): string
   if (key === "stored") {
     return model.config.retention === "interest" ? forStored(model, JSON.parse(wanted)) : "";
   }
+  if (difference.hasOracle && step === "batch" && wanted === "[10077]" && evictsPerSubject(model)) {
+    return "nats-server rejects a batch that evicts a subject's message";
+  }
   const [aspect, name = ""] = key.split(":");
   const consumer = model.consumers.get(name);
   if (consumer === undefined) {
@@ -37,12 +40,22 @@ export function allowanceFor(model: StreamModel, difference: Difference): string
   const ifGranted = (reason: Allowance): string => (consumer.allowances.has(reason) ? reason : "");
   const isLower = Number(seen) < Number(wanted);
   if (aspect === "pending") {
+    const undelivered = model.owedTo(consumer).filter((one) => !consumer.deliveries.has(one));
+    if (difference.hasOracle && undelivered.length === Number(seen)) {
+      return "nats-server's num_pending differs from the model";
+    }
     return ifGranted(isLower ? "last_per_subject" : "changed filter");
   }
   if (aspect === "unacknowledged") {
     return isLower ? ifGranted("changed filter") : "";
   }
   return ["fetch", "timeout", "drain"].includes(step) ? forDeliveries(consumer, difference) : "";
+}
+
+function evictsPerSubject({ config }: StreamModel): boolean {
+  return (
+    config.discard === "new" && config.max_msgs_per_subject > 0 && !config.discard_new_per_subject
+  );
 }
 
 /** An interest stream keeps some unneeded messages until it next checks them, as at a restart. */
@@ -61,15 +74,20 @@ function forJobs(model: StreamModel, { step, wanted, seen, hasOracle }: Differen
     const isKept = before.isSubsetOf(after) && after.difference(before).isSubsetOf(model.unproven);
     return hasOracle && isKept ? "jobs stay after a reset or a change of filter" : "";
   }
-  if (step === "break" && before.difference(after).isSubsetOf(model.drainedAgain)) {
+  const removed = before.difference(after);
+  if (step === "break" && removed.isSubsetOf(model.drainedAgain)) {
     return "a restored copy drains jobs without a worker";
   }
   // The model has checked that they were finished.
-  return hasOracle && step === "drop" ? "finished jobs are removed with the copy" : "";
+  if (hasOracle && removed.isSubsetOf(model.contested)) {
+    return "one worker finishes a job that two match";
+  }
+  const isReleased = hasOracle && removed.isSubsetOf(model.released);
+  return isReleased ? "finished jobs are removed with the copy" : "";
 }
 
 function forDeliveries(consumer: ConsumerModel, difference: Difference): string {
-  const { settings, allowances, rejected } = consumer;
+  const { settings, allowances, rejected, exhausted } = consumer;
   const wanted: readonly Delivery[] = JSON.parse(difference.wanted) ?? [];
   const seen: readonly Delivery[] = JSON.parse(difference.seen) ?? [];
   const counts = (all: readonly Delivery[]): string => `${all.map(([, count]) => count)}`;
@@ -86,6 +104,11 @@ function forDeliveries(consumer: ConsumerModel, difference: Difference): string 
     count > 1 && rejected.has(sequence) && wanted.every(([other]) => other !== sequence);
   if (difference.hasOracle && seen.some(isMissed)) {
     return "nats-server forgets a -NAK at a purge or an edit";
+  }
+  const isRevived = ([sequence, count]: Delivery): boolean =>
+    count > 1 && exhausted.has(sequence) && seen.every(([other]) => other !== sequence);
+  if (difference.hasOracle && wanted.some(isRevived)) {
+    return "nats-server gives up on a job only at the next pull";
   }
   return [...allowances].at(-1) ?? "";
 }

@@ -86,6 +86,7 @@ export class StreamCopy {
     if (kind === "drop") {
       const reply = await connection.api(`STREAM.DELETE.${this.name}`);
       await connection.required(list, null, (all) => !all.consumers.some(isOfCopy));
+      this.#model.noteCopyDeleted();
       this.#dropped++;
       this.#read = 0;
       this.copied = [];

@@ -128,6 +128,10 @@ export class StreamModel {
   readonly drainedAgain: Set<number> = new Set();
   /** The messages that were stored when a consumer was reset or got another filter. */
   unproven: ReadonlySet<number> = new Set();
+  /** The jobs that a copy still needed when it was deleted. */
+  readonly released: Set<number> = new Set();
+  /** The messages that one consumer has acknowledged while another still wanted them. */
+  readonly contested: Set<number> = new Set();
   /** The stream's mirror or source, and the sequences that it has copied. */
   copy: { readonly filters: readonly string[]; readonly copied: readonly number[] } | null = null;
   /** The messages that had reached `max_deliver` when the ack policy `all` acknowledged them. */
@@ -287,10 +291,12 @@ export class StreamModel {
 
   noteAcknowledged(consumer: ConsumerModel, sequence: number): void {
     consumer.held.delete(sequence);
+    const subject = this.stored.get(sequence)?.subject ?? "";
+    if (this.consumers.values().some((one) => one !== consumer && one.wants(sequence, subject))) {
+      this.contested.add(sequence);
+    }
     // After changes of filters, two consumers of a work queue can have the same job.
-    const isShared =
-      this.config.retention === "workqueue" &&
-      !this.#awaitsCopy(sequence, this.stored.get(sequence)?.subject ?? "");
+    const isShared = this.config.retention === "workqueue" && !this.#awaitsCopy(sequence, subject);
     for (const one of isShared ? this.consumers.values() : [consumer]) {
       one.acknowledged.add(sequence);
     }
@@ -302,6 +308,14 @@ export class StreamModel {
       this.#finished.add(sequence);
       if (isAgain) {
         this.drainedAgain.add(sequence);
+      }
+    }
+  }
+
+  noteCopyDeleted(): void {
+    for (const [sequence, { subject }] of this.stored) {
+      if (this.#awaitsCopy(sequence, subject)) {
+        this.released.add(sequence);
       }
     }
   }
