@@ -385,6 +385,29 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
   });
 });
 
+test("the copied backlog of a damaged worker outlasts its deletion and a restart", async () => {
+  const queue = await Queue.of(1);
+  const { sites } = queue;
+  await queue.addArchive();
+  await sites.write(3, "a", 0, 3000);
+  await sites.finish(sites.at(0).stop());
+  const files = new Map(sites.detach(0));
+  for (const path of files.keys().filter((one) => one.includes("/S/consumers/W/"))) {
+    files.set(path, new Uint8Array(0));
+  }
+  sites.attach(0, files);
+  sites.start(0);
+  await sites.run(2000);
+  expect(await sites.request(0, "$JS.API.STREAM.INFO.S")).toMatchObject({
+    error: { description: expect.stringContaining("offline") },
+  });
+  await sites.api("CONSUMER.DELETE.S.W");
+  await sites.settle();
+  await queue.expectToKeep(range(1, 3));
+  await queue.putWorker();
+  expect(await queue.work(9)).toEqual(range(1, 3));
+});
+
 describe.each([1, 3])("a stream at its consumer limit (R%d)", (replicas) => {
   test("a new mirror connects, and a source continues after a restart", async () => {
     const sites = await CopySites.of(replicas);
