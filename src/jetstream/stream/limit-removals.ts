@@ -14,9 +14,14 @@ export type StreamLimit = (typeof streamLimit)[keyof typeof streamLimit];
 
 export class LimitRemovals {
   readonly #store: MessageStore;
+  /** The newest range of sequences that were evicted for size. Most publishes only extend it. */
+  #first = 0;
+  #last = 0;
+  /** Null if there is no such range. */
+  #limit: StreamLimit | null = null;
   /**
-   * The ranges of sequences that were evicted for size, in ascending order. Applied ones are
-   * dropped, so their number is bounded by the entries in flight.
+   * The earlier ranges, in ascending order. Applied ones are dropped, so their number is bounded by
+   * the entries in flight.
    */
   readonly #firsts: number[] = [];
   readonly #lasts: number[] = [];
@@ -32,31 +37,35 @@ export class LimitRemovals {
 
   /** Call this before the stream's oldest message is evicted. */
   willEvict(sequence: number, limit: StreamLimit): void {
-    const at = this.#lasts.length - 1;
-    if (at >= 0 && this.#lasts[at] === sequence - 1 && this.#limits[at] === limit) {
-      this.#lasts[at] = sequence;
-    } else {
-      this.#beginRange(sequence, limit);
+    if (sequence !== this.#last + 1 || limit !== this.#limit) {
+      this.#endRange(sequence);
+      this.#first = sequence;
+      this.#limit = limit;
     }
+    this.#last = sequence;
   }
 
-  #beginRange(sequence: number, limit: StreamLimit): void {
-    const lasts = this.#lasts;
-    const applied = countBelow(lasts, this.#store.state.firstSequence);
+  #endRange(next: number): void {
+    const { firstSequence } = this.#store.state;
     // An eviction that failed to read its message is repeated with the same sequence.
-    if (applied === lasts.length || sequence <= (lasts.at(-1) ?? 0)) {
+    if (this.#limit === null || this.#last < firstSequence || next <= this.#last) {
       this.#clearRanges();
-    } else if (2 * applied >= lasts.length) {
+      return;
+    }
+    const lasts = this.#lasts;
+    const applied = countBelow(lasts, firstSequence);
+    if (applied > 0 && 2 * applied >= lasts.length) {
       this.#firsts.splice(0, applied);
       lasts.splice(0, applied);
       this.#limits.splice(0, applied);
     }
-    this.#firsts.push(sequence);
-    lasts.push(sequence);
-    this.#limits.push(limit);
+    this.#firsts.push(this.#first);
+    lasts.push(this.#last);
+    this.#limits.push(this.#limit);
   }
 
   #clearRanges(): void {
+    this.#limit = null;
     clearList(this.#firsts);
     clearList(this.#lasts);
     clearList(this.#limits);
@@ -90,7 +99,10 @@ export class LimitRemovals {
 
   /** Returns the limit for which this single message is removed, or null for any other cause. */
   limitOf(sequence: number): StreamLimit | null {
-    const at = countBelow(this.#lasts, sequence);
+    if (this.#limit !== null && sequence >= this.#first && sequence <= this.#last) {
+      return this.#limit;
+    }
+    const at = this.#lasts.length === 0 ? 0 : countBelow(this.#lasts, sequence);
     if (at < this.#firsts.length && (this.#firsts[at] ?? 0) <= sequence) {
       return this.#limits[at] ?? null;
     }
