@@ -100,6 +100,7 @@ export class CallerConnection {
   #replyInbox: Promise<string> | null = null;
   #state: "connecting" | "open" | "closing" | "closed" = "connecting";
   #closeReason: HttpFailure = connectionClosed;
+  #mayHaveBacklog = false;
   #clientId = 0;
   #lastId = 0;
 
@@ -225,11 +226,31 @@ export class CallerConnection {
 
   /** Messages then wait in the server, where its limits for slow consumers apply. */
   pause(): void {
+    this.#mayHaveBacklog = true;
     this.#socket.pause();
   }
 
   resume(): void {
     this.#socket.resume();
+  }
+
+  /**
+   * Ends the subscriptions, and closes when their receivers have got the messages that wait in the
+   * server. Returns false if none can wait, in which case it has closed at once.
+   */
+  closeAfterBacklog(reason: HttpFailure): boolean {
+    if (!this.#mayHaveBacklog) {
+      this.close(reason);
+      return false;
+    }
+    const lines = Array.from(this.#receivers.keys(), (sid) => utf8Bytes(`UNSUB ${sid}\r\n`));
+    this.#confirmations.add({
+      subjects: [],
+      isAwaited: () => true,
+      settle: () => this.close(reason),
+    });
+    this.#write(concatBytes([...lines, ping]));
+    return true;
   }
 
   close(reason: HttpFailure = connectionClosed): void {

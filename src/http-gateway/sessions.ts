@@ -149,6 +149,8 @@ export class Sessions {
   readonly #exclusive: Set<Session> = new Set();
   /** Formerly shared sessions that finish their requests. */
   readonly #retired: Set<Session> = new Set();
+  /** The event streams that a stopping server still sends their backlogs. */
+  readonly #finishing: Session[] = [];
   readonly #failures: LoginFailures;
   readonly #sweeping = new Timer();
   #drained: PromiseWithResolvers<void> | null = null;
@@ -164,6 +166,10 @@ export class Sessions {
 
   get eventStreams(): number {
     return this.#exclusive.size;
+  }
+
+  get hasUnfinishedEventStream(): boolean {
+    return this.#finishing.some(({ hasRequests }) => hasRequests);
   }
 
   /** Begins a request in the caller's shared session. */
@@ -222,13 +228,18 @@ export class Sessions {
   }
 
   /**
-   * Rejects new requests and ends the event streams. Resolves when the other requests have
+   * Rejects new requests, and ends the event streams after their backlogs. Resolves when the other requests have
    * finished.
    */
   drain(): Promise<void> {
     this.#drained ??= Promise.withResolvers();
     this.#sweeping.close();
-    this.endEventStreams(shuttingDown);
+    for (const session of this.#exclusive) {
+      if (session.connection.closeAfterBacklog(shuttingDown)) {
+        this.#exclusive.delete(session);
+        this.#finishing.push(session);
+      }
+    }
     for (const session of this.#shared.values()) {
       session.closeAfterRequests();
     }

@@ -242,7 +242,21 @@ class CellRun implements AsyncDisposable {
       await receiver.subscribe(`data.${peer.name}`);
       this.#expected.push({ receiver, subject: `data.${peer.name}`, count });
     }
-    return [...receivers.values()];
+    return [...receivers.values(), ...(await this.#openEventStream())];
+  }
+
+  /** An event stream ends before other clients do, so it is promised only its backlog. */
+  async #openEventStream(): Promise<Peer[]> {
+    const http = this.#transports.find(({ protocol }) => protocol === "HTTP");
+    const source = this.#publishers.find(({ transport }) => transport === clientPort);
+    if (http === undefined || source === undefined || this.#cell.state !== "full receiver") {
+      return [];
+    }
+    const receiver = await this.#connect("to-http", http);
+    const subject = `data.${source.peer.name}`;
+    await receiver.subscribe(subject);
+    this.#expected.push({ receiver, subject, count: source.count });
+    return [receiver];
   }
 
   /** A server passes the messages of its clients on to its route peer. */

@@ -51,8 +51,15 @@ export class Peer {
     this.name = name;
     this.protocol = protocol;
     this.line = line;
-    this.logMark = protocol === "MQTT" ? `"${name}"` : `id:${/"client_id":(\d+)/.exec(info)?.[1]} `;
-    line.onText = (): void => (protocol === "MQTT" ? this.#readPackets() : this.#readLines());
+    this.logMark = `id:${/"client_id":(\d+)/.exec(info)?.[1]} `;
+    line.onText = (): void => this.#readLines();
+    if (protocol === "MQTT") {
+      this.logMark = `"${name}"`;
+      line.onText = (): void => this.#readPackets();
+    } else if (protocol === "HTTP") {
+      this.logMark = 'http-gateway" - Client connection closed: Server Shutdown';
+      line.onText = (): void => this.#readEvents();
+    }
   }
 
   /** Returns the text that begins a session. `linkPort` is where a link claims to listen. */
@@ -101,6 +108,10 @@ export class Peer {
     if (this.protocol === "MQTT") {
       this.#requests += 1;
       this.line.send(subscribePacket(subject.replaceAll(".", "/")));
+    } else if (this.protocol === "HTTP") {
+      const head = `GET /v1/nats/subjects/${subject} HTTP/1.1\r\nHost: 127.0.0.1\r\n`;
+      this.line.send(`${head}${this.#authorization}\r\n`);
+      await this.line.until("the event stream", () => this.#responses > 0);
     } else {
       this.line.send(`SUB ${subject} ${subject}\r\n`);
     }
@@ -108,17 +119,17 @@ export class Peer {
   }
 
   ping(): void {
-    this.#requests += 1;
-    this.line.send(this.protocol === "MQTT" ? pingRequest : "PING\r\n");
+    if (this.protocol !== "HTTP") {
+      this.#requests += 1;
+      this.line.send(this.protocol === "MQTT" ? pingRequest : "PING\r\n");
+    }
   }
 
   /** Resolves when the server has processed what was sent. */
   async flush(): Promise<void> {
-    if (this.protocol !== "HTTP") {
-      this.ping();
-      const requests = this.#requests;
-      await this.line.until(`the PONG of ${this.name}`, () => this.#responses >= requests);
-    }
+    this.ping();
+    const requests = this.#requests;
+    await this.line.until(`the PONG of ${this.name}`, () => this.#responses >= requests);
   }
 
   /** The peer must have subscribed to `_INBOX.NAME`, and have no other request open. */
@@ -162,6 +173,19 @@ export class Peer {
       at = end + 2;
     }
     this.line.text = text.slice(at);
+  }
+
+  /** No chunk of the response ends inside an event. */
+  #readEvents(): void {
+    const lines = this.line.text.split("\n");
+    this.line.text = lines.pop() ?? "";
+    for (const text of lines) {
+      this.#responses += Number(text.startsWith("retry: "));
+      if (text.startsWith('data: {"subject"')) {
+        const { subject, data } = JSON.parse(text.slice("data: ".length));
+        this.#record({ subject, reply: "", body: atob(data) });
+      }
+    }
   }
 
   #readPackets(): void {
