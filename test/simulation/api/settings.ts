@@ -205,6 +205,7 @@ export function consumerSettings(scope: Scope, kind: ConsumerKind): readonly Set
       ordered,
       { ...ordered, "midge.order.on_failure": "block" },
       { "midge.dead_letter.subject": "C.dead" },
+      { "midge.allow_missed": "true" },
     ),
   ];
 }
