@@ -70,6 +70,8 @@ export interface CallerConnectionDeps {
 }
 
 export interface Receiver {
+  /** Its messages cannot be requested again, so a stopping server sends those that wait. */
+  readonly takesBacklog?: boolean;
   add(message: ReceivedMessage): void;
   /**
    * The connection is closing. If the gateway closes it, the receiver can still send a last
@@ -100,7 +102,6 @@ export class CallerConnection {
   #replyInbox: Promise<string> | null = null;
   #state: "connecting" | "open" | "closing" | "closed" = "connecting";
   #closeReason: HttpFailure = connectionClosed;
-  #mayHaveBacklog = false;
   #clientId = 0;
   #lastId = 0;
 
@@ -226,7 +227,6 @@ export class CallerConnection {
 
   /** Messages then wait in the server, where its limits for slow consumers apply. */
   pause(): void {
-    this.#mayHaveBacklog = true;
     this.#socket.pause();
   }
 
@@ -236,10 +236,10 @@ export class CallerConnection {
 
   /**
    * Ends the subscriptions, and closes when their receivers have got the messages that wait in the
-   * server. Returns false if none can wait, in which case it has closed at once.
+   * server. Returns false if no receiver takes them, in which case it has closed at once.
    */
   closeAfterBacklog(reason: HttpFailure): boolean {
-    if (!this.#mayHaveBacklog) {
+    if (!this.#receivers.values().some(({ takesBacklog }) => takesBacklog)) {
       this.close(reason);
       return false;
     }

@@ -228,8 +228,8 @@ export class Sessions {
   }
 
   /**
-   * Rejects new requests, and ends the event streams after their backlogs. Resolves when the other requests have
-   * finished.
+   * Rejects new requests, and ends the event streams after their backlogs. Resolves when the other
+   * requests have finished.
    */
   drain(): Promise<void> {
     this.#drained ??= Promise.withResolvers();

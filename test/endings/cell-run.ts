@@ -19,13 +19,7 @@ import {
   type Transport,
   transportsOf,
 } from "./transports.ts";
-import {
-  largeBytes,
-  maxPendingBytes,
-  type Waiting,
-  type WaitingState,
-  waitingFor,
-} from "./waiting-states.ts";
+import { largeBytes, type Waiting, type WaitingState, waitingFor } from "./waiting-states.ts";
 
 export interface Cell {
   readonly profile: Profile;
@@ -48,11 +42,13 @@ interface Publisher {
 
 /** A message with so many deliveries uses up the time of a turn. */
 const fanOut = 200;
+/** The server stalls publishers when a receiver has three quarters of this pending. */
+const maxPendingBytes = 16 * 1024 * 1024;
 /** A backlog of so many large messages exceeds the buffers of the operating system. */
 const backlogMessages = 400;
 
 /** A server with both gateways and leaf nodes needs one. An operator's JWT names its own. */
-const systemAccount = "\naccounts { SYS {} }, system_account: SYS";
+const systemAccount = "accounts { SYS {} }, system_account: SYS";
 
 function linkBlocks(ports: Ports, tls: string, peerPort: number): string {
   return [
@@ -81,12 +77,15 @@ class CellRun implements AsyncDisposable {
     // The election of a meta leader takes long, so a cluster has one only for MQTT or a stream.
     const hasJetStream = !isClustered || state === "stream backlog" || hasAllListeners(profile);
     this.#hasJetStream = hasJetStream && this.#waiting.hasJetStream;
+    const system = state === "account lookup" ? "" : systemAccount;
+    const isFilled = state === "full receiver" && cell.ending === "peers";
+    const limit = isFilled ? `max_pending: ${maxPendingBytes}` : "";
     const siteOf = (name: string, other: () => Site | null): Site =>
       new Site(name, {
         profile,
         isEmbedded: isEmbedded && name === "a",
         hasJetStream,
-        config: this.#waiting.config + (state === "account lookup" ? "" : systemAccount),
+        config: [this.#waiting.config, system, limit].join("\n"),
         links: (ports, tls) =>
           isClustered ? linkBlocks(ports, tls, other()?.ports.route ?? 0) : "",
       });
@@ -99,7 +98,8 @@ class CellRun implements AsyncDisposable {
     await Promise.all([this.#site.start(), this.#neighbour?.start()]);
     await Promise.all([this.#site.untilHealthy(), this.#neighbour?.untilHealthy()]);
     const faults = ending === "peers" ? await this.#endPeers() : await this.#endServer(ending);
-    return [...faultsOf(this.#expected), ...faults, ...(await this.#storeFaults())];
+    const all = [...faultsOf(this.#expected), ...faults, ...(await this.#storeFaults())];
+    return all.length === 0 ? [] : [...all, ...this.#site.losses()];
   }
 
   // --- the endings
@@ -255,6 +255,11 @@ class CellRun implements AsyncDisposable {
     const receiver = await this.#connect("to-http", http);
     const subject = `data.${source.peer.name}`;
     await receiver.subscribe(subject);
+    const newest =
+      JSON.stringify(await this.#site.page("/connz"))
+        .split('"cid":')
+        .at(-1) ?? "";
+    receiver.logMark = `id:${Number.parseInt(newest, 10)} `;
     this.#expected.push({ receiver, subject, count: source.count });
     return [receiver];
   }

@@ -122,6 +122,7 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   return [
     ...faultsOf(expected),
     ...(hasBacklog ? [] : ["the link had no backlog"]),
+    ...stopping.losses(),
     ...(code === 0 ? [] : [`the server exited with ${code}`]),
   ];
 }

@@ -28,6 +28,9 @@ const cells = matrix.filter(({ name }) => new RegExp(flags.only).test(name));
 const total = cells.length * Number(flags.rounds);
 const workers = Number(flags.workers);
 
+/** With the runtime's 8 fast memories, each further embedded server forces a full collection. */
+const env = { ...process.env, BUN_JSC_maxNumWasmFastMemories: "256" };
+
 async function work(first: number): Promise<void> {
   let next = first;
   const runCells = async (): Promise<void> => {
@@ -46,7 +49,7 @@ async function supervise(): Promise<boolean> {
   let passed = 0;
   const follow = async (index: number): Promise<void> => {
     const command = [process.execPath, ...process.argv.slice(1), `--worker=${index}`];
-    const child = Bun.spawn(command, { stderr: "inherit" });
+    const child = Bun.spawn(command, { stderr: "inherit", env });
     let text = "";
     for await (const chunk of child.stdout.pipeThrough(new TextDecoderStream())) {
       const lines = (text + chunk).split("\n");

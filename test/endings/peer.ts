@@ -40,7 +40,7 @@ export class Peer {
   readonly protocol: Protocol;
   readonly line: Line;
   /** Identifies the connection in the server's log. */
-  readonly logMark: string;
+  logMark: string;
   readonly received: Map<string, number[]> = new Map();
   onMessage: (message: Message) => void = () => undefined;
   #responses = 0;
@@ -57,7 +57,6 @@ export class Peer {
       this.logMark = `"${name}"`;
       line.onText = (): void => this.#readPackets();
     } else if (protocol === "HTTP") {
-      this.logMark = 'http-gateway" - Client connection closed: Server Shutdown';
       line.onText = (): void => this.#readEvents();
     }
   }

@@ -124,6 +124,11 @@ export class Site implements Target, AsyncDisposable {
     return existsSync(path) ? readFileSync(path, "utf8") : "";
   }
 
+  /** The losses that the server has reported. */
+  losses(): string[] {
+    return this.log().match(/id:\d+ .* - (?:Discarded|Dropped|Slow Consumer).*/g) ?? [];
+  }
+
   /** Until `thaw`, the server reads nothing. It then finds a burst and its ending together. */
   freeze(): void {
     this.#process?.signal("SIGSTOP");

@@ -36,7 +36,6 @@ export interface Waiting extends Disposable {
   release?(): void;
 }
 
-export const maxPendingBytes: number = 16 * 1024 * 1024;
 export const largeBytes = 16_000;
 
 const open: Waiting = {
@@ -140,11 +139,7 @@ export function waitingFor(state: WaitingState): Waiting {
     case "turn budget":
       return { ...open, burst: (publishers) => ({ count: Math.ceil(3000 / publishers), size: 8 }) };
     case "full receiver":
-      return {
-        ...open,
-        config: `${open.config}\nmax_pending: ${maxPendingBytes}`,
-        burst: () => ({ count: 8, size: largeBytes }),
-      };
+      return { ...open, burst: () => ({ count: 8, size: largeBytes }) };
     case "stream backlog":
       return { ...open, burst: () => ({ count: 400, size: 100 }) };
     case "rate limit":

@@ -92,6 +92,7 @@ async function subscribe(call: Call): Promise<Reply> {
   // A pause would also delay the confirmation of the subscription.
   let isConfirmed = false;
   await connection.subscribe(call.text("subject"), call.text("queue"), {
+    takesBacklog: true,
     add: (message) => {
       if (isConfirmed && !mailbox.isAwaited) {
         connection.pause();
