@@ -5,9 +5,9 @@
 import {
   append,
   dropOutbox,
+  moveOutbox,
   takeOverflowed as nextOverflowed,
   takeTouched as nextTouched,
-  moveOutbox,
   noteAppended,
   outboxBytes as outboxBytesOf,
   outboxLength as outboxLengthOf,
