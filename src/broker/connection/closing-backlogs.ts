@@ -17,6 +17,8 @@ import type { WriteLimits } from "./receiver.ts";
 
 /** A stopping server gives up on a receiver that has read nothing for this long. */
 export const maxUnreadMillis = 2000;
+/** The same for another server, which shows that it reads by a PING about every second. */
+const maxSilentLinkMillis = 3000;
 /** A socket accepts bytes long before it reports that it is writable. */
 const probeMillis = 50;
 
@@ -43,7 +45,7 @@ class ClosingBacklog implements SocketHandlers {
   readonly #socket: Socket;
   readonly #label: string;
   /** Another server keeps sending while it reads. A client's input proves nothing. */
-  readonly #isInputProgress: boolean;
+  readonly #isLink: boolean;
   readonly #beganMillis: number;
   readonly #deadlineMillis: number;
   readonly #onEnded: () => void;
@@ -59,7 +61,7 @@ class ClosingBacklog implements SocketHandlers {
     this.#deps = deps;
     this.#socket = closing.socket;
     this.#label = closing.label;
-    this.#isInputProgress = closing.session?.awaitsPong !== undefined;
+    this.#isLink = closing.session?.awaitsPong !== undefined;
     this.#beganMillis = clock.monotonicMillis();
     this.#deadlineMillis = closing.writeLimits?.writeDeadlineMillis ?? deps.writeDeadlineMillis();
     this.#onEnded = onEnded;
@@ -72,7 +74,7 @@ class ClosingBacklog implements SocketHandlers {
   }
 
   data(): void {
-    if (this.#isInputProgress) {
+    if (this.#isLink) {
       this.#progressMillis = this.#deps.clock.monotonicMillis();
     }
   }
@@ -114,30 +116,33 @@ class ClosingBacklog implements SocketHandlers {
       this.#progressMillis = nowMillis;
     }
     this.#unsentBytes = unsentBytes;
+    const maxIdleMillis = this.#isLink ? maxSilentLinkMillis : maxUnreadMillis;
     if (nowMillis - this.#beganMillis >= this.#deadlineMillis) {
-      const deadline = goDuration(this.#deadlineMillis * nanosPerMilli);
-      this.giveUp(`the write deadline of ${deadline} has passed`);
-    } else if (nowMillis - this.#progressMillis >= maxUnreadMillis) {
-      this.giveUp(
-        `the receiver has read nothing for ${goDuration(maxUnreadMillis * nanosPerMilli)}`,
-      );
+      this.giveUp(`the write deadline of ${duration(this.#deadlineMillis)} has passed`);
+    } else if (nowMillis - this.#progressMillis >= maxIdleMillis) {
+      this.giveUp(`the receiver has read nothing for ${duration(maxIdleMillis)}`);
     }
   }
 
   giveUp(cause: string): void {
-    this.#end(cause);
+    if (!this.#end(cause) && this.#isLink) {
+      this.#deps.log.warn(`${this.#label} - The last messages were not confirmed: ${cause}`);
+    }
     this.#socket.end(closedReason.serverShutdown);
   }
 
-  #end(cause: string): void {
+  /** Returns whether it has reported a loss. */
+  #end(cause: string): boolean {
     const unsentBytes = this.#socket.unsentBytes?.() ?? 0;
     const bytes = this.#slot === noSlot ? 0 : this.#deps.fabric.pendingBytes(this.#slot);
-    if (this.#state !== "ended" && bytes + unsentBytes > 0) {
+    const isLoss = this.#state !== "ended" && bytes + unsentBytes > 0;
+    if (isLoss) {
       this.#report(bytes, cause, unsentBytes);
     }
     this.#state = "ended";
     this.#release();
     this.#onEnded();
+    return isLoss;
   }
 
   #release(): void {
@@ -151,6 +156,10 @@ class ClosingBacklog implements SocketHandlers {
     const more = unsentBytes > 0 ? `, and ${unsentBytes} more in the socket may not arrive` : "";
     this.#deps.log.warn(`${this.#label} - Discarded ${bytes} bytes of backlog${more}: ${cause}`);
   }
+}
+
+function duration(millis: number): string {
+  return goDuration(millis * nanosPerMilli);
 }
 
 export class ClosingBacklogs {
@@ -176,7 +185,7 @@ export class ClosingBacklogs {
     const unsentBytes = socket.unsentBytes?.() ?? 0;
     // A proxy or the other server's system may buffer what a link has not confirmed.
     const isUnconfirmed =
-      session?.awaitsPong === true && clock.monotonicMillis() - lastInMillis < maxUnreadMillis;
+      session?.awaitsPong === true && clock.monotonicMillis() - lastInMillis < maxSilentLinkMillis;
     if (fabric.pendingBytes(slot) + unsentBytes === 0 && !isUnconfirmed) {
       return false;
     }

@@ -3,7 +3,7 @@
 
 import type { Socket } from "../../ports/network.ts";
 
-/** By default, Linux buffers up to 4 MiB at the sender and 6 MiB at the receiver. */
+/** Linux buffers up to 4 MiB at the sender, and rarely over 6 MiB at the receiver. */
 export const maxInputInFlightBytes: number = 10 * 1024 * 1024;
 /** A socket whose buffer is full delivers more than this in a turn, and a steady publisher less. */
 const minBurstBytes = 4096;

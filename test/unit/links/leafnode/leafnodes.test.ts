@@ -46,6 +46,26 @@ describe("an inbound leaf node", () => {
     expect(await probesDuring(3000)).toBeGreaterThan(0);
   });
 
+  test("that has not confirmed the last messages of a stop is awaited while it sends", async () => {
+    const rig = new LeafnodeRig();
+    const leaf = await rig.dial();
+    leaf.answersPings = false;
+    await rig.run(1500);
+    leaf.stopReading();
+    let isStopped = false;
+    void rig.server.stop().then(() => {
+      isStopped = true;
+    });
+    for (let second = 0; second < 8; second += 2) {
+      leaf.send("PING\r\n");
+      await rig.run(2000);
+    }
+    expect(isStopped).toBeFalse();
+    await rig.run(1200);
+    expect(isStopped).toBeTrue();
+    expect(rig.host.log.complaints.at(-1)).toContain("The last messages were not confirmed");
+  });
+
   const refusals: readonly (readonly [string, string, Partial<LinkConnect>])[] = [
     ["a client", "attempted to connect to leaf node port", { lang: "go" }],
     ["a cluster with blanks", "cluster name cannot contain spaces", { cluster: "a b" }],
