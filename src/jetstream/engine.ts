@@ -344,6 +344,7 @@ export class Engine {
     this.stores.commitTurn();
     await Promise.all(closing);
     await this.stores.close();
+    this.#cluster?.closeFiles();
     this.#turnHook[Symbol.dispose]();
   }
 

@@ -525,6 +525,11 @@ export class EngineCluster {
     this.#replicas.stopped();
   }
 
+  /** Call this last. An embedding program gets the reserved descriptors back. */
+  closeFiles(): void {
+    this.#deps.storage.files.closeAll();
+  }
+
   readonly #endReplicasTurn = (): void => this.#replicas.turnEnded();
 
   turnEnded(): void {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { existsSync, mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, wsconnect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
@@ -125,3 +125,16 @@ test("a listener binds the clients' host unless its block names one", async () =
   await using plain = await createServer();
   expect([plain.websocketUrl, plain.mqttUrl]).toEqual([null, null]);
 });
+
+test.if(process.platform === "linux")(
+  "a stopped cluster keeps no reserved descriptors",
+  async () => {
+    const openAfterStop = async (): Promise<number> => {
+      await (await createCluster()).stop();
+      return readdirSync("/proc/self/fd").length;
+    };
+    // Each member reserves hundreds. The runtime opens and closes a few of its own at any time.
+    const first = await openAfterStop();
+    expect(await openAfterStop()).toBeLessThan(first + 50);
+  },
+);
