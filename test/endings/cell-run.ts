@@ -51,10 +51,11 @@ const backlogMessages = 400;
 const systemAccount = "accounts { SYS {} }, system_account: SYS";
 
 function linkBlocks(ports: Ports, tls: string, peerPort: number): string {
+  const login = "authorization { timeout: 30 }";
   return [
-    `cluster { name: c, ${at(ports.route)}, routes: ["nats://127.0.0.1:${peerPort}"]\n${tls} }`,
-    `gateway { name: c, ${at(ports.gateway)}\n${tls} }`,
-    `leafnodes { ${at(ports.leaf)}, compression: off\n${tls} }`,
+    `cluster { name: c, ${at(ports.route)}, ${login}, routes: ["nats://127.0.0.1:${peerPort}"]\n${tls} }`,
+    `gateway { name: c, ${at(ports.gateway)}, ${login}\n${tls} }`,
+    `leafnodes { ${at(ports.leaf)}, ${login}, compression: off\n${tls} }`,
   ].join("\n");
 }
 

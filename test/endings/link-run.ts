@@ -27,21 +27,32 @@ export interface LinkCell {
 const burst = { count: 750, size: 16_000 };
 const bytesPerMilli = 3000;
 
+/** The line carries no more before the stop, so that a backlog remains however slow the machine. */
+const bytesBeforeStop = burst.count * burst.size - 300_000;
+
+interface ThinLine extends Disposable {
+  readonly port: number;
+  onStop(): void;
+}
+
 /** Relays connections to a port, and carries one of their directions slowly. */
-async function thinLine(
-  port: number,
-  isThinTowards: boolean,
-): Promise<{ port: number } & Disposable> {
+async function thinLine(port: number, isThinTowards: boolean): Promise<ThinLine> {
+  const stopping = Promise.withResolvers<void>();
+  let carriedBytes = 0;
   const sockets = new Set<Socket>();
   const carry = (from: Socket, to: Socket, isThin: boolean): void => {
     sockets.add(from);
     from.on("error", () => to.destroy()).on("end", () => to.end());
-    from.on("data", (chunk) => {
-      to.write(chunk);
+    from.on("data", async (chunk) => {
       if (isThin) {
         from.pause();
+        carriedBytes += chunk.length;
+        if (carriedBytes > bytesBeforeStop) {
+          await stopping.promise;
+        }
         setTimeout(() => from.resume(), chunk.length / bytesPerMilli);
       }
+      to.write(chunk);
     });
   };
   const server = createServer({ allowHalfOpen: true }, (near) => {
@@ -53,6 +64,7 @@ async function thinLine(
   const address = server.address();
   return {
     port: typeof address === "object" ? (address?.port ?? 0) : 0,
+    onStop: stopping.resolve,
     [Symbol.dispose]: (): void => {
       server.close();
       for (const socket of sockets) {
@@ -101,7 +113,8 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   const [accepting, dialling] = link === "hub" ? [stopping, staying] : [staying, stopping];
   const listener =
     link === "route" || link === "gateway" ? link : link.endsWith("t") ? "ws" : "leaf";
-  linePort = owned.use(await thinLine(accepting.ports[listener], link !== "hub")).port;
+  const line = owned.use(await thinLine(accepting.ports[listener], link !== "hub"));
+  linePort = line.port;
   await accepting.start();
   await dialling.start();
   const connectTo = async (site: Site): Promise<Peer> => {
@@ -116,6 +129,7 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   publisher.line.send(publisher.burst("data", burst.count, burst.size));
   await publisher.flush();
   const hasBacklog = (receiver.received.get("data")?.length ?? 0) < burst.count;
+  line.onStop();
   const code = await stopping.end(ending);
   const expected = [{ receiver, subject: "data", count: burst.count }];
   await untilReceived(expected);
