@@ -42,7 +42,8 @@ async function thinLine(port: number, isThinTowards: boolean): Promise<ThinLine>
   const sockets = new Set<Socket>();
   const carry = (from: Socket, to: Socket, isThin: boolean): void => {
     sockets.add(from);
-    from.on("error", () => to.destroy()).on("end", () => to.end());
+    // The last chunk is written a microtask after its event, which can be after the end's event.
+    from.on("error", () => to.destroy()).on("end", () => setImmediate(() => to.end()));
     from.on("data", async (chunk) => {
       if (isThin) {
         from.pause();
