@@ -70,8 +70,11 @@ export interface CallerConnectionDeps {
 }
 
 export interface Receiver {
-  /** Its messages cannot be requested again, so a stopping server sends those that wait. */
-  readonly takesBacklog?: boolean;
+  /**
+   * Set if its messages cannot be requested again, so that a stopping server sends those that wait.
+   * Returns the bytes that it has not passed to the system yet.
+   */
+  readonly bufferedBytes?: () => number;
   add(message: ReceivedMessage): void;
   /**
    * The connection is closing. If the gateway closes it, the receiver can still send a last
@@ -100,7 +103,8 @@ export class CallerConnection {
   readonly #receivers: Map<string, Receiver> = new Map();
   /** Subscribed on first use, because a user who only publishes may have no inbox. */
   #replyInbox: Promise<string> | null = null;
-  #state: "connecting" | "open" | "closing" | "closed" = "connecting";
+  /** In "finishing", the receivers pass on their last messages, and the pipe is no longer read. */
+  #state: "connecting" | "open" | "finishing" | "closing" | "closed" = "connecting";
   #closeReason: HttpFailure = connectionClosed;
   #clientId = 0;
   #lastId = 0;
@@ -120,7 +124,16 @@ export class CallerConnection {
       drain: () => undefined,
       close: () => this.close(),
     };
-    this.#socket = host.openPipe({ accept, address, capacity: pipeBytes, dial: () => handlers });
+    this.#socket = host.openPipe({
+      accept,
+      address,
+      capacity: pipeBytes,
+      dial: () => handlers,
+      bufferedBytes: () =>
+        this.#receivers
+          .values()
+          .reduce((sum, { bufferedBytes }) => sum + (bufferedBytes?.() ?? 0), 0),
+    });
   }
 
   /** Throws if the server has closed the connection. */
@@ -231,26 +244,38 @@ export class CallerConnection {
   }
 
   resume(): void {
-    this.#socket.resume();
+    if (this.#state !== "finishing") {
+      this.#socket.resume();
+    }
   }
 
   /**
-   * Ends the subscriptions, and closes when their receivers have got the messages that wait in the
-   * server. Returns false if no receiver takes them, in which case it has closed at once.
+   * Ends the subscriptions, and then their receivers, after the messages that wait in the server.
+   * The pipe stays open until the request ends, so that a stopping server waits for the reader. If
+   * no receiver takes those messages, it closes at once.
    */
-  closeAfterBacklog(reason: HttpFailure): boolean {
-    if (!this.#receivers.values().some(({ takesBacklog }) => takesBacklog)) {
+  endAfterBacklog(reason: HttpFailure): void {
+    if (!this.#receivers.values().some(({ bufferedBytes }) => bufferedBytes !== undefined)) {
       this.close(reason);
-      return false;
+      return;
     }
     const lines = Array.from(this.#receivers.keys(), (sid) => utf8Bytes(`UNSUB ${sid}\r\n`));
     this.#confirmations.add({
       subjects: [],
       isAwaited: () => true,
-      settle: () => this.close(reason),
+      settle: () => {
+        this.#state = "finishing";
+        this.pause();
+        this.#failReceivers(reason);
+      },
     });
     this.#write(concatBytes([...lines, ping]));
-    return true;
+  }
+
+  #failReceivers(reason: HttpFailure): void {
+    for (const receiver of this.#receivers.values()) {
+      receiver.fail(reason);
+    }
   }
 
   close(reason: HttpFailure = connectionClosed): void {
@@ -261,9 +286,7 @@ export class CallerConnection {
     const interrupted = this.#state === "open" ? new HttpFailure(504, reason.message) : reason;
     this.#state = "closing";
     this.#closeReason = reason;
-    for (const receiver of this.#receivers.values()) {
-      receiver.fail(reason);
-    }
+    this.#failReceivers(reason);
     this.#state = "closed";
     for (const waiter of this.#waiters.takeAll()) {
       waiter.reject(interrupted);

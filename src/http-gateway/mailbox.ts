@@ -20,6 +20,11 @@ export class Mailbox {
     return this.#wake !== null;
   }
 
+  /** The approximate size of the messages that have not been taken. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   add(message: ReceivedMessage): void {
     const { subject, reply, header, payload } = message;
     const bytes =

@@ -149,8 +149,6 @@ export class Sessions {
   readonly #exclusive: Set<Session> = new Set();
   /** Formerly shared sessions that finish their requests. */
   readonly #retired: Set<Session> = new Set();
-  /** The event streams that a stopping server still sends their backlogs. */
-  readonly #finishing: Session[] = [];
   readonly #failures: LoginFailures;
   readonly #sweeping = new Timer();
   #drained: PromiseWithResolvers<void> | null = null;
@@ -166,10 +164,6 @@ export class Sessions {
 
   get eventStreams(): number {
     return this.#exclusive.size;
-  }
-
-  get hasUnfinishedEventStream(): boolean {
-    return this.#finishing.some(({ hasRequests }) => hasRequests);
   }
 
   /** Begins a request in the caller's shared session. */
@@ -235,10 +229,8 @@ export class Sessions {
     this.#drained ??= Promise.withResolvers();
     this.#sweeping.close();
     for (const session of this.#exclusive) {
-      if (session.connection.closeAfterBacklog(shuttingDown)) {
-        this.#exclusive.delete(session);
-        this.#finishing.push(session);
-      }
+      session.connection.endAfterBacklog(shuttingDown);
+      this.#exclusive.delete(session);
     }
     for (const session of this.#shared.values()) {
       session.closeAfterRequests();

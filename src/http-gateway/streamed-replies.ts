@@ -15,6 +15,7 @@ const maxCommentMillis = 15_000;
  * empty line follows it or a comment, because some clients would report an empty event.
  */
 const preamble = "retry: 1000\n";
+export const emptyComment: Uint8Array = utf8Bytes(":\n");
 const eventHeaders = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
 
 /** The data is JSON, which has no line breaks, so a user's text cannot become a field. */
@@ -50,16 +51,24 @@ export function containedFailure({ log }: Host, error: unknown): HttpFailure {
 export function eventReply(call: Call, first: string, next: () => Promise<string>): Reply {
   const wanted = call.number("idleHeartbeat") || maxCommentMillis;
   const commentMillis = Math.min(Math.max(wanted, minCommentMillis), maxCommentMillis);
+  let hasFailed = false;
   const start = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
     controller.enqueue(utf8Bytes(preamble + first));
     const comment = (): void => {
-      if (controller.desiredSize === 0) {
-        controller.enqueue(utf8Bytes(":\n"));
+      if (controller.desiredSize === 0 && !hasFailed) {
+        controller.enqueue(emptyComment);
       }
     };
     call.use(call.host.timers.every(commentMillis, comment));
   };
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    // The call lasts until the socket has accepted `closed`, which shows that the TLS layer no
+    // longer holds earlier events.
+    if (hasFailed) {
+      call.end();
+      controller.close();
+      return;
+    }
     try {
       let text = "";
       while (text === "") {
@@ -71,9 +80,8 @@ export function eventReply(call: Call, first: string, next: () => Promise<string
     } catch (error) {
       const failure = containedFailure(call.host, error);
       if (!call.hasEnded) {
-        call.end();
+        hasFailed = true;
         controller.enqueue(utf8Bytes(closedEvent(failure)));
-        controller.close();
       }
     }
   };

@@ -74,6 +74,11 @@ export interface WebRequest {
   onAborted(action: () => void): void;
   /** Resolves with the next part of the body, or null at its end. Rejects if it is incomplete. */
   read(): Promise<Uint8Array | null>;
+  /**
+   * Offers the buffered part of a streamed response to the system again, and returns the bytes that
+   * remain. That may append `filler` to the body, between two of its chunks.
+   */
+  retryOutput(filler: Uint8Array): number;
 }
 
 export interface WebResponse {

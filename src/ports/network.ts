@@ -84,6 +84,11 @@ export interface Pipe {
   readonly address?: string;
   /** The bytes that each direction buffers before writes become partial. */
   readonly capacity?: number;
+  /**
+   * Set if the client passes its input on: the bytes that it still holds. The server's end counts
+   * them, and those in the pipe, as unsent.
+   */
+  readonly bufferedBytes?: () => number;
 }
 
 export interface ListenAddress {

@@ -20,7 +20,7 @@ import type { Caller } from "../http-gateway/sessions.ts";
 import type { HttpGatewayStatus } from "../monitor/server-view.ts";
 import type { WebListener } from "../ports/http.ts";
 import type { Pending, ServerParts, Service } from "./service.ts";
-import { afterNextRead, until } from "./shutdown-waits.ts";
+import { afterNextRead } from "./shutdown-waits.ts";
 
 /** A stopping server waits this long for HTTP requests to finish. */
 const maxFinishMillis = 2000;
@@ -87,12 +87,6 @@ export class HttpGatewayService implements Service {
     const gateway = this.#running?.gateway;
     this.#finished ??= this.drain()?.then(() => gateway && this.#finish(gateway)) ?? null;
     return this.#finished;
-  }
-
-  /** Resolves when the event streams have passed on what their closed connections had received. */
-  finishEventStreams(): Pending {
-    const isDone = (): boolean => this.#running?.gateway.sessions.hasUnfinishedEventStream !== true;
-    return isDone() ? null : until(this.#deps.host, isDone, maxFinishMillis);
   }
 
   /** The last responses are written at the end of this turn. */

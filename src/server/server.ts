@@ -422,9 +422,7 @@ export class Server implements RunningState {
   #closeConnections(): void {
     this.#links?.drain[Symbol.dispose]();
     this.broker.closeAll(closedReason.serverShutdown);
-    this.#after(writeBacklogs(this), () =>
-      this.#after(this.httpGateway.finishEventStreams(), () => this.#stopBroker()),
-    );
+    this.#after(writeBacklogs(this), () => this.#stopBroker());
   }
 
   #stopBroker(): void {

@@ -46,6 +46,7 @@ const fanOut = 200;
 const maxPendingBytes = 16 * 1024 * 1024;
 /** A backlog of so many large messages exceeds the buffers of the operating system. */
 const backlogMessages = 400;
+const slowReadMillis = 10;
 
 /** A server with both gateways and leaf nodes needs one. An operator's JWT names its own. */
 const systemAccount = "accounts { SYS {} }, system_account: SYS";
@@ -413,8 +414,7 @@ async function readAfterClose(site: Site, receiver: Peer): Promise<void> {
       receiver.ping();
     }
   };
-  receiver.line.isSlow = true;
-  receiver.line.resume();
+  receiver.line.readSlowly(() => slowReadMillis);
 }
 
 /** Returns the faults. */

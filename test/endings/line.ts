@@ -9,7 +9,6 @@ import { waitUntil } from "../support/wait-until.ts";
 /** A busy machine runs many cells at once. */
 export const patienceMillis = 40_000;
 const frameBytes = 32 * 1024;
-const slowReadMillis = 10;
 
 /** Each goodbye is followed by those of the lower layers, which come earlier in this list. */
 export type Goodbye = "FIN" | "close_notify" | "close frame" | "DISCONNECT";
@@ -19,8 +18,7 @@ export class Line implements Disposable {
   text = "";
   onText: () => void = () => undefined;
   isClosed = false;
-  /** A slow line waits after each read. */
-  isSlow = false;
+  #pauseMillisAfter: ((bytes: number) => number) | null = null;
   #socket: Bun.Socket<{ line: Line | null }> | null = null;
   readonly #pipe: { writer: WritableStreamDefaultWriter<Uint8Array>; close(): void } | null;
   #resumed: PromiseWithResolvers<void> | null = null;
@@ -107,9 +105,9 @@ export class Line implements Disposable {
   #receive(chunk: Buffer): void {
     this.text += this.#frames === null ? chunk.toString("latin1") : this.#unframe(chunk);
     this.onText();
-    if (this.isSlow && this.#resumed === null) {
+    if (this.#pauseMillisAfter !== null && this.#resumed === null) {
       this.pause();
-      setTimeout(() => this.resume(), slowReadMillis);
+      setTimeout(() => this.resume(), this.#pauseMillisAfter(chunk.length));
     }
   }
 
@@ -140,6 +138,12 @@ export class Line implements Disposable {
     this.#resumed?.resolve();
     this.#resumed = null;
     this.#socket?.resume();
+  }
+
+  /** Resumes the line, which from now on waits after each read. */
+  readSlowly(pauseMillisAfter: (bytes: number) => number): void {
+    this.#pauseMillisAfter = pauseMillisAfter;
+    this.resume();
   }
 
   send(text: string): void {

@@ -1,5 +1,5 @@
-// Runs a sample of the matrix of endings, and tests devices that leave and return with their client
-// ID. `bun run test:endings` runs the whole matrix.
+// Runs a sample of the matrix of endings, and tests slow event streams, and devices that leave and
+// return with their client ID. `bun run test:endings` runs the whole matrix.
 
 import { expect, test } from "bun:test";
 import { required } from "../../src/base/assert.ts";
@@ -8,7 +8,8 @@ import { matrix } from "../endings/matrix.ts";
 import { faultsOf, untilReceived } from "../endings/oracle.ts";
 import type { Login, Peer } from "../endings/peer.ts";
 import { Site } from "../endings/site.ts";
-import { clientPort, openPeer, type Transport } from "../endings/transports.ts";
+import { clientPort, openPeer, type Profile, type Transport } from "../endings/transports.ts";
+import { largeBytes } from "../endings/waiting-states.ts";
 
 /** Every ending, profile and waiting state occurs at least once. */
 const sample = [
@@ -29,6 +30,47 @@ const sample = [
 test.each(sample)("nothing is lost: %s", async (name) => {
   const cell = matrix.find((one) => one.name === name);
   expect(await required(cell, "the cell").run()).toEqual([]);
+});
+
+/** At 500 KB/s, a third of the system's send buffer takes longer than a stopping server waits. */
+const eventBytesPerMilli = 500;
+
+async function stopWithEventStream(profile: Profile, owned: AsyncDisposableStack) {
+  const site = owned.use(
+    new Site("a", { profile, isEmbedded: false, hasJetStream: true, config: "" }),
+  );
+  await site.start();
+  const receiver = await openPeer(site, { name: "http", protocol: "HTTP", listener: "http" }, "r");
+  const publisher = await openPeer(site, clientPort, "publisher");
+  owned.use(receiver.line);
+  owned.use(publisher.line);
+  await receiver.subscribe("data");
+  receiver.line.pause();
+  const count = 400;
+  publisher.line.send(publisher.greeting({}) + publisher.burst("data", count, largeBytes));
+  await publisher.flush();
+  return { site, receiver, count, exited: site.end("SIGTERM") };
+}
+
+test.concurrent.each(["plain", "TLS"] as const)(
+  "a stopping server sends a slow event stream its backlog: %s",
+  async (profile) => {
+    await using owned = new AsyncDisposableStack();
+    const { site, receiver, count, exited } = await stopWithEventStream(profile, owned);
+    receiver.line.readSlowly((bytes) => bytes / eventBytesPerMilli);
+    expect(await exited).toBe(0);
+    receiver.line.readSlowly(() => 0);
+    const expected = [{ receiver, subject: "data", count }];
+    await untilReceived(expected);
+    expect([...faultsOf(expected), ...site.losses()]).toEqual([]);
+  },
+);
+
+test("a stopping server gives up on an event stream that is not read, and logs the loss", async () => {
+  await using owned = new AsyncDisposableStack();
+  const { site, exited } = await stopWithEventStream("plain", owned);
+  expect(await exited).toBe(0);
+  expect(site.losses()).toEqual([expect.stringContaining("has read nothing for 2s")]);
 });
 
 const mqtt: Transport = { name: "mqtt", protocol: "MQTT", listener: "mqtt" };

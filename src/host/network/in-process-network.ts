@@ -20,6 +20,7 @@ class PipeEnd implements Socket {
   readonly localAddress: string;
   readonly remotePort: number;
   readonly localPort: number;
+  bufferedBytes: Pipe["bufferedBytes"];
   readonly #timers: Timers;
   readonly #capacity: number;
   #handlers: SocketHandlers = placeholderHandlers;
@@ -83,6 +84,11 @@ class PipeEnd implements Socket {
       other.#schedule();
     }
     return taken;
+  }
+
+  unsentBytes(): number {
+    const other = this.#other;
+    return other?.bufferedBytes === undefined ? 0 : other.#waitingBytes + other.bufferedBytes();
   }
 
   pause(): void {
@@ -194,13 +200,14 @@ let nextPort = 1;
 /** Creates a connected pair of pipe ends and returns the client's end. */
 export function openPipe(
   timers: Timers,
-  { accept, dial, address = loopback, capacity = pipeCapacity }: Pipe,
+  { accept, dial, address = loopback, capacity = pipeCapacity, bufferedBytes }: Pipe,
   port = 0,
 ): Socket {
   const clientPort = nextPort;
   nextPort = nextPort === 65_535 ? 1 : nextPort + 1;
   const server = new PipeEnd(timers, capacity, address, port, clientPort);
   const client = new PipeEnd(timers, capacity, address, clientPort, port);
+  client.bufferedBytes = bufferedBytes;
   server.join(client);
   client.answer(dial);
   server.answer(accept);

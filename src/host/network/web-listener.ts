@@ -200,6 +200,8 @@ class Exchange implements WebRequest {
   readonly #abortActions: (() => void)[] = [];
   /** The read that waits for the next part of the body. */
   #reader: PromiseWithResolvers<Uint8Array | null> | null = null;
+  /** Continues a streamed response that waits for the socket. */
+  #wakeWriter: (() => void) | null = null;
 
   constructor(incoming: IncomingMessage, outgoing: ServerResponse, idleMillis: number) {
     const { method = "", url = "", socket, httpVersion, rawHeaders } = incoming;
@@ -282,14 +284,28 @@ class Exchange implements WebRequest {
     linger();
   }
 
+  /**
+   * Linux reports a socket as writable only when a third of its buffer is free, which can take a
+   * slow reader many seconds. Bun tries earlier only for a write that is not empty.
+   */
+  retryOutput(filler: Uint8Array): number {
+    const outgoing = this.#outgoing;
+    if (this.isAborted || outgoing.writableEnded) {
+      return 0;
+    }
+    if (outgoing.writableLength > 0 && outgoing.write(filler)) {
+      this.#wakeWriter?.();
+    }
+    return outgoing.writableLength;
+  }
+
   async #stream(body: ReadableStream<Uint8Array>): Promise<void> {
     const reader = body.getReader();
-    let wake: (() => void) | null = null;
     const cancel = (): void => {
-      wake?.();
+      this.#wakeWriter?.();
       reader.cancel().catch(() => undefined);
     };
-    this.#outgoing.on("drain", () => wake?.());
+    this.#outgoing.on("drain", () => this.#wakeWriter?.());
     this.onAborted(cancel);
     while (!this.isAborted) {
       const { done, value } = await reader.read();
@@ -301,7 +317,7 @@ class Exchange implements WebRequest {
       this.#incoming.socket.setTimeout(this.#idleMillis);
       if (!this.#outgoing.write(value) && !this.isAborted) {
         await new Promise<void>((resolve) => {
-          wake = resolve;
+          this.#wakeWriter = resolve;
         });
       }
     }

@@ -7,7 +7,7 @@ import { Mailbox } from "../mailbox.ts";
 import { messageHeaders, messageJson, responseHeaders } from "../messages.ts";
 import { defaultWaitMillis } from "../parameters.ts";
 import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
-import { eventReply, eventText } from "../streamed-replies.ts";
+import { emptyComment, eventReply, eventText } from "../streamed-replies.ts";
 
 const path = "/nats/subjects/{subject}";
 /**
@@ -92,7 +92,7 @@ async function subscribe(call: Call): Promise<Reply> {
   // A pause would also delay the confirmation of the subscription.
   let isConfirmed = false;
   await connection.subscribe(call.text("subject"), call.text("queue"), {
-    takesBacklog: true,
+    bufferedBytes: () => mailbox.bytes + call.request.retryOutput(emptyComment),
     add: (message) => {
       if (isConfirmed && !mailbox.isAwaited) {
         connection.pause();

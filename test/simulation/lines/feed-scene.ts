@@ -149,6 +149,7 @@ export class FeedScene {
           ["authorization", `Basic ${btoa("A:A")}`],
         ]),
         isAborted: false,
+        retryOutput: () => 0,
         onAborted: ignore,
         read: () => Promise.resolve(null),
       }),
