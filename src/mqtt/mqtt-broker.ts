@@ -17,6 +17,7 @@ import { RowMessages } from "./message/row-messages.ts";
 import { internalPrefix } from "./message/topics.ts";
 import { reasonCode } from "./packet/codes.ts";
 import { FrameBuffer } from "./packet/frame-buffer.ts";
+import { LoginOrder } from "./session/login-order.ts";
 import { MqttAccount } from "./session/mqtt-account.ts";
 import { apiPrefixOf, type MqttServerDeps } from "./session/mqtt-deps.ts";
 import { MqttSession, type MqttSessionDeps } from "./session/mqtt-session.ts";
@@ -73,6 +74,7 @@ export class MqttBroker implements AccountListener {
         return account === null ? undefined : this.#mqttAccounts.get(account)?.retained;
       },
       isLoading: (account) => this.#isLoading(account),
+      logins: new LoginOrder(),
       mqttAccountOf: (account) => this.#mqttAccountOf(account),
       authTimeoutMillis: () => {
         const { authTimeoutMillis, tls } = deps.options();

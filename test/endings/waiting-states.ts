@@ -61,7 +61,8 @@ function users(ofPublisher: string, more = ""): string {
   return `authorization { timeout: 30, users: [${entries}]\n${more} }`;
 }
 
-function authCallout(): Waiting {
+/** `delay` replaces the wait for `release` before each response. */
+export function authCallout(delay?: () => Promise<void>): Waiting {
   const issuer = createAccount();
   const released = Promise.withResolvers<void>();
   const responseTo = (token: string): string => {
@@ -81,7 +82,7 @@ function authCallout(): Waiting {
     serve: async (connect) => {
       const service = await connect();
       service.onMessage = async ({ reply, body }): Promise<void> => {
-        await released.promise;
+        await (delay?.() ?? released.promise);
         service.line.send(service.publication(reply, responseTo(body)));
       };
       await service.subscribe("$SYS.REQ.USER.AUTH");

@@ -9,7 +9,8 @@ import { faultsOf, untilReceived } from "../endings/oracle.ts";
 import type { Login, Peer } from "../endings/peer.ts";
 import { Site } from "../endings/site.ts";
 import { clientPort, openPeer, type Profile, type Transport } from "../endings/transports.ts";
-import { largeBytes } from "../endings/waiting-states.ts";
+import { authCallout, largeBytes } from "../endings/waiting-states.ts";
+import { waitUntil } from "../support/wait-until.ts";
 
 /** Every ending, profile and waiting state occurs at least once. */
 const sample = [
@@ -131,6 +132,48 @@ test("a device that has left does not displace its next connection, which was ad
   await next.flush();
   expect(faultsOf(expected)).toEqual([]);
 });
+
+test.each([
+  ["is admitted", "secret", true, [0, 1]],
+  ["is refused", "wrong", true, [1]],
+  ["gets no response", "secret", false, [1]],
+])(
+  "a device that an auth callout admits waits while its earlier connection %s",
+  async (_name, pass, isAnswered, numbers) => {
+    await using owned = new AsyncDisposableStack();
+    const earlier = Promise.withResolvers<void>();
+    let requests = 0;
+    const callout = authCallout(() => (requests++ === 0 ? earlier.promise : Promise.resolve()));
+    const { config, observer, publisher } = callout;
+    const site = owned.use(
+      new Site("a", { profile: "TLS", isEmbedded: false, hasJetStream: true, config }),
+    );
+    await site.start();
+    const open = async (name: string, transport: Transport, login: Login): Promise<Peer> => {
+      const peer = await openPeer(site, transport, name);
+      owned.use(peer.line).send(peer.greeting(login));
+      return peer;
+    };
+    await callout.serve?.(() => open("service", clientPort, observer));
+    const receiver = await open("receiver", clientPort, observer);
+    await receiver.subscribe("data");
+    for (const [number, login] of [{ ...publisher, pass }, publisher].entries()) {
+      const device = await open("device", mqtt, login);
+      device.line.send(device.publication("data", `${number}`));
+      device.end("DISCONNECT");
+      await waitUntil("the callout request", () => requests > number);
+    }
+    const connections = (): Promise<unknown> => site.page("/connz?auth=1&state=all");
+    await waitUntil("the later login", async () =>
+      JSON.stringify(await connections()).includes('"publisher"'),
+    );
+    if (isAnswered) {
+      earlier.resolve();
+    }
+    await untilReceived([{ receiver, subject: "data", count: numbers.length }]);
+    expect(receiver.received.get("data")).toEqual(numbers);
+  },
+);
 
 test("a device that returns while a full receiver delays its earlier messages does not overtake them", async () => {
   await using owned = new AsyncDisposableStack();

@@ -7,6 +7,7 @@ import type { Client } from "../../broker/session/client.ts";
 import type { Protocol } from "../packet/client-packets.ts";
 import type { ReasonCode, Version } from "../packet/codes.ts";
 import type { StoredSession } from "../store/stored-session.ts";
+import type { OrderedLogin } from "./login-order.ts";
 import type { MqttAccount } from "./mqtt-account.ts";
 import type { MqttDeps } from "./mqtt-deps.ts";
 
@@ -18,7 +19,7 @@ export interface ClientLimits {
 }
 
 /** The connection as the broker sees it. */
-export interface AdmittedClient extends Client {
+export interface AdmittedClient extends Client, OrderedLogin {
   readonly deps: MqttDeps;
   readonly connection: Connection;
   readonly admission: Admission;

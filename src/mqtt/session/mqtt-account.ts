@@ -22,6 +22,7 @@ import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
 import { growStreams, type OpenedStreams, openStreams } from "../store/streams.ts";
+import type { OrderedLogin } from "./login-order.ts";
 import {
   apiPrefixOf,
   apiTimeoutMillis,
@@ -53,6 +54,7 @@ const olderPeerMillis = 5 * tickMillis;
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient extends SessionOwner {
   readonly clientId: string;
+  readonly session: OrderedLogin;
   readonly connectedAtMillis: number;
   /**
    * How many connections with this client id were displaced in quick succession before this one.
@@ -237,10 +239,11 @@ export class MqttAccount implements Disposable {
 
   #register(client: ConnectedClient): void {
     const former = this.clients.get(client.clientId);
+    client.session.endLogin();
     if (client.rejectIfForeign(former)) {
       return;
     }
-    // An auth callout can admit a device's next connection before the one that it has closed.
+    // The device's next connection has not waited, because it has another user or ran out of time.
     if (client.hasLeft && former !== undefined && former.connectionId > client.connectionId) {
       client.publishWithoutSession();
       return;
@@ -617,11 +620,11 @@ export class MqttAccount implements Disposable {
 }
 
 /**
- * Delays a takeover until the older connection's input has been read. A client that publishes,
- * disconnects and connects again at once would otherwise lose its last packets, because the new
- * CONNECT can overtake them.
+ * Delays a takeover until the older connection has logged in, and its input has been read. A client
+ * that publishes, disconnects and connects again at once would otherwise lose its last packets,
+ * because the new CONNECT can overtake them.
  */
-class Takeovers<Client extends { readonly clientId: string }> {
+class Takeovers<Client extends Pick<ConnectedClient, "clientId" | "session">> {
   readonly #deps: TakeoversDeps<Client>;
   /** By client id: the waiting connections in order of arrival, each with its time of arrival. */
   readonly #waiting: Map<string, Map<Client, number>> = new Map();
@@ -639,7 +642,8 @@ class Takeovers<Client extends { readonly clientId: string }> {
     const { clock, connectedClient, onTurn } = this.#deps;
     const { clientId } = client;
     const line = this.#waiting.get(clientId);
-    if (line === undefined && connectedClient(clientId) === undefined) {
+    const isFree = line === undefined && connectedClient(clientId) === undefined;
+    if (isFree && !client.session.hasEarlierLogin) {
       onTurn(client);
       return;
     }
@@ -667,15 +671,19 @@ class Takeovers<Client extends { readonly clientId: string }> {
 
   #check(clientId: string, input: InputProgress | undefined): void {
     const { clock, timers, connectedClient, maxDelayMillis, onTurn } = this.#deps;
-    const [client, since = 0] = this.#waiting.get(clientId)?.entries().next().value ?? [];
-    if (client === undefined) {
+    const line = this.#waiting.get(clientId);
+    const lateMillis = clock.monotonicMillis() - maxDelayMillis();
+    const [client, since = 0] =
+      line?.entries().find(([{ session }, at]) => !session.hasEarlierLogin || at <= lateMillis) ??
+      [];
+    if (!line?.size) {
       this.#waiting.delete(clientId);
-    } else if (input?.isBehind && clock.monotonicMillis() < since + maxDelayMillis()) {
+    } else if (client === undefined || (input?.isBehind && since > lateMillis)) {
       timers.after(pollMillis, () => this.#observe(clientId, input));
     } else {
       this.remove(client);
       onTurn(client);
-      if (this.#waiting.get(clientId)?.size === 0) {
+      if (line.size === 0) {
         this.#waiting.delete(clientId);
       } else {
         this.#observe(clientId, connectedClient(clientId)?.watchInput());

@@ -54,6 +54,7 @@ import type { OnStored } from "../store/log-writer.ts";
 import { AcceptedClient } from "./accepted-client.ts";
 import { type ConnectTerms, credentialsOf, termsOfConnect } from "./connect-terms.ts";
 import type { AdmittedClient } from "./device.ts";
+import type { LoginOrder, PendingLogin } from "./login-order.ts";
 import type { MqttAccount } from "./mqtt-account.ts";
 import { apiTimeoutMillis, type MqttDeps } from "./mqtt-deps.ts";
 import { type PacketHandler, PacketInput } from "./packet-input.ts";
@@ -126,6 +127,7 @@ function reasonOfCode(code: ReasonCode): ClosedReason {
 }
 
 export interface MqttSessionDeps extends MqttDeps {
+  readonly logins: LoginOrder;
   mqttAccountOf(account: Account): MqttAccount | null;
   /** The time allowed for CONNECT and its authentication. */
   authTimeoutMillis(): number;
@@ -150,6 +152,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
    * limits.
    */
   #pending: { readonly accepted: AcceptedClient; readonly willBytes: number } | null = null;
+  /** Set from CONNECT until it is this connection's turn to have its client id. */
+  #login: PendingLogin | null = null;
   #refusedUser = "";
   /** The server generated the client id. */
   #isIdAssigned = false;
@@ -350,6 +354,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     this.#isIdAssigned = connect.clientId === "";
     this.deps.sessions.keepalive.onConnect(this.connection);
     this.#waits += 1;
+    this.#login = this.deps.logins.begin(terms.clientId, terms.userName);
     this.admission.authenticate(
       withOfferedCredentials(credentialsOf(connect), this.connection.origin),
       (identity) => this.#join(identity, terms),
@@ -433,6 +438,15 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
     this.#pending = null;
     this.#begin(accepted);
     return this.connection.isClosed;
+  }
+
+  get hasEarlierLogin(): boolean {
+    return this.#login?.isFirst() === false;
+  }
+
+  endLogin(): void {
+    this.#login?.end();
+    this.#login = null;
   }
 
   #rejectIfWrongId(identity: Identity): boolean {
@@ -533,6 +547,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   }
 
   onClosed(): void {
+    this.endLogin();
     this.#accepted?.onClosed();
     this.account.removeConnection();
     this.deps.sessions.permissionSets.release(this.permissionSet);
