@@ -1,6 +1,7 @@
 // Tests `ocsp_peer` and `ocsp_cache` against the responses of `openssl ocsp`.
 
 import { describe, expect, test } from "bun:test";
+import { once } from "node:events";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
@@ -216,6 +217,37 @@ describe.skipIf(!hasOpenssl)("with openssl installed", () => {
         expect(gotPong).toBe(status === "good");
       }
       expect((await server.page("/varz"))["in_msgs"]).toBe(2000);
+    },
+  );
+
+  test.each(["TLSv1.2", "TLSv1.3"] as const)(
+    "a client that closes during the check publishes only if it passes: %s",
+    async (maxVersion) => {
+      using ca = new OcspResponder();
+      await using server = await start(
+        ca,
+        `tls { ${pair}, verify: true, handshake_first: true, ocsp_peer: true }`,
+      );
+      const closed = async (): Promise<Record<string, unknown>[]> =>
+        (await server.page("/connz?state=closed"))["connections"] as Record<string, unknown>[];
+      const ports: (number | undefined)[] = [];
+      for (const status of ["revoked", "good"] as const) {
+        const { certificate: cert, key } = ca.issue(status, { status });
+        const options = { host: "127.0.0.1", port: server.port, ca: ca.root.alone };
+        const socket = connectTls({ ...options, cert, key, maxVersion });
+        await once(socket.on("error", () => undefined).resume(), "secureConnect");
+        ports.push(socket.localPort);
+        // The server finds the input and close_notify in one read.
+        server.signal("SIGSTOP");
+        socket.end(`CONNECT {"verbose":false}\r\n${"PUB a 1\r\nx\r\n".repeat(10)}`);
+        await once(socket, "finish");
+        server.signal("SIGCONT");
+        await waitUntil("the close", async () => (await closed()).length === ports.length);
+      }
+      expect(await closed()).toMatchObject([
+        { ip: "127.0.0.1", port: ports[0], in_msgs: 0, reason: "TLS Handshake Failure" },
+        { ip: "127.0.0.1", port: ports[1], in_msgs: 10, reason: "Client Closed" },
+      ]);
     },
   );
 

@@ -79,7 +79,8 @@ class Securing implements Disposable {
   #serverSecret: Uint8Array | null = null;
   /** Set once the handshake has succeeded. */
   #opened: BunSocket | null = null;
-  #phase: "handshake" | "checking" | "over" = "handshake";
+  /** In "left", the peer has sent data and closed while `checkPeer` is still running. */
+  #phase: "handshake" | "checking" | "left" | "over" = "handshake";
   /**
    * Data that arrived during `checkPeer`. The socket is paused at the first chunk, so this is at
    * most one read.
@@ -157,20 +158,34 @@ class Securing implements Disposable {
     const session = this.#establish(tls, error);
     const { checkPeer } = this.#handshake;
     if (session.ok && checkPeer) {
-      this.#phase = "checking";
-      void checkSession(checkPeer, session.value).then((checked) =>
-        runGuarded(() => this.#checkEnded(tls, checked)),
-      );
+      this.#check(tls, session.value, checkPeer);
     } else {
       this.#finish(tls, session);
     }
   }
 
+  #check(tls: TlsSocket, session: TlsSession, checkPeer: PeerCheck): void {
+    this.#phase = "checking";
+    // A closed socket reports neither its peer's address nor its certificates.
+    const socket = new BunSocket(tls as never);
+    const chain = session.verifiedChain();
+    const onChecked = (rejection: Rejection | null): void => {
+      const phase = this.#phase;
+      this.#phase = "over";
+      if (phase === "checking") {
+        this.#checkEnded(tls, rejection === null ? accepted(session) : refused(rejection));
+      } else if (phase === "left" && rejection !== null) {
+        this.#fail(rejection.error);
+      } else if (phase === "left") {
+        const kept = { ...session, verifiedChain: () => chain };
+        socket.close(this.#error);
+        socket.answer((opened) => this.#open(opened, kept), this.#early.splice(0));
+      }
+    };
+    void checkChain(checkPeer, chain).then((rejection) => runGuarded(() => onChecked(rejection)));
+  }
+
   #checkEnded(tls: TlsSocket, session: Result<TlsSession, Rejection>): void {
-    if (this.#phase !== "checking") {
-      return;
-    }
-    this.#phase = "over";
     if (!session.ok) {
       // A paused socket would not notice that the peer has closed.
       tls.resume();
@@ -254,10 +269,17 @@ class Securing implements Disposable {
 
   closed(error: Error | undefined): void {
     const problem = this.#error ?? error;
-    if (this.#opened === null) {
-      this.#end(handshakeFailure(problem ?? null));
-    } else {
+    if (this.#opened !== null) {
       this.#opened.close(problem);
+    } else if (
+      this.#phase === "checking" &&
+      this.#early.length > 0 &&
+      this.#handshake.side === "server"
+    ) {
+      this.#phase = "left";
+      this.#error = problem;
+    } else {
+      this.#end(handshakeFailure(problem ?? null));
     }
   }
 
@@ -302,18 +324,18 @@ function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
 }
 
 /** A check that throws ends the handshake with an alert that does not blame the certificate. */
-async function checkSession(
+async function checkChain(
   check: PeerCheck,
-  session: TlsSession,
-): Promise<Result<TlsSession, Rejection>> {
+  chain: readonly Uint8Array[],
+): Promise<Rejection | null> {
   try {
-    const reason = await check(session.verifiedChain());
+    const reason = await check(chain);
     return reason === null
-      ? accepted(session)
-      : refused({ alert: alert.badCertificate, error: new NetworkError("EACCES", reason) });
+      ? null
+      : { alert: alert.badCertificate, error: new NetworkError("EACCES", reason) };
   } catch (cause) {
     const reason = `tls: failed to check certificate: ${loggable(messageOf(cause))}`;
-    return refused({ alert: alert.internalError, error: new NetworkError("EACCES", reason) });
+    return { alert: alert.internalError, error: new NetworkError("EACCES", reason) };
   }
 }
 
