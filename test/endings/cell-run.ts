@@ -128,7 +128,7 @@ class CellRun implements AsyncDisposable {
     }
     site.freeze();
     for (const { peer, text, goodbye } of this.#publishers) {
-      peer.line.send(text);
+      peer.line.send(text + peer.subscription(`own.${peer.name}`));
       peer.end(goodbye);
     }
     site.thaw();
@@ -373,13 +373,14 @@ class CellRun implements AsyncDisposable {
     return faults;
   }
 
-  /** The server must have closed the socket of every publisher, and list none of them. */
+  /** The server must have closed every publisher's socket, and list neither it nor its subject. */
   async #leftovers(): Promise<string[]> {
     const remaining = async (): Promise<string[]> => {
-      const pages = ["/connz?auth=1", "/leafz", "/routez", "/gatewayz"];
+      const pages = ["/connz?auth=1", "/leafz", "/routez", "/gatewayz", "/subsz?subs=1"];
       const listed = JSON.stringify(await Promise.all(pages.map((one) => this.#site.page(one))));
       const isLeft = ({ peer }: Publisher): boolean =>
-        !peer.line.isClosed || listed.includes(`"${peer.name}"`);
+        !peer.line.isClosed ||
+        [peer.name, `own.${peer.name}`].some((one) => listed.includes(`"${one}"`));
       return this.#publishers.filter(isLeft).map(({ peer }) => `${peer.name} remains connected`);
     };
     const isClean = async (): Promise<boolean> => (await remaining()).length === 0;

@@ -103,16 +103,22 @@ export class Peer {
     return Array.from({ length: count }, (_, at) => this.publication(subject, bodyOf(at))).join("");
   }
 
-  async subscribe(subject: string): Promise<void> {
+  /** Returns "" unless the peer is a NATS or MQTT client. */
+  subscription(subject: string): string {
     if (this.protocol === "MQTT") {
       this.#requests += 1;
-      this.line.send(subscribePacket(subject.replaceAll(".", "/")));
-    } else if (this.protocol === "HTTP") {
+      return subscribePacket(subject.replaceAll(".", "/"));
+    }
+    return this.protocol === "NATS" ? `SUB ${subject} ${subject}\r\n` : "";
+  }
+
+  async subscribe(subject: string): Promise<void> {
+    if (this.protocol === "HTTP") {
       const head = `GET /v1/nats/subjects/${subject} HTTP/1.1\r\nHost: 127.0.0.1\r\n`;
       this.line.send(`${head}${this.#authorization}\r\n`);
       await this.line.until("the event stream", () => this.#responses > 0);
     } else {
-      this.line.send(`SUB ${subject} ${subject}\r\n`);
+      this.line.send(this.subscription(subject));
     }
     await this.flush();
   }
