@@ -10,7 +10,7 @@ const pollMillis = 5;
  * A stopping server waits this long for the input that its peers had sent before. A stream can
  * suspend a publisher for four seconds.
  */
-const maxInputMillis = 5000;
+export const maxInputMillis = 5000;
 
 /**
  * Lifts the rate limits of these connections, and resolves when the server has processed what they

@@ -4,6 +4,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { defaultOptions } from "../../../../src/config/options/options.ts";
+import { maxInputMillis } from "../../../../src/server/shutdown-waits.ts";
 import { publishPacket, subscribePacket } from "../../../support/raw-mqtt.ts";
 import { SimulatedClient } from "../../host/simulated-client.ts";
 import { ack, MqttWorld } from "../../mqtt/mqtt-world.ts";
@@ -172,10 +173,11 @@ test.each([
       await cluster.server(duck)?.whenStopped;
       const uploads = cluster.complaintsOf(duck).filter((line) => line.includes("tiered stream"));
       expect(uploads).toEqual([expect.stringContaining("stops before the backlog")]);
-      // A reader that is slow, but not stuck, can add one write deadline.
+      // A reader that is slow, but not stuck, can add one write deadline, and a stalled publisher
+      // the wait for its input.
       expect(time.monotonicMillis() - beganMillis).toBeWithin(
         0.75 * lameDuckDurationMillis,
-        allowedMillis - defaultOptions.writeDeadlineMillis,
+        allowedMillis - defaultOptions.writeDeadlineMillis - maxInputMillis,
       );
     });
   },
