@@ -582,8 +582,8 @@ export abstract class LinkSession implements Link {
     this.#sendPing(onFlushed);
   }
 
-  get awaitsPong(): boolean {
-    return this.#awaitedPongs.oldestMillis !== null;
+  get unansweredSinceMillis(): number | null {
+    return this.#awaitedPongs.oldestMillis;
   }
 
   protected get sendsProbes(): boolean {

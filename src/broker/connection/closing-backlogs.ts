@@ -37,7 +37,7 @@ interface Closing {
   readonly label: string;
   readonly lastInMillis: number;
   readonly writeLimits: WriteLimits | null;
-  readonly session: Pick<ConnectionSession, "awaitsPong"> | null;
+  readonly session: Pick<ConnectionSession, "unansweredSinceMillis"> | null;
 }
 
 class ClosingBacklog implements SocketHandlers {
@@ -52,7 +52,8 @@ class ClosingBacklog implements SocketHandlers {
   /** Has only the outbox. It is `noSlot` when the socket has accepted all of that. */
   #slot: SlotIndex;
   #unsentBytes: number;
-  #progressMillis: number;
+  /** Counts probes, because a pause of this process says nothing about the receiver. */
+  #idleMillis: number;
   #state: "writing" | "awaitingClose" | "ended" = "writing";
 
   constructor(deps: ClosingBacklogsDeps, closing: Closing, unsent: number, onEnded: () => void) {
@@ -61,13 +62,18 @@ class ClosingBacklog implements SocketHandlers {
     this.#deps = deps;
     this.#socket = closing.socket;
     this.#label = closing.label;
-    this.#isLink = closing.session?.awaitsPong !== undefined;
+    this.#isLink = closing.session?.unansweredSinceMillis !== undefined;
     this.#beganMillis = clock.monotonicMillis();
     this.#deadlineMillis = closing.writeLimits?.writeDeadlineMillis ?? deps.writeDeadlineMillis();
     this.#onEnded = onEnded;
     this.#slot = hasOutbox ? fabric.detachOutbox(closing.slot) : noSlot;
     this.#unsentBytes = unsent;
-    this.#progressMillis = hasOutbox || unsent > 0 ? this.#beganMillis : closing.lastInMillis;
+    // An unused link is silent until it is sent a PING.
+    const silentMillis = Math.max(
+      closing.lastInMillis,
+      closing.session?.unansweredSinceMillis ?? 0,
+    );
+    this.#idleMillis = hasOutbox || unsent > 0 ? 0 : this.#beganMillis - silentMillis;
     if (hasOutbox && this.#slot === noSlot) {
       this.#report(fabric.pendingBytes(closing.slot), "no connection slot is free");
     }
@@ -75,19 +81,19 @@ class ClosingBacklog implements SocketHandlers {
 
   data(): void {
     if (this.#isLink) {
-      this.#progressMillis = this.#deps.clock.monotonicMillis();
+      this.#idleMillis = 0;
     }
   }
 
   drain(): void {
-    const { fabric, clock } = this.#deps;
+    const { fabric } = this.#deps;
     const slot = this.#slot;
     while (slot !== noSlot && fabric.outboxLength(slot) > 0) {
       const length = fabric.outboxLength(slot);
       const taken = this.#socket.write(fabric.outboxBytes(slot), fabric.outboxOffset(slot), length);
       if (taken > 0) {
         fabric.took(slot, taken);
-        this.#progressMillis = clock.monotonicMillis();
+        this.#idleMillis = 0;
       }
       if (taken < length) {
         return;
@@ -110,16 +116,17 @@ class ClosingBacklog implements SocketHandlers {
   }
 
   probe(nowMillis: number): void {
+    this.#idleMillis += probeMillis;
     this.drain();
     const unsentBytes = this.#socket.unsentBytes?.() ?? 0;
     if (unsentBytes < this.#unsentBytes) {
-      this.#progressMillis = nowMillis;
+      this.#idleMillis = 0;
     }
     this.#unsentBytes = unsentBytes;
     const maxIdleMillis = this.#isLink ? maxSilentLinkMillis : maxUnreadMillis;
     if (nowMillis - this.#beganMillis >= this.#deadlineMillis) {
       this.giveUp(`the write deadline of ${duration(this.#deadlineMillis)} has passed`);
-    } else if (nowMillis - this.#progressMillis >= maxIdleMillis) {
+    } else if (this.#idleMillis >= maxIdleMillis) {
       this.giveUp(`the receiver has read nothing for ${duration(maxIdleMillis)}`);
     }
   }
@@ -181,11 +188,10 @@ export class ClosingBacklogs {
    */
   takeOver(closing: Closing): boolean {
     const { fabric, clock, timers } = this.#deps;
-    const { socket, slot, session, lastInMillis } = closing;
+    const { socket, slot, session } = closing;
     const unsentBytes = socket.unsentBytes?.() ?? 0;
     // A proxy or the other server's system may buffer what a link has not confirmed.
-    const isUnconfirmed =
-      session?.awaitsPong === true && clock.monotonicMillis() - lastInMillis < maxSilentLinkMillis;
+    const isUnconfirmed = (session?.unansweredSinceMillis ?? null) !== null;
     if (fabric.pendingBytes(slot) + unsentBytes === 0 && !isUnconfirmed) {
       return false;
     }

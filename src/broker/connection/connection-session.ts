@@ -32,8 +32,8 @@ export interface ConnectionSession {
   readonly isSystemGateway?: boolean;
   /** Only a link has it. It is false until the other server has been identified. */
   readonly isRegistered?: boolean;
-  /** Only a link has it. The other server has not confirmed that it has read all output. */
-  readonly awaitsPong?: boolean;
+  /** Only a link has it: when its oldest unanswered PING was sent, or null if there is none. */
+  readonly unansweredSinceMillis?: number | null;
   /** The text that follows the address in log messages. It is "" or starts with a space. */
   readonly logSuffix: string;
   /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */

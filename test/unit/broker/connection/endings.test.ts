@@ -157,6 +157,34 @@ describe.each(fabrics)("a receiver that a stopping server closes over %s", (_nam
     expect(rig.broker.closingBacklogs.isEmpty).toBeTrue();
   });
 
+  test("is not given up because the server's own process has paused", () => {
+    const { rig, socket, close } = behind();
+    close?.(closedReason.serverShutdown);
+    rig.time.spend(2 * maxUnreadMillis);
+    rig.time.advance(100);
+    socket.makeRoom(8 * mebibyte);
+    expect(socket.take() === backlog).toBeTrue();
+  });
+
+  test.each([
+    [0, 3000],
+    [2000, 1000],
+    [5000, 50],
+  ])("is a quiet link with a PING of %d ms ago, and is awaited for %d ms", (ageMillis, millis) => {
+    const rig = openRig(makeFabric, withUsers);
+    const { socket } = reader(rig);
+    const [opened] = rig.broker.connections.open;
+    rig.time.advance(10_000);
+    const unansweredSinceMillis = rig.time.monotonicMillis() - ageMillis;
+    Object.assign(opened?.session ?? {}, { unansweredSinceMillis });
+    rig.broker.closeAll(closedReason.serverShutdown);
+    rig.time.advance(millis - 1);
+    expect([socket.isShutDown, socket.isEnded]).toEqual([true, false]);
+    rig.time.advance(1);
+    expect(socket.isEnded).toBeTrue();
+    expect(rig.log.has("The last messages were not confirmed")).toBeTrue();
+  });
+
   test("is given up at the write deadline, although it keeps reading", () => {
     const { rig, socket, close } = behind({ writeDeadlineMillis: 3000 });
     close?.(closedReason.serverShutdown);
