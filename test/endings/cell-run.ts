@@ -97,7 +97,9 @@ class CellRun implements AsyncDisposable {
 
   async run(): Promise<string[]> {
     const { ending } = this.#cell;
-    await Promise.all([this.#site.start(), this.#neighbour?.start()]);
+    // An embedded server's start can block this process, which also serves the account lookups.
+    await this.#neighbour?.start();
+    await this.#site.start();
     await Promise.all([this.#site.untilHealthy(), this.#neighbour?.untilHealthy()]);
     const faults = ending === "peers" ? await this.#endPeers() : await this.#endServer(ending);
     const all = [...faultsOf(this.#expected), ...faults, ...(await this.#storeFaults())];

@@ -2,6 +2,7 @@
 // subscriber must still get every message that the stopping server has confirmed.
 
 import { connect, createServer, type Socket } from "node:net";
+import { HeldPorts } from "../support/held-ports.ts";
 import { untilReached } from "./cell-run.ts";
 import { faultsOf, untilReceived } from "./oracle.ts";
 import type { Peer } from "./peer.ts";
@@ -76,11 +77,14 @@ async function thinLine(port: number, isThinTowards: boolean): Promise<ThinLine>
 }
 
 /** The configuration of the server that accepts the link, and of the one that dials the line. */
-function blocksOf({ link }: LinkCell, linePort: number, isDialling: boolean) {
+function blocksOf({ link }: LinkCell, linePort: number, closedPort: number, isDialling: boolean) {
   return (ports: Ports, tls: string): string => {
     const address = `127.0.0.1:${linePort}`;
     if (link === "route") {
-      const own = isDialling ? `routes: ["nats://${address}"]` : `advertise: "${address}"`;
+      // A server whose pool stays incomplete dials back, which would bypass the line.
+      const own = isDialling
+        ? `routes: ["nats://${address}"], advertise: "127.0.0.1:${closedPort}"`
+        : `advertise: "${address}"`;
       return `cluster { name: c, ${at(ports.route)}, ${own}\n${tls} }`;
     }
     if (link === "gateway") {
@@ -101,13 +105,14 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   const { profile, ending, link } = cell;
   await using owned = new AsyncDisposableStack();
   let linePort = 0;
+  const closedPort = owned.use(new HeldPorts()).takeClosing();
   const siteOf = (name: string, isDialling: boolean): Site =>
     new Site(name, {
       profile,
       isEmbedded: name === "stopping" && ending === "stop()",
       hasJetStream: false,
       config: "",
-      links: (ports, tls) => blocksOf(cell, linePort, isDialling)(ports, tls),
+      links: (ports, tls) => blocksOf(cell, linePort, closedPort, isDialling)(ports, tls),
     });
   const stopping = owned.use(siteOf("stopping", link !== "hub"));
   const staying = owned.use(siteOf("staying", link === "hub"));

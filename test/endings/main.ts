@@ -10,15 +10,14 @@ interface Result {
   readonly faults: readonly string[];
 }
 
-/** Most of a cell's time is spent waiting. A process has the ports for about twice as many. */
-const cellsPerWorker = 6;
 /** A stride that is coprime to the number of cells mixes those that wait with those that work. */
 const stride = 7919;
 
 const { values: flags } = parseArgs({
   options: {
     rounds: { type: "string", default: "1" },
-    workers: { type: "string", default: "3" },
+    // Most of a cell's time is spent waiting.
+    workers: { type: "string", default: "19" },
     only: { type: "string", default: "" },
     // Set for a worker process: its index.
     worker: { type: "string" },
@@ -31,17 +30,16 @@ const workers = Number(flags.workers);
 /** With the runtime's 8 fast memories, each further embedded server forces a full collection. */
 const env = { ...process.env, BUN_JSC_maxNumWasmFastMemories: "256" };
 
+/**
+ * Runs one cell at a time. On a busy machine, the burst of a second cell would block this one's
+ * receivers for so long that the server rightly gives up on them.
+ */
 async function work(first: number): Promise<void> {
-  let next = first;
-  const runCells = async (): Promise<void> => {
-    while (next < total) {
-      const cell = cells[(next * stride) % cells.length];
-      next += workers;
-      const faults = await cell?.run().catch((error: unknown) => [String(error)]);
-      print(JSON.stringify({ name: cell?.name, faults }));
-    }
-  };
-  await Promise.all(Array.from({ length: cellsPerWorker }, runCells));
+  for (let next = first; next < total; next += workers) {
+    const cell = cells[(next * stride) % cells.length];
+    const faults = await cell?.run().catch((error: unknown) => [String(error)]);
+    print(JSON.stringify({ name: cell?.name, faults }));
+  }
 }
 
 /** Returns whether every cell passed. */

@@ -126,7 +126,7 @@ export class Site implements Target, AsyncDisposable {
 
   /** The losses that the server has reported. */
   losses(): string[] {
-    return this.log().match(/id:\d+ .* - (?:Discarded|Dropped|The last|Slow Consumer).*/g) ?? [];
+    return this.log().match(/id:\d+ .*- (?:Discarded|Dropped|The last|Slow Consumer).*/g) ?? [];
   }
 
   /** Until `thaw`, the server reads nothing. It then finds a burst and its ending together. */

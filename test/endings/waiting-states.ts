@@ -1,8 +1,10 @@
 // Defines what the input of a connection waits for when the connection or the server ends, and the
 // configuration and services that force each of these states.
 
-import { createAccount } from "@nats-io/nkeys";
-import { signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
+import { createPrivateKey, randomBytes, sign } from "node:crypto";
+import { fromSeed } from "@nats-io/nkeys";
+import { encodeNkeySeed } from "../support/nkey-seeds.ts";
+import { type Signer, signToken, type TestAccount, TestOperator } from "../support/tokens.ts";
 import type { Login, Peer } from "./peer.ts";
 
 export const waitingStates = [
@@ -61,9 +63,22 @@ function users(ofPublisher: string, more = ""): string {
   return `authorization { timeout: 30, users: [${entries}]\n${more} }`;
 }
 
+/** The library signs in JavaScript, which would take the CPU from an embedded server. */
+function nativeIssuer(): Signer {
+  const seed = randomBytes(32);
+  const publicKey = fromSeed(Buffer.from(encodeNkeySeed("account", seed))).getPublicKey();
+  const pkcs8Prefix = Buffer.from("302e020100300506032b657004220420", "hex");
+  const key = createPrivateKey({
+    key: Buffer.concat([pkcs8Prefix, seed]),
+    format: "der",
+    type: "pkcs8",
+  });
+  return { getPublicKey: () => publicKey, sign: (bytes) => sign(null, bytes, key) };
+}
+
 /** `delay` replaces the wait for `release` before each response. */
 export function authCallout(delay?: () => Promise<void>): Waiting {
-  const issuer = createAccount();
+  const issuer = nativeIssuer();
   const released = Promise.withResolvers<void>();
   const responseTo = (token: string): string => {
     const { nats } = JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString());

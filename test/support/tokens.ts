@@ -23,8 +23,10 @@ function encoded(value: unknown): string {
   return Buffer.from(JSON.stringify(value)).toString("base64url");
 }
 
+export type Signer = Pick<KeyPair, "getPublicKey" | "sign">;
+
 export function signToken(
-  signer: KeyPair,
+  signer: Signer,
   { kind, subject, nats = {}, more = {} }: TokenParts,
 ): string {
   const claims = {
