@@ -15,7 +15,8 @@ const maxCommentMillis = 15_000;
  * empty line follows it or a comment, because some clients would report an empty event.
  */
 const preamble = "retry: 1000\n";
-export const emptyComment: Uint8Array = utf8Bytes(":\n");
+export const commentText = ":\n";
+export const commentBytes: Uint8Array = utf8Bytes(commentText);
 const eventHeaders = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
 
 /** The data is JSON, which has no line breaks, so a user's text cannot become a field. */
@@ -51,24 +52,16 @@ export function containedFailure({ log }: Host, error: unknown): HttpFailure {
 export function eventReply(call: Call, first: string, next: () => Promise<string>): Reply {
   const wanted = call.number("idleHeartbeat") || maxCommentMillis;
   const commentMillis = Math.min(Math.max(wanted, minCommentMillis), maxCommentMillis);
-  let hasFailed = false;
   const start = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
     controller.enqueue(utf8Bytes(preamble + first));
     const comment = (): void => {
-      if (controller.desiredSize === 0 && !hasFailed) {
-        controller.enqueue(emptyComment);
+      if (controller.desiredSize === 0) {
+        controller.enqueue(commentBytes);
       }
     };
     call.use(call.host.timers.every(commentMillis, comment));
   };
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    // The call lasts until the socket has accepted `closed`, which shows that the TLS layer no
-    // longer holds earlier events.
-    if (hasFailed) {
-      call.end();
-      controller.close();
-      return;
-    }
     try {
       let text = "";
       while (text === "") {
@@ -80,8 +73,9 @@ export function eventReply(call: Call, first: string, next: () => Promise<string
     } catch (error) {
       const failure = containedFailure(call.host, error);
       if (!call.hasEnded) {
-        hasFailed = true;
+        call.end();
         controller.enqueue(utf8Bytes(closedEvent(failure)));
+        controller.close();
       }
     }
   };

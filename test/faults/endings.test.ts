@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import { required } from "../../src/base/assert.ts";
 import { maxQuickTakeovers } from "../../src/mqtt/session/mqtt-account.ts";
+import { patienceMillis } from "../endings/line.ts";
 import { matrix } from "../endings/matrix.ts";
 import { faultsOf, untilReceived } from "../endings/oracle.ts";
 import type { Login, Peer } from "../endings/peer.ts";
@@ -33,6 +34,7 @@ test.each(sample)("nothing is lost: %s", async (name) => {
   expect(await required(cell, "the cell").run()).toEqual([]);
 });
 
+const http: Transport = { name: "http", protocol: "HTTP", listener: "http" };
 /** At 500 KB/s, a third of the system's send buffer takes longer than a stopping server waits. */
 const eventBytesPerMilli = 500;
 
@@ -41,7 +43,7 @@ async function stopWithEventStream(profile: Profile, owned: AsyncDisposableStack
     new Site("a", { profile, isEmbedded: false, hasJetStream: true, config: "" }),
   );
   await site.start();
-  const receiver = await openPeer(site, { name: "http", protocol: "HTTP", listener: "http" }, "r");
+  const receiver = await openPeer(site, http, "receiver");
   const publisher = await openPeer(site, clientPort, "publisher");
   owned.use(receiver.line);
   owned.use(publisher.line);
@@ -72,6 +74,42 @@ test("a stopping server gives up on an event stream that is not read, and logs t
   const { site, exited } = await stopWithEventStream("plain", owned);
   expect(await exited).toBe(0);
   expect(site.losses()).toEqual([expect.stringContaining("has read nothing for 2s")]);
+});
+
+test("an event stream that is not read over TLS gets everything, or is named in the log", async () => {
+  await using owned = new AsyncDisposableStack();
+  const site = owned.use(
+    new Site("a", { profile: "TLS", isEmbedded: false, hasJetStream: true, config: "" }),
+  );
+  await site.start();
+  const publisher = await openPeer(site, clientPort, "publisher");
+  owned.use(publisher.line).send(publisher.greeting({}));
+  const publish = (count: number): Promise<void> => {
+    publisher.line.send(publisher.burst("data", count, 2 * largeBytes));
+    return publisher.flush();
+  };
+  // The backlogs surround the 4 MB that Linux buffers, so some end in the TLS layer.
+  const counts = Array.from({ length: 24 }, (_, index) => 108 - index);
+  const receivers: Peer[] = [];
+  for (const count of counts) {
+    const receiver = await openPeer(site, http, `${count}`);
+    await receiver.subscribe("data");
+    owned.use(receiver.line).pause();
+    receivers.push(receiver);
+    await publish(count === counts.at(-1) ? count : 1);
+  }
+  const { connections } = (await site.page("/connz")) as { connections: { cid: number }[] };
+  expect(await site.end("SIGTERM")).toBe(0);
+  const isReported = (index: number): boolean =>
+    site.losses().some((line) => line.startsWith(`id:${connections[index + 1]?.cid} `));
+  const unreported = receivers.filter((_, index) => !isReported(index));
+  for (const { line } of unreported) {
+    line.resume();
+  }
+  await waitUntil("the ends", () => unreported.every(({ line }) => line.isClosed), patienceMillis);
+  expect(unreported.map(({ received }) => `${received.get("data")?.length}`)).toEqual(
+    unreported.map(({ name }) => name),
+  );
 });
 
 const mqtt: Transport = { name: "mqtt", protocol: "MQTT", listener: "mqtt" };

@@ -7,7 +7,7 @@ import { Mailbox } from "../mailbox.ts";
 import { messageHeaders, messageJson, responseHeaders } from "../messages.ts";
 import { defaultWaitMillis } from "../parameters.ts";
 import { bytesReply, emptyReply, jsonReply, type Reply, type Route } from "../route.ts";
-import { emptyComment, eventReply, eventText } from "../streamed-replies.ts";
+import { commentBytes, commentText, eventReply, eventText } from "../streamed-replies.ts";
 
 const path = "/nats/subjects/{subject}";
 /**
@@ -87,12 +87,16 @@ function rawReply({ header, payload }: ReceivedMessage): Reply {
 }
 
 async function subscribe(call: Call): Promise<Reply> {
-  const { connection } = call;
+  const { connection, host } = call;
   const mailbox = new Mailbox();
   // A pause would also delay the confirmation of the subscription.
   let isConfirmed = false;
   await connection.subscribe(call.text("subject"), call.text("queue"), {
-    bufferedBytes: () => mailbox.bytes + call.request.retryOutput(emptyComment),
+    // The last comment is outstanding until the call ends.
+    bufferedBytes: () =>
+      call.hasEnded
+        ? 0
+        : mailbox.bytes + call.request.retryOutput(commentBytes) + commentBytes.length,
     add: (message) => {
       if (isConfirmed && !mailbox.isAwaited) {
         connection.pause();
@@ -102,9 +106,21 @@ async function subscribe(call: Call): Promise<Reply> {
     fail: (failure) => mailbox.fail(failure),
   });
   isConfirmed = true;
-  return eventReply(call, "", async () => {
+  let hasLastComment = false;
+  // The TLS layer can keep accepted events without reporting them. It has passed them on once it
+  // accepts a write of a later turn, so the stream ends only after such a comment.
+  const finish = async (failure: unknown): Promise<string> => {
+    await new Promise<void>((resolve) => host.timers.endOfTurn(resolve));
+    if (hasLastComment && call.request.retryOutput(commentBytes) === 0) {
+      throw failure;
+    }
+    hasLastComment = true;
+    return commentText;
+  };
+  const textOf = (messages: readonly ReceivedMessage[]): string =>
+    messages.map((message) => eventText("msg", messageJson(message))).join("");
+  return eventReply(call, "", () => {
     connection.resume();
-    const messages = await mailbox.take();
-    return messages.map((message) => eventText("msg", messageJson(message))).join("");
+    return mailbox.take().then(textOf, finish);
   });
 }
