@@ -22,6 +22,8 @@ export interface SiteOptions {
   readonly isEmbedded: boolean;
   readonly hasJetStream: boolean;
   readonly config: string;
+  /** Further settings of the `mqtt` block. */
+  readonly mqtt?: string;
   /** Returns the blocks of the links. It gets the `tls` block, or "" in a profile without TLS. */
   links?(ports: Ports, tls: string): string;
 }
@@ -68,7 +70,7 @@ export class Site implements Target, AsyncDisposable {
 
   #config(): string {
     const { profile, ports, name } = this;
-    const { hasJetStream, config, links } = this.#options;
+    const { hasJetStream, config, links, mqtt = "" } = this.#options;
     const path = (file: string): string => JSON.stringify(join(this.#directory, file));
     const identity = `cert_file: ${path("member.pem")}, key_file: ${path("member.key")}`;
     const files = `${identity}, ca_file: ${path("mesh-ca.pem")}, timeout: 30`;
@@ -81,7 +83,7 @@ export class Site implements Target, AsyncDisposable {
     };
     const otherClients = [
       `websocket { ${at(ports.ws)}\n${tls || "no_tls: true"} }`,
-      `mqtt { ${at(ports.mqtt)}\n${tls} }`,
+      `mqtt { ${at(ports.mqtt)}\n${mqtt}\n${tls} }`,
       `http_gateway { ${at(ports.http)}\n${tls && `tls { ${identity} }`} }`,
     ];
     return [

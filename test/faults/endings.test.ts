@@ -183,8 +183,10 @@ test.each([
     let requests = 0;
     const callout = authCallout(() => (requests++ === 0 ? earlier.promise : Promise.resolve()));
     const { config, observer, publisher } = callout;
+    // After a response, the wait must end because of it, and not at its time limit.
+    const limit = isAnswered ? 'js_api_timeout: "60s"' : "";
     const site = owned.use(
-      new Site("a", { profile: "TLS", isEmbedded: false, hasJetStream: true, config }),
+      new Site("a", { profile: "TLS", isEmbedded: false, hasJetStream: true, config, mqtt: limit }),
     );
     await site.start();
     const open = async (name: string, transport: Transport, login: Login): Promise<Peer> => {
