@@ -17,7 +17,9 @@ import type { ListenOptions } from "../config/options/listen-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import { replacingEarlier } from "../host/hot-reload.ts";
+import { PortBlock } from "../host/network/port-block.ts";
 import type { Host } from "../ports/host.ts";
+import type { Listener } from "../ports/network.ts";
 import { type StartedServer, startEmbedded, whenDefined } from "./embedded-server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
@@ -84,6 +86,7 @@ class Members {
     pass: this.#host.random.bytes(secretBytes).toHex(),
   };
   readonly #shared: CreateServerOptions;
+  readonly #portBlock: PortBlock;
   readonly #ports: readonly MemberPorts[];
   /** By the member's index. */
   readonly #running: Map<number, StartedServer> = new Map();
@@ -96,7 +99,10 @@ class Members {
       host: shared.host ?? loopback,
       jetStream: shared.jetStream ?? true,
     };
-    this.#ports = choosePorts(this.#host, size, shared);
+    using onFailure = new DisposableStack();
+    this.#portBlock = onFailure.use(new PortBlock());
+    this.#ports = choosePorts(this.#host, this.#portBlock, size, shared);
+    onFailure.move();
   }
 
   get systemUser(): SystemUser | null {
@@ -123,6 +129,7 @@ class Members {
     this.#isStopped = true;
     return this.#change(async () => {
       await Promise.all(this.#ports.map((_, at) => this.#stopMember(at)));
+      this.#portBlock[Symbol.dispose]();
       this.#store[Symbol.dispose]();
     });
   }
@@ -261,11 +268,11 @@ class Members {
 }
 
 /** A configured port is the first of consecutive ones. */
-function ownListener<Listener extends ListenOptions>(
-  listener: Listener | null,
+function ownListener<Section extends ListenOptions>(
+  listener: Section | null,
   at: number,
   freePort: number,
-): Listener | null {
+): Section | null {
   return listener && { ...listener, port: consecutivePort(listener.port, at) || freePort };
 }
 
@@ -283,16 +290,21 @@ function consecutivePort(first: number, at: number): number {
  */
 function choosePorts(
   { network }: Host,
+  block: PortBlock,
   size: number,
   { host = loopback, port, httpPort }: CreateServerOptions,
 ): readonly MemberPorts[] {
   using listeners = new DisposableStack();
   const ignore = (): void => undefined;
   const bind = (address: string, at: number, first = 0): number => {
-    const wanted = { host: address, port: consecutivePort(first, at) };
-    return listeners.use(
-      network.listen(wanted, () => ({ data: ignore, drain: ignore, close: ignore })),
-    ).port;
+    const listen = (chosen: number): Listener =>
+      network.listen({ host: address, port: chosen }, () => ({
+        data: ignore,
+        drain: ignore,
+        close: ignore,
+      }));
+    const wanted = consecutivePort(first, at);
+    return listeners.use(wanted === 0 ? block.listenOnNext(listen) : listen(wanted)).port;
   };
   return Array.from({ length: size }, (_, at) => ({
     port: bind(host, at, port),

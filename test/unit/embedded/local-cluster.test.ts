@@ -5,6 +5,7 @@ import { connect, wsconnect } from "@nats-io/transport-node";
 import { connectAsync } from "mqtt";
 import { createServer } from "../../../src/embedded/embedded-server.ts";
 import { createCluster } from "../../../src/embedded/local-cluster.ts";
+import { PortBlock } from "../../../src/host/network/port-block.ts";
 import { temporaryDirectory } from "../../support/nats-stores/kept-stores.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
@@ -42,6 +43,22 @@ test("a replicated stream works at once and while any member is down, and leaves
   await cluster.stop();
   expect(existsSync(directory)).toBeFalse();
   await expect(cluster.servers[0]?.start()).rejects.toThrow("the cluster has been stopped");
+});
+
+test("neither another cluster nor a listener on port 0 gets the ports of a stopped member", async () => {
+  await using cluster = await createCluster({ size: 2, jetStream: false });
+  await Promise.all(cluster.servers.map((member) => member.stop()));
+  // These are more blocks than there are, so the search passes the cluster's block.
+  const taken = Array.from({ length: 100 }, () => {
+    using block = new PortBlock();
+    return [1, 2, 3].map(() => block.listenOnNext((port) => port));
+  }).flat();
+  for (const member of cluster.servers) {
+    expect(taken).not.toContain(member.port);
+    // The kernel assigns ports from here on.
+    expect(member.port).toBeLessThan(32_768);
+    await member.start();
+  }
 });
 
 test("a cluster with a store directory keeps its streams for the next one", async () => {
