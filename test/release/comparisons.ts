@@ -65,6 +65,13 @@ async function upgradeRegressions({ own, previous, run }: ComparisonDeps): Promi
   return isSuccess ? {} : { "the upgrade or the rollback failed": "see rolling-upgrade.log" };
 }
 
+/** Any failed cell counts, because the previous release may have the same fault. */
+async function endingRegressions({ own, run }: ComparisonDeps): Promise<Faults> {
+  const command = [process.execPath, "test/endings/main.ts"];
+  const isSuccess = await run("endings", command, { MIDGE_SERVER: own });
+  return isSuccess ? {} : { "a cell of the matrix failed": "see endings.log" };
+}
+
 async function gridRegressions(deps: ComparisonDeps): Promise<Faults> {
   const measure = (name: string, ...flags: string[]): Promise<Grid> =>
     resultsOf(deps, name, (jsonOption) => [
@@ -100,6 +107,7 @@ export const comparisons: readonly Comparison[] = [
       ),
   },
   { name: "rolling-upgrade", problem: null, isTimed: false, regressions: upgradeRegressions },
+  { name: "endings", problem: null, isTimed: true, regressions: endingRegressions },
   {
     name: "back-pressure",
     problem: process.platform === "linux" && Bun.which("go") ? null : "it needs Linux and Go",
