@@ -11,7 +11,7 @@ import { type Difference, differencesOf } from "./differences.ts";
 import { inParallel } from "./in-parallel.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
 import type { Completion, Step, Write } from "./plan.ts";
-import { movesIn, planReturn } from "./subject-moves.ts";
+import { mayDiscardReturned, movesIn, planReturn } from "./subject-moves.ts";
 
 export const awaitsConsumers = "it has limits retention until all its consumers exist";
 
@@ -128,7 +128,8 @@ export async function returnSubjects(
   send: Send,
 ): Promise<readonly Outcome[]> {
   const failures = new Set(outcomes.filter(({ failure }) => failure).map(({ change }) => change));
-  const moves = Map.groupBy(movesIn(outcomes.map(({ change }) => change)), ({ from }) => from);
+  const changes = outcomes.map(({ change }) => change);
+  const moves = Map.groupBy(movesIn(changes), ({ from }) => from);
   const lookUp = ({ definition }: Change) => send(`STREAM.INFO.${definition.stream}`);
   return inParallel(outcomes, async (outcome) => {
     const own = moves.get(outcome.change) ?? [];
@@ -151,6 +152,9 @@ export async function returnSubjects(
     if (update === null) {
       return outcome;
     }
+    if (mayDiscardReturned(definition.stream, current.value, changes)) {
+      return { ...outcome, returned: withheldText(definition, update.subjects) };
+    }
     const reply = await send(`STREAM.UPDATE.${definition.stream}`, update.config);
     return { ...outcome, returned: returnText(definition, update.subjects, reply) };
   });
@@ -166,6 +170,11 @@ function returnText(
   return reply.ok
     ? `${names} ${verb} given back to ${label}, because the move has failed`
     : `${names} may have no stream, because the move has failed and so has the return to ${label}: ${reply.refusal.description}`;
+}
+
+function withheldText({ label }: Definition, subjects: readonly string[]): string {
+  const [noun, verb] = subjects.length === 1 ? ["subject", "has"] : ["subjects", "have"];
+  return `${noun} ${subjects.join(", ")} ${verb} no stream, because the move has failed and ${label} could discard those messages after the forced update: correct the errors above, and apply the file again`;
 }
 
 function failed(change: Change, failure: ApiFailure): Outcome {

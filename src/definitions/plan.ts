@@ -1,11 +1,11 @@
 // Orders the changes of a definitions file into steps, so that each change finds what it depends on
 // and no stream drops a message in between. These functions send nothing: `executor.ts` does.
 
-import { isJsonObject, type JsonObject } from "../formats/json-fields.ts";
+import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { updatedConfig } from "./differences.ts";
 import { withPendingRetention } from "./pending-retention.ts";
-import { textsIn } from "./update-rules.ts";
+import { originsIn, textsIn } from "./update-rules.ts";
 
 /** Creates or updates one stream or consumer. */
 export interface Write {
@@ -212,9 +212,8 @@ function awaitsInterestRetention(change: Change): boolean {
     : change.isInterrupted;
 }
 
-function originsOf({ definition: { given } }: Change): readonly string[] {
-  const origins = [given["mirror"], given["sources"]].flat().filter(isJsonObject);
-  return origins.map(({ name }) => String(name));
+function originsOf({ definition }: Change): readonly string[] {
+  return originsIn(definition.given);
 }
 
 /**

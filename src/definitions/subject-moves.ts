@@ -7,7 +7,7 @@ import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { updatedConfig } from "./differences.ts";
-import { textsIn } from "./update-rules.ts";
+import { originsIn, risks, textsIn } from "./update-rules.ts";
 
 export interface SubjectMove {
   /** The part of a stored subject that the other stream is to have. */
@@ -59,6 +59,31 @@ export function planReturn(
   return subjects.length === 0
     ? null
     : { subjects, config: updatedConfig({ ...definition, given }, config) };
+}
+
+/**
+ * Whether a forced update may have left an interest stream without a consumer for a subject that it
+ * has released. After a return, the stream would confirm those messages and discard them, whereas
+ * without a stream the publisher gets an error. `config` is the stream's configuration after the
+ * run.
+ */
+export function mayDiscardReturned(
+  stream: string,
+  config: JsonObject,
+  changes: readonly Change[],
+): boolean {
+  const endsInterest = (change: Change): boolean => {
+    if (change.kind === "missing") {
+      return false;
+    }
+    const discarding = change.differences.filter(({ risk }) => risk === risks.discards);
+    const changesAny = (fields: readonly string[]): boolean =>
+      discarding.some(({ field }) => fields.includes(field));
+    return change.definition.stream === stream
+      ? changesAny(["retention", "filter_subject", "filter_subjects"])
+      : changesAny(["sources", "mirror"]) && originsIn(change.config).includes(stream);
+  };
+  return config["retention"] === "interest" && changes.some(endsInterest);
 }
 
 /** The server rejects a stream in which one subject covers another. */

@@ -71,6 +71,12 @@ export function isCopy({ mirror, sources }: JsonObject): boolean {
   return isJsonObject(mirror) || (Array.isArray(sources) && sources.length > 0);
 }
 
+/** Returns the names of the streams that a stream mirrors or sources. */
+export function originsIn({ mirror, sources }: JsonObject): readonly string[] {
+  const origins = [mirror, sources].flat().filter(isJsonObject);
+  return origins.map(({ name }) => String(name));
+}
+
 /** Compares two limits, where 0 and -1 mean no limit. */
 export function isLowered(current: unknown, defined: unknown): boolean {
   const [before, after] = [integerIn(current), integerIn(defined)];

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { accepted, refused } from "../../../src/base/result.ts";
 import { returnSubjects } from "../../../src/definitions/executor.ts";
-import { movesIn } from "../../../src/definitions/subject-moves.ts";
+import { mayDiscardReturned, movesIn } from "../../../src/definitions/subject-moves.ts";
 import { changesBetween, nameOf, storedStreams } from "./stored-streams.ts";
 
 /** Expands `A=a,b B=c` to the streams A and B with these subjects. */
@@ -68,4 +68,19 @@ test.each([
   expect((await returned("A=a,b", "A=a B=b", after, true)).texts).toEqual([
     expect.stringMatching(/^subject b may have no stream.*stream A: no$/),
   ]);
+});
+
+const interestA = "{ name: A, retention: interest }";
+const copyOf = (origin: string) => `{ name: C, sources: [{ name: ${origin} }] }`;
+const noCopy = "{ name: C, sources: [] }";
+
+test.each([
+  ["A changes to interest retention", "{ name: A }", interestA, true],
+  ["A loses a copy", `${interestA}, ${copyOf("A")}`, `${interestA}, ${noCopy}`, true],
+  ["another stream loses a copy", `${interestA}, ${copyOf("X")}`, `${interestA}, ${noCopy}`, false],
+  ["A has limits retention", `{ name: A }, ${copyOf("A")}`, `{ name: A }, ${noCopy}`, false],
+  ["A gets a lower limit", interestA, "{ name: A, retention: interest, max_msgs: 5 }", false],
+])("if %s, the risk of a return to A is detected correctly", (_, stored, wanted, expected) => {
+  const config = storedStreams(wanted).get("A") ?? {};
+  expect(mayDiscardReturned("A", config, changesBetween(stored, wanted))).toBe(expected);
 });
