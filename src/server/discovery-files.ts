@@ -1,7 +1,7 @@
 // Writes and removes the pid file and the ports file, which let other programs find a running
 // server.
 
-import { messageOf } from "../base/server-error.ts";
+import { failureOf, messageOf } from "../base/server-error.ts";
 import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { addressOf, isAnyAddress } from "../formats/address.ts";
@@ -115,18 +115,24 @@ export class DiscoveryFiles implements Service {
     this.#portsFile = path;
   }
 
+  /**
+   * The next process may have started, and replaced the file, while this one wrote its backlogs.
+   */
   #removePid(): void {
-    this.#remove(this.#pidFile);
+    const { disk, process } = this.#deps.host;
+    const path = this.#pidFile;
     this.#pidFile = null;
+    failureOf(() => {
+      if (path !== null && disk.readText(path) === String(process.pid)) {
+        disk.remove(path);
+      }
+    });
   }
 
   #removePorts(): void {
-    this.#remove(this.#portsFile);
-    this.#portsFile = null;
-  }
-
-  #remove(path: string | null): void {
     const { disk } = this.#deps.host;
+    const path = this.#portsFile;
+    this.#portsFile = null;
     if (path !== null && disk.exists(path)) {
       disk.remove(path);
     }

@@ -8,6 +8,7 @@ import { fileName, memoryPorts } from "../config/loading.ts";
 const everyService = `
   server_name: s
   listen: 10.0.0.1:4222
+  pid_file: /midge.pid
   http: 10.0.0.1:8222
   jetstream { store_dir: /data }
   websocket { listen: 10.0.0.1:8080, no_tls: true }
@@ -85,6 +86,25 @@ test("a shutdown closes the listeners before it stops JetStream", async () => {
     "Server Exiting",
   ];
   expect(inOrder(steps, expected)).toEqual(expected);
+});
+
+test("a shutdown removes the pid file", async () => {
+  const { server, servers } = recordedServer();
+  await servers.finish(server.start());
+  expect(server.host.disk.exists("/midge.pid")).toBeTrue();
+  await servers.finish(server.stop());
+  expect(server.host.disk.exists("/midge.pid")).toBeFalse();
+});
+
+test("a shutdown keeps a pid file that the next process has written meanwhile", async () => {
+  const { server, servers } = recordedServer();
+  const { disk, process } = server.host;
+  const nextPid = String(process.pid + 1);
+  await servers.finish(server.start());
+  const stopped = server.stop();
+  disk.writeText("/midge.pid", nextPid, 0o600);
+  await servers.finish(stopped);
+  expect(disk.readText("/midge.pid")).toBe(nextPid);
 });
 
 test("lame duck mode closes only the client listeners, and stops JetStream with the server", async () => {
