@@ -257,8 +257,9 @@ export class Server implements RunningState {
     return this.#websocketClients.port;
   }
 
+  /** A stopping server keeps its listeners open while it finishes its input. */
   get notReady(): string | null {
-    return this.services.status().notReady;
+    return this.#isStopping ? "the server is shutting down" : this.services.status().notReady;
   }
 
   get isLameDuck(): boolean {

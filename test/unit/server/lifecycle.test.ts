@@ -3,6 +3,7 @@ import { loadOptionsFromText } from "../../../src/config/load.ts";
 import { Server } from "../../../src/server/server.ts";
 import { type Service, Services } from "../../../src/server/service.ts";
 import { ConfiguredServers } from "../../simulation/cluster/configured-servers.ts";
+import { FakeSocket } from "../broker/broker-rig.ts";
 import { fileName, memoryPorts } from "../config/loading.ts";
 
 const everyService = `
@@ -86,6 +87,16 @@ test("a shutdown closes the listeners before it stops JetStream", async () => {
     "Server Exiting",
   ];
   expect(inOrder(steps, expected)).toEqual(expected);
+});
+
+test("a server is not ready while its shutdown waits for input", async () => {
+  const { server, servers } = recordedServer();
+  await servers.finish(server.start());
+  server.accept(new FakeSocket());
+  const stopped = server.stop();
+  expect(server.isListening).toBeTrue();
+  expect(server.notReady).toBe("the server is shutting down");
+  await servers.finish(stopped);
 });
 
 test("a shutdown removes the pid file", async () => {
