@@ -151,7 +151,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
       this.#flow.state = state.flow;
       if (unanswered !== "") {
         // The response may have gone to the previous leader.
-        this.#core.sender.sendStatus(this.#to, status.flowControlRequest, utf8Bytes(unanswered));
+        this.#sendFlowRequest(unanswered);
       }
     }
   }
@@ -268,12 +268,42 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     }
     this.#heartbeatSince = since;
     const millisLeft = (): number => Math.ceil(this.#sentAt + intervalMillis - core.now);
-    this.#heartbeatTimer.countDown(millisLeft(), millisLeft, () => {
+    const onDue = (): void => {
+      const left = millisLeft();
+      if (left > 0) {
+        this.#heartbeatTimer.after(left, onDue);
+        this.#requestAcksWhileBusy();
+        return;
+      }
       if (this.isActive && this.#paced?.replacesHeartbeat() !== true) {
         this.#sendHeartbeat();
       }
       this.#awaitHeartbeat(core.now);
-    });
+    };
+    this.#heartbeatTimer.after(millisLeft(), onDue);
+  }
+
+  /**
+   * Called when deliveries postpone a heartbeat. Under steady traffic, a copy would otherwise
+   * acknowledge only at `max_ack_pending`, and its origin would keep that many finished messages.
+   * A heartbeat cannot be sent instead, because it tells the copy that it has caught up.
+   */
+  #requestAcksWhileBusy(): void {
+    const flow = this.#flow;
+    if (flow === null || !this.isActive || !this.#awaitsFlowAcks) {
+      return;
+    }
+    if (flow.unanswered === "") {
+      flow.request();
+    } else if (this.#paced === null) {
+      // A copy that has reconnected may have missed the request. A paced flow starts again then.
+      this.#sendFlowRequest(flow.unanswered);
+    }
+  }
+
+  get #awaitsFlowAcks(): boolean {
+    const { config, ledger } = this.#core;
+    return config.ackPolicy === "flow_control" && ledger.pending.size > 0;
   }
 
   get #sentAt(): number {
@@ -284,8 +314,7 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
     const core = this.#core;
     const pending = this.#paced === null ? null : core.cursor.pending;
     const receivers = core.sendHeartbeat(this.#to, this.#flow?.unanswered, pending);
-    const awaitsAcks = core.config.ackPolicy === "flow_control" && core.ledger.pending.size > 0;
-    if (awaitsAcks && this.#flow?.unanswered === "") {
+    if (this.#awaitsFlowAcks && this.#flow?.unanswered === "") {
       this.#flow.request();
     }
     if (receivers === 0) {
@@ -298,10 +327,14 @@ export class PushReceiver implements Receiver, Subscriber, FlowOwner, Reportable
   }
 
   sendRequest(): string {
-    const { deps, sender, ackNames } = this.#core;
+    const { deps, ackNames } = this.#core;
     const subject = flowControlPrefix(ackNames) + newToken(deps.random, tokenLength);
-    sender.sendStatus(this.#to, status.flowControlRequest, utf8Bytes(subject));
+    this.#sendFlowRequest(subject);
     return subject;
+  }
+
+  #sendFlowRequest(reply: string): void {
+    this.#core.sender.sendStatus(this.#to, status.flowControlRequest, utf8Bytes(reply));
   }
 
   wantPump(): void {

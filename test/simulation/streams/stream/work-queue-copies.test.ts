@@ -337,6 +337,24 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
     expect(await stalled()).toEqual([]);
   });
 
+  test("finished jobs leave the queue while its copies get a steady trickle", async () => {
+    const queue = await Queue.of(replicas, null, { max_msgs: 15, discard: "new" });
+    const { sites } = queue;
+    await sites.startEdge();
+    const client = sites.client(0, "a");
+    await sites.run(20);
+    client.subscribe("push", ({ reply }) => client.publish(reply, "+ACK"));
+    await queue.putWorker({ deliver_subject: "push" });
+    await queue.addArchive();
+    await sites.create("M", { mirror: { ...origin, external: { api: "$JS.hub.API" } } }, edge);
+    await sites.run(2000);
+    for (let count = 0; count < 30; count++) {
+      await sites.write(1, "a", 0, 200);
+    }
+    expect((await queue.stored()).length).toBeLessThan(10);
+    expect(await queue.stored("A")).toEqual(range(1, 30));
+  });
+
   test("doctor names a mirror whose site is down", async () => {
     const { sites } = await Queue.of(replicas);
     await sites.startEdge();

@@ -173,6 +173,30 @@ test("a flow control reply acknowledges the messages that the client has receive
   expect(rig.consumer.status().ackFloor).toMatchObject({ consumerSequence: 2, streamSequence: 2 });
 });
 
+test("acknowledgements are requested also while the consumer is never idle, and again if no reply comes", () => {
+  const rig = new ConsumerRig({ deliverSubject: "to", ackPolicy: "flow_control" });
+  const inbox = rig.inbox("to");
+  rig.start();
+  const statusesOfOneSecond = (): ReturnType<typeof inbox.take> => {
+    for (let count = 0; count < 4; count++) {
+      rig.store(1).time.advance(250);
+    }
+    return inbox.take().filter(({ status }) => status);
+  };
+  const [lost] = statusesOfOneSecond();
+  expect(lost?.status).toBe("100 FlowControl Request");
+  const repeated = statusesOfOneSecond();
+  expect(repeated.map(({ reply }) => reply)).toEqual([lost?.reply ?? ""]);
+  rig.rig.client.publish(lost?.reply ?? "", "", {
+    headers: headerBlock([
+      ["Nats-Last-Consumer", "8"],
+      ["Nats-Last-Stream", "8"],
+    ]),
+  });
+  rig.time.turn();
+  expect(rig.consumer.status().ackPending).toBe(0);
+});
+
 test("the rate limit is enforced", () => {
   const rig = new ConsumerRig(
     { ...push, rateLimitBitsPerSecond: 8_000n },
