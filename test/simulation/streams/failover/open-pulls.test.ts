@@ -18,6 +18,8 @@ const maxResubscribeMillis = 100;
  * The notice of a leaf server's crash has reached all servers of the hub after two hops of 8 ms.
  */
 const maxHubNoticeMillis = 17;
+/** After a longer silence, a hub repeats a request that the returning server may pass on too. */
+const maxSilenceMillis = 4000;
 
 interface Responses {
   messages: number;
@@ -45,6 +47,7 @@ class PullRun {
   readonly #pulls: Pull[] = [];
   readonly #disconnections: { readonly at: number; readonly millis: number }[] = [];
   readonly #crashes: { readonly indirectHubs: readonly number[]; readonly millis: number }[] = [];
+  readonly #longOutages: { readonly from: number; readonly to: number }[] = [];
   readonly #jobs: string[] = [];
   /** The clients that send requests. Each one that is sent must arrive. */
   senders: readonly number[];
@@ -161,6 +164,12 @@ class PullRun {
     if (hasCrossedNotice && pull.messages === 0 && codes === "" && event.endsWith("crashes")) {
       return "a pull request was on a hub's route when the leader's link closed";
     }
+    const hasWaitedInLink =
+      this.cluster.options(pull.at).clusterName === "H" &&
+      this.#longOutages.some(({ from, to }) => pull.sentMillis >= from && pull.sentMillis <= to);
+    if (hasWaitedInLink && hasEndedWellTwice(pull, event)) {
+      return "a hub's pull request was served again after a long silence";
+    }
     const { statuses } = pull.overheard;
     const endMillis = pull.sentMillis + (statuses[0]?.afterMillis ?? Number.NaN);
     const wasReconnecting = this.#disconnections.some(
@@ -175,6 +184,12 @@ class PullRun {
   kill(leader: number): void {
     this.#crashes.push({ indirectHubs: indirectHubsOf(this.cluster, leader), millis: this.#now });
     this.cluster.kill(leader);
+  }
+
+  noteOutage(millis: number): void {
+    if (millis > maxSilenceMillis) {
+      this.#longOutages.push({ from: this.#now, to: this.#now + millis });
+    }
   }
 
   noteDisconnection(at: number): void {
@@ -219,6 +234,19 @@ function hasEndedWell({ options, messages, statuses }: Pull, event: string): boo
   return hasCause && isCounted && further.length === (hasExpiredTwice ? 1 : 0);
 }
 
+/** Whether the responses are exactly those of two such requests. */
+function hasEndedWellTwice(pull: Pull, event: string): boolean {
+  const { messages, statuses } = pull;
+  const upTo = (last: number): number[] => Array.from({ length: last + 1 }, (_, at) => at);
+  return upTo(messages).some((first) =>
+    upTo(statuses.length).some(
+      (at) =>
+        hasEndedWell({ ...pull, messages: first, statuses: statuses.slice(0, at) }, event) &&
+        hasEndedWell({ ...pull, messages: messages - first, statuses: statuses.slice(at) }, event),
+    ),
+  );
+}
+
 type Step = (cluster: StreamCluster, leader: number) => unknown;
 type Event = (run: PullRun, leader: number) => Promise<unknown>;
 
@@ -261,7 +289,9 @@ const outage =
     await cluster.pause(150);
     run.senders = cluster.alive;
     begin(cluster, leader);
-    await cluster.pause(cluster.simulation.random.pick(run.outageMillis));
+    const millis = cluster.simulation.random.pick(run.outageMillis);
+    run.noteOutage(millis);
+    await cluster.pause(millis);
     end(cluster, leader);
     await untilHealthy(cluster);
     await cluster.pause(2000);
