@@ -191,6 +191,8 @@ export class HistoryGenerator {
     const { filter_subject = "", filter_subjects = [] } = drawn;
     if (!this.#filters.has(name) && `${filter_subject}${filter_subjects}` !== "") {
       this.#filters.set(name, { filter_subject, filter_subjects });
+      // If the server rejected this request for another setting, a later one would add the filter.
+      return this.#consumerRequest(name, this.#consumers.get(name) ?? drawn, action);
     }
     const config = { ...drawn, ...this.#filters.get(name) };
     return request(`CONSUMER.CREATE.A.${name}`, { stream_name: "A", config, action });
