@@ -8,7 +8,7 @@ import { patienceMillis } from "../endings/line.ts";
 import { matrix } from "../endings/matrix.ts";
 import { faultsOf, untilReceived } from "../endings/oracle.ts";
 import type { Login, Peer } from "../endings/peer.ts";
-import { Site } from "../endings/site.ts";
+import { at, Site } from "../endings/site.ts";
 import { clientPort, openPeer, type Profile, type Transport } from "../endings/transports.ts";
 import { authCallout, largeBytes } from "../endings/waiting-states.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -214,6 +214,33 @@ test.each([
     expect(receiver.received.get("data")).toEqual(numbers);
   },
 );
+
+test("a device that resets its connection while it waits for storage does not stay", async () => {
+  await using owned = new AsyncDisposableStack();
+  const site = owned.use(
+    new Site("a", {
+      profile: "plain",
+      isEmbedded: false,
+      hasJetStream: false,
+      config: "",
+      mqtt: 'js_domain: hub, js_api_timeout: "600s"',
+      links: (ports) => `leafnodes { ${at(ports.leaf)} }`,
+    }),
+  );
+  await site.start();
+  const isListed = async (): Promise<boolean> =>
+    JSON.stringify(await site.page("/connz")).includes('"mqtt_client":"device"');
+  const device = await openPeer(site, mqtt, "device");
+  owned.use(device.line).send(device.greeting({}));
+  await waitUntil("the login", isListed);
+  device.line[Symbol.dispose]();
+  await waitUntil("the close", async () => !(await isListed()));
+  expect(await site.page("/connz?state=closed")).toMatchObject({
+    connections: expect.arrayContaining([
+      expect.objectContaining({ mqtt_client: "device", out_bytes: 0 }),
+    ]),
+  });
+});
 
 test("a device that returns while a full receiver delays its earlier messages does not overtake them", async () => {
   await using owned = new AsyncDisposableStack();

@@ -100,6 +100,7 @@ export class AcceptedClient implements Device, ConnectedClient {
   }
 
   watchInput(): InputProgress {
+    this.session.readAhead();
     return new InputProgress(this.session.connection);
   }
 

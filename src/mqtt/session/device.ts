@@ -35,6 +35,11 @@ export interface AdmittedClient extends Client, OrderedLogin {
    * for.
    */
   resume(first?: () => void): void;
+  /**
+   * Reads the socket of a client that still waits for CONNACK. Most clients send nothing after
+   * CONNECT, so an attempt that they have given up then has no input that must be waited for.
+   */
+  readAhead(): void;
   /** Closes the connection. A version 5 client is sent the code. `text` is logged. */
   end(code: ReasonCode, text?: string): void;
 }

@@ -89,6 +89,8 @@ export interface ConnectedClient extends SessionOwner {
 /** A new connection waits this long if the one that it replaces is on another server. */
 const remoteTakeoverDelayMillis = 100;
 const pollMillis = 2;
+/** A long wait is checked less often, because a whole fleet may wait during an outage. */
+const pollShareOfWait = 0.1;
 /** The sockets have been read after this many turns. */
 const readingTurns = 2;
 
@@ -672,14 +674,17 @@ class Takeovers<Client extends Pick<ConnectedClient, "clientId" | "session">> {
   #check(clientId: string, input: InputProgress | undefined): void {
     const { clock, timers, connectedClient, maxDelayMillis, onTurn } = this.#deps;
     const line = this.#waiting.get(clientId);
-    const lateMillis = clock.monotonicMillis() - maxDelayMillis();
+    const now = clock.monotonicMillis();
+    const lateMillis = now - maxDelayMillis();
     const [client, since = 0] =
       line?.entries().find(([{ session }, at]) => !session.hasEarlierLogin || at <= lateMillis) ??
       [];
     if (!line?.size) {
       this.#waiting.delete(clientId);
     } else if (client === undefined || (input?.isBehind && since > lateMillis)) {
-      timers.after(pollMillis, () => this.#observe(clientId, input));
+      const [oldest = now] = line.values();
+      const millis = Math.min((now - oldest) * pollShareOfWait, oldest - lateMillis);
+      timers.after(Math.max(pollMillis, Math.ceil(millis)), () => this.#observe(clientId, input));
     } else {
       this.remove(client);
       onTurn(client);

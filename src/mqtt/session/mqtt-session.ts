@@ -154,6 +154,8 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   #pending: { readonly accepted: AcceptedClient; readonly willBytes: number } | null = null;
   /** Set from CONNECT until it is this connection's turn to have its client id. */
   #login: PendingLogin | null = null;
+  /** The client has closed this connection, or has opened its next one. */
+  #isGivenUp = false;
   #refusedUser = "";
   /** The server generated the client id. */
   #isIdAssigned = false;
@@ -252,6 +254,18 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
 
   get isWaiting(): boolean {
     return this.#waits > 0;
+  }
+
+  get readsAhead(): boolean {
+    return this.#isGivenUp && this.#accepted?.isAcknowledged === false && !this.#accepted.hasEnded;
+  }
+
+  readAhead(): void {
+    const wasReading = this.readsAhead;
+    this.#isGivenUp = true;
+    if (this.readsAhead && !wasReading) {
+      this.deps.timers.endOfTurn(() => this.connection.resumeInput());
+    }
   }
 
   wait(): void {
@@ -544,6 +558,7 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   onPeerClosed(): void {
     this.admission.onPeerClosed(this.deps.authTimeoutMillis());
     this.#accepted?.onPeerClosed();
+    this.readAhead();
   }
 
   onClosed(): void {

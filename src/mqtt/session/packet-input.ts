@@ -33,6 +33,8 @@ export interface PacketHandler {
   readonly maxPacketBytes: number;
   /** No packet may be read now. The handler calls the connection's `resumeInput` later. */
   readonly isWaiting: boolean;
+  /** While it waits, the connection is suspended only once more input has arrived. */
+  readonly readsAhead: boolean;
   /**
    * Called before packets are read. True if a rate limit suspends the connection before its session
    * begins, or if it was closed.
@@ -109,7 +111,9 @@ export class PacketInput implements MeteredDecoder {
       return outcome.done;
     }
     if (handler.isWaiting) {
-      handler.connection.suspendInput();
+      if (!handler.readsAhead || this.#reader.peek() !== null) {
+        handler.connection.suspendInput();
+      }
       return outcome.done;
     }
     let outgoing = handler.takeDeferred();

@@ -1,10 +1,10 @@
 // Tests what happens to sessions and retained messages when servers stop, and when their streams
 // are compacted, full or deleted.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
-import { ack, type Device, MqttWorld } from "./mqtt-world.ts";
+import { ack, type Device, hello, MqttWorld, Wire } from "./mqtt-world.ts";
 
 const kept = { expiry: 1 };
 const disconnect = "\xe0\0";
@@ -74,6 +74,68 @@ test("without a quorum nothing is acknowledged, and clients are rejected after j
   world.servers.start(2);
   await world.run(8000);
   expect(device.take().toSorted()).toEqual([message(1), ack(0x40, 1)]);
+});
+
+test.each(["closes", "abandons"])(
+  "without a quorum, a device that %s its attempts keeps only one connection",
+  async (ending) => {
+    const world = await MqttWorld.start("a cluster");
+    await world.connect("bystander", {}, 0);
+    world.servers.kill(1);
+    world.servers.kill(2);
+    await world.run(3000);
+    let attempt: Wire | null = null;
+    for (let count = 0; count < 4; count++) {
+      if (ending === "closes") {
+        attempt?.drop();
+      }
+      attempt = new Wire(world.outside, 0);
+      attempt.send(hello("device", kept));
+      await world.run();
+      const connz = await world.servers.finish(world.servers.fetchJson(0, "/connz"));
+      expect(connz).toMatchObject({ num_connections: 2 });
+    }
+    world.servers.start(1);
+    world.servers.start(2);
+    await world.run(8000);
+    expect(attempt?.take().map((connack) => connack.at(-1))).toEqual(["\0"]);
+    expect(world.servers.complaints(0).join()).not.toContain("Dropped the input");
+  },
+);
+
+test("without a quorum, a device's next attempt waits for the messages that followed its CONNECT", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const watcher = await world.connect("watcher", {}, 0);
+  await world.say(watcher, subscribe("a"));
+  world.servers.kill(1);
+  world.servers.kill(2);
+  await world.run(3000);
+  const messages = [publish("a", "first"), publish("a", "second")];
+  for (const one of messages) {
+    const attempt = new Wire(world.outside, 0);
+    await world.say(attempt, hello("device", kept));
+    await world.say(attempt, one, disconnect);
+    attempt.drop();
+  }
+  world.servers.start(1);
+  world.servers.start(2);
+  await world.run(8000);
+  expect(watcher.take()).toEqual(messages);
+});
+
+test("without a quorum, a takeover that waits for js_api_timeout rarely wakes the server", async () => {
+  const world = await MqttWorld.start("a cluster");
+  const former = await world.connect("device", kept, 0);
+  world.servers.kill(1);
+  world.servers.kill(2);
+  await world.say(former, subscribe("a", 1));
+  using timers = spyOn(world.servers.host(0).timers, "after");
+  new Wire(world.outside, 0).send(hello("device", kept));
+  await world.run(4900);
+  expect(former.isClosed).toBe(false);
+  await world.run();
+  expect(former.isClosed).toBe(true);
+  expect(timers.mock.calls.length).toBeLessThan(500);
 });
 
 test("the log is compacted, and a server that missed it loads the snapshot", async () => {
