@@ -6,7 +6,7 @@ import { commonSubjects, coversAll, shareSubjects } from "../config/subject-list
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
-import { updatedConfig } from "./differences.ts";
+import { type Difference, updatedConfig } from "./differences.ts";
 import { originsIn, risks, textsIn } from "./update-rules.ts";
 
 export interface SubjectMove {
@@ -62,28 +62,34 @@ export function planReturn(
 }
 
 /**
- * Whether a forced update may have left an interest stream without a consumer for a subject that it
- * has released. After a return, the stream would confirm those messages and discard them, whereas
- * without a stream the publisher gets an error. `config` is the stream's configuration after the
- * run.
+ * Whether a forced update may have left a stream without a consumer or without space for a subject
+ * that it has released. After a return, the stream would confirm those messages and discard them or
+ * others, whereas without a stream the publisher gets an error. `config` is the stream's
+ * configuration after the run.
  */
 export function mayDiscardReturned(
   stream: string,
   config: JsonObject,
   changes: readonly Change[],
 ): boolean {
-  const endsInterest = (change: Change): boolean => {
+  const { retention } = config;
+  // A copy drains the jobs that no worker's filter matches.
+  const discards = ({ field, risk }: Difference): boolean =>
+    risk === risks.discards ||
+    risk === risks.skipsJobs ||
+    (field === "subject_transform" && retention !== "limits");
+  const endsCopy = ({ field, risk }: Difference): boolean =>
+    risk === risks.discards && (field === "sources" || field === "mirror");
+  return changes.some((change) => {
     if (change.kind === "missing") {
       return false;
     }
-    const discarding = change.differences.filter(({ risk }) => risk === risks.discards);
-    const changesAny = (fields: readonly string[]): boolean =>
-      discarding.some(({ field }) => fields.includes(field));
-    return change.definition.stream === stream
-      ? changesAny(["retention", "filter_subject", "filter_subjects"])
-      : changesAny(["sources", "mirror"]) && originsIn(change.config).includes(stream);
-  };
-  return config["retention"] === "interest" && changes.some(endsInterest);
+    if (change.definition.stream === stream) {
+      return change.differences.some(discards);
+    }
+    const hasInterest = retention === "interest" && originsIn(change.config).includes(stream);
+    return hasInterest && change.differences.some(endsCopy);
+  });
 }
 
 /** The server rejects a stream in which one subject covers another. */

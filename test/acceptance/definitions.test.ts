@@ -196,18 +196,21 @@ test("a subject returns to its stream if the server rejects the new one", async 
   await checkRejectedMove(server.url);
 });
 
-test("a subject does not return to an interest stream whose consumer has given it up", async () => {
-  const old = (subjects: readonly string[]) => {
-    const consumers = [{ name: "c", filter_subjects: subjects }];
-    return { name: "OLD", retention: "interest", subjects, consumers } as const;
-  };
-  await using server = await createServer({ definitions: { streams: [old(["a", "b"])] } });
-  await using client = await clientOf(server.url);
-  const streams = [old(["a"]), { name: "NEW", subjects: ["b"], num_replicas: 3 }];
-  const output = await apply(server.url, { streams }, "--force");
-  expect((await client.streams.info("OLD")).config.subjects).toEqual(["a"]);
-  expect(output).toMatch(/subject b has no stream.*stream OLD could discard.*exit 1$/s);
-});
+test.each(["interest", "workqueue"] as const)(
+  "a subject does not return to a stream whose consumer has given it up (%s)",
+  async (retention) => {
+    const old = (subjects: readonly string[]) => {
+      const consumers = [{ name: "c", filter_subjects: subjects }];
+      return { name: "OLD", retention, subjects, consumers } as const;
+    };
+    await using server = await createServer({ definitions: { streams: [old(["a", "b"])] } });
+    await using client = await clientOf(server.url);
+    const streams = [old(["a"]), { name: "NEW", subjects: ["b"], num_replicas: 3 }];
+    const output = await apply(server.url, { streams }, "--force");
+    expect((await client.streams.info("OLD")).config.subjects).toEqual(["a"]);
+    expect(output).toMatch(/subject b has no stream.*stream OLD could discard.*exit 1$/s);
+  },
+);
 
 test(
   "apply widens a source through a leaf node without --force if Midge stores it",

@@ -79,7 +79,21 @@ test.each([
   ["A loses a copy", `${interestA}, ${copyOf("A")}`, `${interestA}, ${noCopy}`, true],
   ["another stream loses a copy", `${interestA}, ${copyOf("X")}`, `${interestA}, ${noCopy}`, false],
   ["A has limits retention", `{ name: A }, ${copyOf("A")}`, `{ name: A }, ${noCopy}`, false],
-  ["A gets a lower limit", interestA, "{ name: A, retention: interest, max_msgs: 5 }", false],
+  ["A gets a lower limit", interestA, "{ name: A, retention: interest, max_msgs: 5 }", true],
+  ["A gets a lower limit with limits retention", "{ name: A }", "{ name: A, max_msgs: 5 }", true],
+  [
+    "A gets a transform",
+    interestA,
+    "{ name: A, retention: interest, subject_transform: { src: a, dest: b } }",
+    true,
+  ],
+  ["A gets a higher limit", "{ name: A, max_msgs: 5 }", "{ name: A, max_msgs: 9 }", false],
+  [
+    "B gets a lower limit",
+    "{ name: A }, { name: B }",
+    "{ name: A }, { name: B, max_msgs: 5 }",
+    false,
+  ],
 ])("if %s, the risk of a return to A is detected correctly", (_, stored, wanted, expected) => {
   const config = storedStreams(wanted).get("A") ?? {};
   expect(mayDiscardReturned("A", config, changesBetween(stored, wanted))).toBe(expected);
