@@ -60,3 +60,38 @@ test(
   },
   2 * limitMillis,
 );
+
+test(
+  "a reload gives a cluster other ports, so that the clients of the earlier code do not find it",
+  async () => {
+    using directory = temporaryDirectory();
+    const output = `${directory.path}/output`;
+    const save = (edit: number): void =>
+      writeFileSync(
+        `${directory.path}/app.ts`,
+        `import { createCluster } from ${JSON.stringify(resolve("src/index.ts"))};
+      const cluster = await createCluster({ size: 2, jetStream: false });
+      console.log("edit ${edit}", cluster.urls.join(), "end");`,
+      );
+    const urlsAfter = async (edit: number): Promise<string | undefined> => {
+      const line = new RegExp(`edit ${edit} (.*) end`);
+      const found = () => line.exec(readFileSync(output, "utf8"));
+      return (await waitUntil("the cluster", found, limitMillis))[1];
+    };
+    save(0);
+    writeFileSync(output, "");
+    await using _program = Bun.spawn([process.execPath, "--hot", "--no-clear-screen", "app.ts"], {
+      cwd: directory.path,
+      stdout: Bun.file(output),
+      stderr: "inherit",
+    });
+    const urls = new Set([await urlsAfter(0)]);
+    // The ports are random, so two clusters can have the same ones.
+    for (const edit of [1, 2]) {
+      save(edit);
+      urls.add(await urlsAfter(edit));
+    }
+    expect(urls.size).toBeGreaterThan(1);
+  },
+  2 * limitMillis,
+);

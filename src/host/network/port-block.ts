@@ -1,6 +1,8 @@
 // Chooses ports for servers whose ports must be known before they start, and must stay free while
 // they are down. A port that the kernel assigned would go to another socket in the meantime.
 
+import { randomInt } from "node:crypto";
+
 /**
  * Linux, macOS and Windows assign only higher ports to outgoing connections and to listeners on
  * port 0. The offset of 100 keeps a block's first ports away from defaults such as MongoDB's 27017.
@@ -9,8 +11,11 @@ const firstPort = 20_100;
 const portsPerBlock = 200;
 const blockCount = 59;
 
-/** Blocks are taken in sequence, so that the clients of a stopped server do not find a new one. */
-let nextBlock: number = process.pid;
+/**
+ * Blocks are taken in sequence, so that the clients of a stopped server do not find a new one. The
+ * first is random, because `bun --hot` evaluates this module again while those clients reconnect.
+ */
+let nextBlock: number = randomInt(blockCount);
 
 /** A range of ports from which no other PortBlock takes any, in this process or another. */
 export class PortBlock implements Disposable {
@@ -18,7 +23,8 @@ export class PortBlock implements Disposable {
    * Listens on the block's first port. Null if no block was free: then the kernel assigns ports.
    */
   readonly #lock: Bun.TCPSocketListener | null = lockFreeBlock();
-  #portsTaken = 0;
+  /** Starts at random, so that successive owners of a block rarely have the same ports. */
+  #nextPort: number = randomInt(portsPerBlock);
 
   /** Calls `listen` with the next ports until it does not throw, and returns its result. */
   listenOnNext<Listener>(listen: (port: number) => Listener): Listener {
@@ -27,7 +33,7 @@ export class PortBlock implements Disposable {
     }
     for (let attempt = 1; ; attempt++) {
       try {
-        return listen(this.#lock.port + 1 + (this.#portsTaken++ % (portsPerBlock - 1)));
+        return listen(this.#lock.port + 1 + (this.#nextPort++ % (portsPerBlock - 1)));
       } catch (failure) {
         if (attempt === portsPerBlock) {
           throw failure;
