@@ -5,7 +5,7 @@ import { randomInt } from "node:crypto";
 
 /**
  * Linux, macOS and Windows assign only higher ports to outgoing connections and to listeners on
- * port 0. The offset of 100 keeps a block's first ports away from defaults such as MongoDB's 27017.
+ * port 0.
  */
 const firstPort = 20_100;
 const portsPerBlock = 200;
