@@ -57,6 +57,8 @@ class Follower {
   readonly consumers: Map<string, Consumer> = new Map();
   /** The stream that is currently followed. */
   stream: Stream | null = null;
+  /** The stream has replaced an earlier one on the same store. */
+  isReopened = false;
   readonly #deps: FollowedDeps;
   #replica: StreamReplica;
   #entries: Uint8Array[] = [];
@@ -149,7 +151,7 @@ class Follower {
   }
 
   #now(stream: Stream): string | null {
-    let found = streamDifference(stream, this.#replica.stream);
+    let found = streamDifference(stream, this.#replica.stream, this.isReopened);
     for (const name of this.#replica.consumers.keys()) {
       found ??= this.consumers.has(name) ? null : `consumer ${name} is there no more`;
     }
@@ -238,6 +240,7 @@ export function followed(deps: FollowedDeps): Stream {
     atEndOfTest(() => follower.check());
   } else {
     follower.configure(deps.config);
+    follower.isReopened = true;
   }
   const stream = new Stream({ ...deps, entries: follower.log });
   follower.stream = stream;

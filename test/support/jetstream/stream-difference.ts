@@ -8,14 +8,23 @@ import { IdHash } from "../../../src/jetstream/stream/publish/id-hash.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { StreamView } from "../../../src/jetstream/stream/stream-view.ts";
 
-/** Describes the difference, or returns null if there is none. */
-export function streamDifference(one: Stream, other: Stream): string | null {
+/**
+ * Describes the difference, or returns null if there is none. `isReopened` means that only `one`
+ * has restarted. As on nats-server, it then does not know the ID of a last message that was
+ * removed.
+ */
+export function streamDifference(one: Stream, other: Stream, isReopened = false): string | null {
+  const { store, view } = one;
+  const hasForgottenId =
+    isReopened && view.lastMessageId === "" && !store.isPresent(store.state.lastSequence);
   return (
     textDifference("state", stateOf(one), stateOf(other)) ??
     textDifference("config", configOf(one), configOf(other)) ??
     messageDifference(one, other) ??
     textDifference("subjects", subjectsOf(one), subjectsOf(other)) ??
-    textDifference("last message id", one.view.lastMessageId, other.view.lastMessageId)
+    (hasForgottenId
+      ? null
+      : textDifference("last message id", view.lastMessageId, other.view.lastMessageId))
   );
 }
 
