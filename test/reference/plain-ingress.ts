@@ -7,6 +7,7 @@ import type { AccountIndex } from "../../src/wasm/fabric-handles.ts";
 import type { LinkOptions, Links } from "../../src/wasm/fabric-links.ts";
 import { opKind, type ParseError, type PendingOp, parseError } from "../../src/wasm/fabric-ops.ts";
 import { isOfLeaf } from "./plain-advertising.ts";
+import { converted, outward } from "./plain-bytes.ts";
 import { deliver } from "./plain-delivery.ts";
 import { claimsRequester, mayAccept } from "./plain-link-answers.ts";
 import {
@@ -202,7 +203,7 @@ export class PlainIngress {
     if (account === undefined || (isWanted && (decidesSubscriptions || isAtLimit || isDenied))) {
       return false;
     }
-    const interest = { link: slot.index, account, subject, queue, cluster };
+    const interest = converted({ link: slot.index, account, subject, queue, cluster }, outward);
     if (!isWanted) {
       this.links.unsubscribe(interest);
     } else if (isSubscribable(subject)) {

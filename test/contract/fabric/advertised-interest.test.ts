@@ -60,6 +60,12 @@ describeFabrics("links are sent", ({ create }) => {
     expect(told(other)).toEqual(["RS- A a", "RS- A b.* q"]);
   });
 
+  test("the interest of another link, with the same bytes beyond ASCII", () => {
+    const [from, to] = [link(route), link(leaf)];
+    from.send("RS+ A a.\xff\r\nRS+ A b.\xc3\xa9\r\n");
+    expect(told(to)).toEqual(["LS+ a.\xff", "LS+ b.\xc3\xa9"]);
+  });
+
   test("the interest that a client registered before a message, ahead of that message", () => {
     const other = link(route);
     here.fabric.watchInterest(here.account, true);
