@@ -51,6 +51,11 @@ export class ConsumerModel {
   floorConsumer = 0;
   floorStream = 0;
   #queueTurn = 0;
+  /**
+   * The effect of a removal is recorded late or not at all. A restart can therefore recover any ack
+   * floor from this one up to the first pending message.
+   */
+  #floorBeforeRemovals: number | null = null;
 
   constructor(rules: ModelRules, now: number) {
     this.rules = rules;
@@ -91,6 +96,10 @@ export class ConsumerModel {
       return;
     }
     if (this.rules.ackPolicy === "explicit") {
+      if (this.pending.length === 1 && this.#find(sequence) !== undefined) {
+        // The last acknowledgement determines the floor again.
+        this.#floorBeforeRemovals = null;
+      }
       this.exceeded = this.exceeded.filter((other) => other !== sequence);
       this.#letGo(sequence);
     } else if (consumer > this.floorConsumer && sequence > this.floorStream) {
@@ -130,6 +139,7 @@ export class ConsumerModel {
   }
 
   remove(sequence: number): void {
+    this.#floorBeforeRemovals ??= this.floorStream;
     const at = this.messages.findIndex((other) => other.sequence === sequence);
     const [message] = at === -1 ? [] : this.messages.splice(at, 1);
     if (message !== undefined && this.#isWanted(message)) {
@@ -149,7 +159,21 @@ export class ConsumerModel {
   }
 
   /** A restart drops pull requests and puts the pending redeliveries in order. */
-  restart(): void {
+  restart(recoveredFloor: { consumerSequence: number; streamSequence: number }): void {
+    const { consumerSequence, streamSequence } = recoveredFloor;
+    const lowest = this.#floorBeforeRemovals ?? Number.POSITIVE_INFINITY;
+    const firstOpen = this.pending[0]?.sequence ?? this.deliveredStream + 1;
+    if (streamSequence >= lowest && streamSequence < firstOpen) {
+      this.floorConsumer = consumerSequence;
+      this.floorStream = streamSequence;
+    }
+    // A recovered consumer also passes the removed messages at the stream's start.
+    const beforeFirst = (this.messages[0]?.sequence ?? this.lastSequence + 1) - 1;
+    if (this.deliveredStream < beforeFirst) {
+      this.deliveredStream = beforeFirst;
+      this.floorStream = beforeFirst;
+      this.floorConsumer = this.deliveredConsumer;
+    }
     this.requests = [];
     for (const waiting of this.pending) {
       waiting.queued = null;
