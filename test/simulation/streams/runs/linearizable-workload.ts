@@ -3,7 +3,7 @@
 // was confirmed before then.
 
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
-import { untilReplicasAgree } from "../support/replica-comparison.ts";
+import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
 import { type Load, Publisher, sequenceOf, success, type Workload } from "../support/workload.ts";
 
 const timeoutMillis = 400;
@@ -164,8 +164,12 @@ export class LinearizableWorkload implements Workload {
       if (isPurged && sequence > 0) {
         known.mayBeRemovedBelow = sequence + 1;
         const purge = JSON.stringify({ filter: key, seq: sequence + 1 });
+        // A server that has missed the deletion may confirm the purge for the former bucket.
+        const hasFormerBucket = [...localReplicas(cluster, "S").values()].some(
+          ({ config }) => config.firstSequence < this.config.first_seq,
+        );
         if (success(await client.request("$JS.API.STREAM.PURGE.S", purge, "", timeoutMillis))) {
-          const isSameBucket = sequence >= this.config.first_seq;
+          const isSameBucket = sequence >= this.config.first_seq && !hasFormerBucket;
           known.removedBelow = Math.max(known.removedBelow, isSameBucket ? sequence + 1 : 0);
         }
       }
