@@ -35,6 +35,8 @@ export interface World {
    * each other.
    */
   relays?(from: number, to: number): readonly number[];
+  /** The name of the hub server that this server is, or is connected to through leaf node links. */
+  hubOf?(index: number): string | undefined;
   start(index: number): void;
   kill(index: number): void;
 }

@@ -50,6 +50,20 @@ export class LeafnodeWorld implements World {
     return [from, to].filter((at) => at >= this.#hubs).flatMap(lineage);
   }
 
+  hubOf(index: number): string | undefined {
+    const above = this.#above[index] ?? 0;
+    if (index < this.#hubs) {
+      return `s${index}`;
+    }
+    if (above >= this.#hubs) {
+      return this.hubOf(above);
+    }
+    const links = [...(this.#servers[index]?.leafnodes.leafnodes.joined ?? [])];
+    return links
+      .map(({ remoteName }) => remoteName)
+      .find((name) => Number(name.slice(1)) < this.#hubs);
+  }
+
   start(index: number): void {
     if (this.#servers[index] === null) {
       const host = this.simulation.machine(addressOf(index)).begin();
