@@ -51,7 +51,7 @@ test("neither another cluster nor a listener on port 0 gets the ports of a stopp
   // These are more blocks than there are, so the search passes the cluster's block.
   const taken = Array.from({ length: 100 }, () => {
     using block = new PortBlock();
-    return [1, 2, 3].map(() => block.listenOnNext((port) => port));
+    return Array.from({ length: 200 }, () => block.listenOnNext((port) => port));
   }).flat();
   for (const member of cluster.servers) {
     expect(taken).not.toContain(member.port);
