@@ -187,7 +187,7 @@ class Life {
       this.#model.store(subject);
     }
     this.#stream.show();
-    this.#model.serve();
+    this.#model.sync();
     return stored.join("");
   }
 
@@ -256,7 +256,7 @@ class Life {
     this.#time.turn();
     this.#journal = this.#open(this.#journal.contents);
     this.#consumer = this.#start();
-    this.#model.restart(this.#consumer.status().ackFloor);
+    this.#model.restart();
     // Fire the timers that became due meanwhile.
     this.#time.advance(2);
     this.#model.advance(2);

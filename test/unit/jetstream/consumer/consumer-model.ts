@@ -36,6 +36,48 @@ interface Request {
 
 const grace = 1;
 
+/** The delivered sequences, the ack floor and the pending messages. */
+class Position {
+  pending: readonly Waiting[] = [];
+  deliveredConsumer = 0;
+  deliveredStream = 0;
+  floorConsumer = 0;
+  floorStream = 0;
+
+  /** Drops a pending message without moving the ack floor. */
+  giveUp(sequence: number): void {
+    this.pending = this.pending.filter((waiting) => waiting.sequence !== sequence);
+  }
+
+  acknowledge(sequence: number): void {
+    const waiting = this.pending.find((other) => other.sequence === sequence);
+    if (waiting === undefined) {
+      return;
+    }
+    this.giveUp(sequence);
+    const [next] = this.pending;
+    if (next === undefined) {
+      this.floorConsumer = this.deliveredConsumer;
+      this.floorStream = this.deliveredStream;
+    } else if (waiting.consumer === this.floorConsumer + 1 && next.sequence > sequence) {
+      this.floorConsumer = next.consumer - 1;
+      this.floorStream = next.sequence - 1;
+    }
+  }
+
+  isAboveFloor(sequence: number, consumer: number): boolean {
+    return consumer > this.floorConsumer && sequence > this.floorStream;
+  }
+
+  acknowledgeAll(sequence: number, consumer: number): void {
+    if (this.isAboveFloor(sequence, consumer)) {
+      this.pending = this.pending.filter((waiting) => waiting.sequence > sequence);
+      this.floorConsumer = consumer;
+      this.floorStream = sequence;
+    }
+  }
+}
+
 export class ConsumerModel {
   readonly rules: ModelRules;
   readonly messages: ModelMessage[] = [];
@@ -43,19 +85,17 @@ export class ConsumerModel {
   lastSequence = 0;
   /** The messages sent to clients. */
   told: string[] = [];
-  pending: Waiting[] = [];
   exceeded: number[] = [];
   requests: Request[] = [];
-  deliveredConsumer = 0;
-  deliveredStream = 0;
-  floorConsumer = 0;
-  floorStream = 0;
-  #queueTurn = 0;
+  #position: Position = new Position();
   /**
-   * The effect of a removal is recorded late or not at all. A restart can therefore recover any ack
-   * floor from this one up to the first pending message.
+   * The position that a restart recovers. It includes a removal only once the stream has synced
+   * that, so its ack floor can differ from the one in memory.
    */
-  #floorBeforeRemovals: number | null = null;
+  readonly #stored: Position = new Position();
+  /** The pending messages that were removed since the stream's last sync. */
+  #unsyncedRemovals: number[] = [];
+  #queueTurn = 0;
 
   constructor(rules: ModelRules, now: number) {
     this.rules = rules;
@@ -67,8 +107,15 @@ export class ConsumerModel {
     this.messages.push({ sequence: this.lastSequence, subject });
   }
 
+  sync(): void {
+    for (const sequence of this.#unsyncedRemovals.splice(0)) {
+      this.#stored.acknowledge(sequence);
+    }
+    this.serve();
+  }
+
   pull(batch: number, noWait: boolean, expiresMillis: number): void {
-    const there = this.left().length + this.pending.filter(({ queued }) => queued !== null).length;
+    const there = this.left().length + this.#pending.filter(({ queued }) => queued !== null).length;
     if (noWait && there === 0 && expiresMillis === 0) {
       this.told.push("404 No Messages");
       return;
@@ -92,23 +139,23 @@ export class ConsumerModel {
   }
 
   ack(sequence: number, consumer: number): void {
-    if (this.rules.ackPolicy === "none" || sequence > this.deliveredStream) {
+    if (this.rules.ackPolicy === "none" || sequence > this.#position.deliveredStream) {
       return;
     }
-    if (this.rules.ackPolicy === "explicit") {
-      if (this.pending.length === 1 && this.#find(sequence) !== undefined) {
-        // The last acknowledgement determines the floor again.
-        this.#floorBeforeRemovals = null;
-      }
+    // The last open message takes the ack floor past the later ones, which have been removed.
+    const isLastOpen =
+      this.#pending.length === 1 &&
+      this.#find(sequence) !== undefined &&
+      this.exceeded.length === 0 &&
+      sequence < this.#position.deliveredStream;
+    if (this.rules.ackPolicy === "explicit" || isLastOpen) {
       this.exceeded = this.exceeded.filter((other) => other !== sequence);
       this.#letGo(sequence);
-    } else if (consumer > this.floorConsumer && sequence > this.floorStream) {
-      this.pending = this.pending.filter((waiting) => waiting.sequence > sequence);
+    } else if (this.#position.isAboveFloor(sequence, consumer)) {
       this.exceeded = this.exceeded.filter((other) => other > sequence);
-      this.floorConsumer = consumer;
-      this.floorStream = sequence;
+      this.#record((position) => position.acknowledgeAll(sequence, consumer));
     } else {
-      for (const waiting of this.pending.filter((one) => one.sequence <= sequence)) {
+      for (const waiting of this.#pending.filter((one) => one.sequence <= sequence)) {
         this.#letGo(waiting.sequence);
       }
     }
@@ -117,7 +164,8 @@ export class ConsumerModel {
 
   nak(sequence: number, consumer: number, delayMillis: number | null): void {
     const waiting = this.#find(sequence);
-    const isTold = consumer > this.floorConsumer && consumer <= this.deliveredConsumer + 1;
+    const isTold =
+      consumer > this.#position.floorConsumer && consumer <= this.#position.deliveredConsumer + 1;
     if (waiting === undefined || !isTold) {
       return;
     }
@@ -139,12 +187,14 @@ export class ConsumerModel {
   }
 
   remove(sequence: number): void {
-    this.#floorBeforeRemovals ??= this.floorStream;
     const at = this.messages.findIndex((other) => other.sequence === sequence);
     const [message] = at === -1 ? [] : this.messages.splice(at, 1);
     if (message !== undefined && this.#isWanted(message)) {
       this.exceeded = this.exceeded.filter((other) => other !== sequence);
-      this.#letGo(sequence);
+      if (this.#find(sequence) !== undefined) {
+        this.#position.acknowledge(sequence);
+        this.#unsyncedRemovals.push(sequence);
+      }
       this.serve();
     }
   }
@@ -159,23 +209,26 @@ export class ConsumerModel {
   }
 
   /** A restart drops pull requests and puts the pending redeliveries in order. */
-  restart(recoveredFloor: { consumerSequence: number; streamSequence: number }): void {
-    const { consumerSequence, streamSequence } = recoveredFloor;
-    const lowest = this.#floorBeforeRemovals ?? Number.POSITIVE_INFINITY;
-    const firstOpen = this.pending[0]?.sequence ?? this.deliveredStream + 1;
-    if (streamSequence >= lowest && streamSequence < firstOpen) {
-      this.floorConsumer = consumerSequence;
-      this.floorStream = streamSequence;
+  restart(): void {
+    const position = Object.assign(new Position(), this.#stored);
+    this.#position = position;
+    this.#unsyncedRemovals = [];
+    // The removed messages at the stream's start are passed again at every restart.
+    const first = this.messages[0]?.sequence ?? this.lastSequence + 1;
+    for (const { sequence } of position.pending) {
+      if (sequence < first) {
+        position.acknowledge(sequence);
+      } else if (!this.messages.some((message) => message.sequence === sequence)) {
+        this.#letGo(sequence);
+      }
     }
-    // A recovered consumer also passes the removed messages at the stream's start.
-    const beforeFirst = (this.messages[0]?.sequence ?? this.lastSequence + 1) - 1;
-    if (this.deliveredStream < beforeFirst) {
-      this.deliveredStream = beforeFirst;
-      this.floorStream = beforeFirst;
-      this.floorConsumer = this.deliveredConsumer;
+    if (position.deliveredStream < first - 1) {
+      position.deliveredStream = first - 1;
+      position.floorStream = first - 1;
+      position.floorConsumer = position.deliveredConsumer;
     }
     this.requests = [];
-    for (const waiting of this.pending) {
+    for (const waiting of this.#pending) {
       waiting.queued = null;
     }
     this.#happen();
@@ -183,7 +236,7 @@ export class ConsumerModel {
 
   left(): readonly ModelMessage[] {
     return this.messages.filter(
-      (message) => message.sequence > this.deliveredStream && this.#isWanted(message),
+      (message) => message.sequence > this.#position.deliveredStream && this.#isWanted(message),
     );
   }
 
@@ -191,11 +244,11 @@ export class ConsumerModel {
     const redelivered =
       this.rules.maxDeliver === 1
         ? 0
-        : this.exceeded.length + this.pending.filter(({ deliveries }) => deliveries > 1).length;
+        : this.exceeded.length + this.#pending.filter(({ deliveries }) => deliveries > 1).length;
     return JSON.stringify({
-      delivered: [this.deliveredConsumer, this.deliveredStream],
-      floor: [this.floorConsumer, this.floorStream],
-      ackPending: this.pending.length,
+      delivered: [this.#position.deliveredConsumer, this.#position.deliveredStream],
+      floor: [this.#position.floorConsumer, this.#position.floorStream],
+      ackPending: this.#pending.length,
       redelivered,
       pending: this.left().length,
       waiting: this.requests.length,
@@ -208,7 +261,7 @@ export class ConsumerModel {
       if (request === undefined) {
         return;
       }
-      const [again] = this.pending
+      const [again] = this.#pending
         .filter(({ queued }) => queued !== null)
         .sort((one, other) => (one.queued ?? 0) - (other.queued ?? 0));
       const [fresh] = this.left();
@@ -229,31 +282,41 @@ export class ConsumerModel {
     }
   }
 
-  get #isFull(): boolean {
-    const { maxAckPending } = this.rules;
-    return maxAckPending > 0 && this.pending.length >= maxAckPending;
+  get #pending(): readonly Waiting[] {
+    return this.#position.pending;
   }
 
-  #deliver(message: ModelMessage): void {
-    this.deliveredStream = message.sequence;
-    this.#tell(message.sequence, 1, this.left().length);
-    if (this.rules.ackPolicy === "none") {
-      this.floorConsumer = this.deliveredConsumer;
-      this.floorStream = message.sequence;
-    } else {
-      this.pending.push({
-        sequence: message.sequence,
-        consumer: this.deliveredConsumer,
-        deliveries: 1,
-        time: this.now,
-        queued: null,
-      });
-    }
+  get #isFull(): boolean {
+    const { maxAckPending } = this.rules;
+    return maxAckPending > 0 && this.#pending.length >= maxAckPending;
+  }
+
+  /** Applies a change in memory and to the stored position. */
+  #record(change: (position: Position) => void): void {
+    change(this.#position);
+    change(this.#stored);
+  }
+
+  #deliver({ sequence }: ModelMessage): void {
+    this.#record((position) => {
+      position.deliveredStream = sequence;
+    });
+    this.#tell(sequence, 1, this.left().length);
+    const consumer = this.#position.deliveredConsumer;
+    const waiting = { sequence, consumer, deliveries: 1, time: this.now, queued: null };
+    this.#record((position) => {
+      if (this.rules.ackPolicy === "none") {
+        position.floorConsumer = consumer;
+        position.floorStream = sequence;
+      } else {
+        position.pending = [...position.pending, waiting];
+      }
+    });
   }
 
   #tell(sequence: number, deliveries: number, pending: number): void {
-    this.deliveredConsumer++;
-    this.told.push(`${deliveries}.${sequence}.${this.deliveredConsumer}.${pending}`);
+    this.#record((position) => position.deliveredConsumer++);
+    this.told.push(`${deliveries}.${sequence}.${this.#position.deliveredConsumer}.${pending}`);
   }
 
   #served(request: Request): void {
@@ -276,18 +339,8 @@ export class ConsumerModel {
   }
 
   #letGo(sequence: number): void {
-    const waiting = this.#find(sequence);
-    if (waiting === undefined) {
-      return;
-    }
-    this.pending = this.pending.filter((other) => other !== waiting);
-    const [next] = this.pending;
-    if (next === undefined) {
-      this.floorConsumer = this.deliveredConsumer;
-      this.floorStream = this.deliveredStream;
-    } else if (waiting.consumer === this.floorConsumer + 1 && next.sequence > sequence) {
-      this.floorConsumer = next.consumer - 1;
-      this.floorStream = next.sequence - 1;
+    if (this.#find(sequence) !== undefined) {
+      this.#record((position) => position.acknowledge(sequence));
     }
   }
 
@@ -295,7 +348,7 @@ export class ConsumerModel {
     const { maxDeliver } = this.rules;
     if (maxDeliver > 0 && waiting.deliveries >= maxDeliver) {
       this.exceeded.push(waiting.sequence);
-      this.pending = this.pending.filter((other) => other !== waiting);
+      this.#record((position) => position.giveUp(waiting.sequence));
     } else if (waiting.queued === null) {
       this.#queueTurn++;
       waiting.queued = this.#queueTurn;
@@ -318,7 +371,7 @@ export class ConsumerModel {
   #nextEvent(): number {
     return Math.min(
       ...this.requests.map(({ expiresAt }) => expiresAt),
-      ...this.pending.map((waiting) => this.#dueOf(waiting)),
+      ...this.#pending.map((waiting) => this.#dueOf(waiting)),
     );
   }
 
@@ -329,7 +382,7 @@ export class ConsumerModel {
         this.requests = this.requests.filter((other) => other !== request);
       }
     }
-    for (const waiting of [...this.pending]) {
+    for (const waiting of [...this.#pending]) {
       if (this.#dueOf(waiting) <= this.now) {
         this.#again(waiting);
       }
@@ -338,7 +391,7 @@ export class ConsumerModel {
   }
 
   #find(sequence: number): Waiting | undefined {
-    return this.pending.find((waiting) => waiting.sequence === sequence);
+    return this.#pending.find((waiting) => waiting.sequence === sequence);
   }
 
   #isWanted({ subject }: ModelMessage): boolean {
