@@ -118,8 +118,12 @@ export class CheckedConsumer {
     const subject = `$JS.API.CONSUMER.INFO.${this.#path}`;
     const body = success(await this.#load.anyClient().request(subject, "", "", 300));
     const info = body === null ? null : (JSON.parse(body) as ConsumerInfo);
-    const isOutdated = this.#load.cluster.at(info?.cluster?.leader ?? "") === this.#load.unaware;
-    if (info !== null && !isOutdated && info.ack_floor.stream_seq < this.#floor) {
+    if (this.#load.cluster.at(info?.cluster?.leader ?? "") === this.#load.unaware) {
+      // A deposed leader lacks its successor's acknowledgements, and counts some that it can no
+      // longer commit.
+      return null;
+    }
+    if (info !== null && info.ack_floor.stream_seq < this.#floor) {
       throw new Error(`the ack floor fell from ${this.#floor} to ${info.ack_floor.stream_seq}`);
     }
     return info;
