@@ -141,6 +141,8 @@ test.each([false, true])(
       await cluster.ask(0, "s.lock", "old", succeeded);
       const [home = 0] = await serversOf(cluster, "S");
       const other = (home + 1) % 3;
+      // In a new cluster, the first get can wait until the meta leader's feature level is known.
+      await api(cluster, home, "STREAM.MSG.GET.S", { seq: 1 });
       expect(await valuesAt(cluster, home)).toEqual(gets.map(() => "old"));
       cluster.cutOff(home);
       await cluster.pause(3000);
