@@ -19,7 +19,7 @@ import {
   loadOptionsFromFile,
   loadOptionsFromText,
 } from "../config/load.ts";
-import type { ClientListenerOptions } from "../config/options/listen-options.ts";
+import type { ClientListenerOptions, ListenOptions } from "../config/options/listen-options.ts";
 import { defaultOptions, type Options } from "../config/options/options.ts";
 import { parseDuration } from "../config/syntax/quantity.ts";
 import { validateOptions } from "../config/validate.ts";
@@ -267,6 +267,13 @@ function* readOptions(
   const options = adjust({ ...configured, jetStream }, loaded.hostlessListeners);
   validateOptions(options);
   return options;
+}
+
+/** The optional listeners of a server with these options. They have not been validated. */
+export function listenersOf(wanted: CreateServerOptions, host: Host): readonly ListenOptions[] {
+  const loaded = atOnce(loadedOptions(wanted, portsOf(host)));
+  const { websocket, mqtt, httpGateway } = configuredOptions(wanted, loaded);
+  return [websocket, mqtt, httpGateway].filter((listener) => listener !== null);
 }
 
 function jetStreamOf(

@@ -20,7 +20,7 @@ import { replacingEarlier } from "../host/hot-reload.ts";
 import { PortBlock } from "../host/network/port-block.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener } from "../ports/network.ts";
-import { type StartedServer, startEmbedded, whenDefined } from "./embedded-server.ts";
+import { listenersOf, type StartedServer, startEmbedded, whenDefined } from "./embedded-server.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
 export const maxClusterSize = 9;
@@ -100,7 +100,7 @@ class Members {
       jetStream: shared.jetStream ?? true,
     };
     using onFailure = new DisposableStack();
-    this.#portBlock = onFailure.use(new PortBlock());
+    this.#portBlock = onFailure.use(new PortBlock(configuredPorts(this.#host, size, this.#shared)));
     this.#ports = choosePorts(this.#host, this.#portBlock, size, shared);
     onFailure.move();
   }
@@ -282,6 +282,14 @@ function consecutivePort(first: number, at: number): number {
     throw new ConfigError(`invalid port ${first + at}`);
   }
   return first > 0 ? first + at : 0;
+}
+
+/** The ports of all members that the options and the configuration name. */
+function configuredPorts(host: Host, size: number, shared: CreateServerOptions): readonly number[] {
+  const { port = 0, httpPort = 0, ...others } = shared;
+  return [port, httpPort, ...listenersOf(others, host).map((listener) => listener.port)].flatMap(
+    (first) => Array.from({ length: size }, (_, at) => consecutivePort(first, at)),
+  );
 }
 
 /**

@@ -20,11 +20,17 @@ let nextBlock: number = randomInt(blockCount);
 /** A range of ports from which no other PortBlock takes any, in this process or another. */
 export class PortBlock implements Disposable {
   /**
-   * Listens on the block's first port. Null if no block was free: then the kernel assigns ports.
+   * Listens on the block's last port, because other programs prefer round numbers. Null if no block
+   * was free: then the kernel assigns ports.
    */
-  readonly #lock: Bun.TCPSocketListener | null = lockFreeBlock();
+  readonly #lock: Bun.TCPSocketListener | null;
   /** Starts at random, so that successive owners of a block rarely have the same ports. */
   #nextPort: number = randomInt(portsPerBlock);
+
+  /** The block contains none of the `reserved` ports, which the caller is going to bind. */
+  constructor(reserved: readonly number[] = []) {
+    this.#lock = lockFreeBlock(reserved);
+  }
 
   /** Calls `listen` with the next ports until it does not throw, and returns its result. */
   listenOnNext<Listener>(listen: (port: number) => Listener): Listener {
@@ -33,7 +39,7 @@ export class PortBlock implements Disposable {
     }
     for (let attempt = 1; ; attempt++) {
       try {
-        return listen(this.#lock.port + 1 + (this.#nextPort++ % (portsPerBlock - 1)));
+        return listen(this.#lock.port - 1 - (this.#nextPort++ % (portsPerBlock - 1)));
       } catch (failure) {
         if (attempt === portsPerBlock) {
           throw failure;
@@ -47,10 +53,14 @@ export class PortBlock implements Disposable {
   }
 }
 
-function lockFreeBlock(): Bun.TCPSocketListener | null {
+function lockFreeBlock(reserved: readonly number[]): Bun.TCPSocketListener | null {
   const socket = { open: (peer: Bun.Socket) => peer.terminate(), data: () => undefined };
   for (let attempt = 0; attempt < blockCount; attempt++) {
-    const port = firstPort + (nextBlock++ % blockCount) * portsPerBlock;
+    const first = firstPort + (nextBlock++ % blockCount) * portsPerBlock;
+    const port = first + portsPerBlock - 1;
+    if (reserved.some((other) => other >= first && other <= port)) {
+      continue;
+    }
     try {
       const lock = Bun.listen({ hostname: "127.0.0.1", port, exclusive: true, socket });
       lock.unref();

@@ -6,6 +6,7 @@ import { connectAsync } from "mqtt";
 import { createServer } from "../../../src/embedded/embedded-server.ts";
 import { createCluster } from "../../../src/embedded/local-cluster.ts";
 import { PortBlock } from "../../../src/host/network/port-block.ts";
+import type { CreateClusterOptions } from "../../../types/index.d.ts";
 import { temporaryDirectory } from "../../support/nats-stores/kept-stores.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
@@ -16,6 +17,19 @@ interface Varz {
 
 async function varzOf(url: string | null): Promise<Varz> {
   return (await (await fetch(`${url}/varz`)).json()) as Varz;
+}
+
+function blockStartOf(port: number): number {
+  return port - ((port - 20_100) % 200);
+}
+
+/** Blocks are taken in a cycle, so the next one is that which followed the latest before. */
+function nextBlockStart(): number {
+  const starts = Array.from({ length: 120 }, () => {
+    using block = new PortBlock();
+    return blockStartOf(block.listenOnNext((port) => port));
+  });
+  return starts[starts.indexOf(starts.at(-1) ?? 0) + 1] ?? 0;
 }
 
 async function clientOf(servers: string | string[]) {
@@ -59,6 +73,17 @@ test("neither another cluster nor a listener on port 0 gets the ports of a stopp
     expect(member.port).toBeLessThan(32_768);
     await member.start();
   }
+});
+
+test.each<[name: string, optionsFor: (port: number) => CreateClusterOptions]>([
+  ["port", (port) => ({ port })],
+  ["httpPort", (port) => ({ httpPort: port })],
+  ["websocket port", (port) => ({ config: `websocket { port: ${port}, no_tls: true }` })],
+])("a cluster takes no free port from the block of its %s", async (_, optionsFor) => {
+  const start = nextBlockStart();
+  const options = optionsFor(start + 100);
+  await using cluster = await createCluster({ size: 2, jetStream: false, ...options });
+  expect(blockStartOf((await varzOf(cluster.dashboardUrl)).cluster.cluster_port)).not.toBe(start);
 });
 
 test("a cluster with a store directory keeps its streams for the next one", async () => {
