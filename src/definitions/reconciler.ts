@@ -94,8 +94,8 @@ export class Reconciler {
   }
 
   /**
-   * Continues after a failure, except with the consumers of a stream that was not created. The
-   * changes must include every missing consumer of their streams.
+   * Continues after a failure, as `execute` does. The changes must include every missing consumer
+   * of their streams.
    */
   async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const send: Send = (operation, body) => this.#request(operation, body);

@@ -78,8 +78,6 @@ export function mayDiscardReturned(
     risk === risks.discards ||
     risk === risks.skipsJobs ||
     (field === "subject_transform" && retention !== "limits");
-  const endsCopy = ({ field, risk }: Difference): boolean =>
-    risk === risks.discards && (field === "sources" || field === "mirror");
   return changes.some((change) => {
     if (change.kind === "missing") {
       return false;
@@ -87,8 +85,9 @@ export function mayDiscardReturned(
     if (change.definition.stream === stream) {
       return change.differences.some(discards);
     }
+    // An interest stream keeps no message that its copy has dropped or no longer waits for.
     const hasInterest = retention === "interest" && originsIn(change.config).includes(stream);
-    return hasInterest && change.differences.some(endsCopy);
+    return hasInterest && change.differences.some(({ risk }) => risk === risks.discards);
   });
 }
 

@@ -148,7 +148,7 @@ export const filterRule: UpdateRule = ({ before, after, stream }) => {
   return stream["retention"] === "workqueue" ? risks.skipsJobs : risks.discards;
 };
 
-function filtersOf({ filter_subject, filter_subjects }: JsonObject): readonly string[] {
+export function filtersOf({ filter_subject, filter_subjects }: JsonObject): readonly string[] {
   const listed = textsIn(filter_subjects);
   return listed.length > 0 ? listed : [String(filter_subject || ">")];
 }

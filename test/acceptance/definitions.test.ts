@@ -196,6 +196,33 @@ test("a subject returns to its stream if the server rejects the new one", async 
   await checkRejectedMove(server.url);
 });
 
+test("a subject does not move to an interest stream whose consumer for it is rejected", async () => {
+  const target = (subjects: readonly string[]) => {
+    const consumers = subjects.map((name) => ({ name, filter_subject: name }));
+    return { name: "NEW", retention: "interest", max_consumers: 1, subjects, consumers } as const;
+  };
+  const definitions = { streams: [{ name: "OLD", subjects: ["a", "b"] }, target(["c"])] };
+  await using server = await createServer({ definitions });
+  await using client = await clientOf(server.url);
+  const streams = [{ name: "OLD", subjects: ["a"] }, target(["c", "b"])];
+  expect(await apply(server.url, { streams })).toMatch(
+    /cannot update stream NEW: it would discard.*subject b was given back to stream OLD.*exit 1$/s,
+  );
+  expect((await client.streams.info("OLD")).config.subjects).toEqual(["a", "b"]);
+});
+
+test("a subject moves in one run from a stream that changes to interest retention", async () => {
+  const definitions = { streams: [{ name: "OLD", subjects: ["a", "b"] }] };
+  await using server = await createServer({ definitions });
+  await using client = await clientOf(server.url);
+  const streams = [
+    { name: "OLD", subjects: ["a"], retention: "interest" },
+    { name: "NEW", subjects: ["b"] },
+  ] as const;
+  expect(await apply(server.url, { streams }, "--force")).toEndWith("exit 0");
+  expect(await client.streams.find("b")).toBe("NEW");
+});
+
 test.each(["interest", "workqueue"] as const)(
   "a subject does not return to a stream whose consumer has given it up (%s)",
   async (retention) => {

@@ -77,6 +77,12 @@ const noCopy = "{ name: C, sources: [] }";
 test.each([
   ["A changes to interest retention", "{ name: A }", interestA, true],
   ["A loses a copy", `${interestA}, ${copyOf("A")}`, `${interestA}, ${noCopy}`, true],
+  [
+    "the copy of A gets a lower limit",
+    `${interestA}, ${copyOf("A")}`,
+    `${interestA}, { name: C, max_msgs: 5, sources: [{ name: A }] }`,
+    true,
+  ],
   ["another stream loses a copy", `${interestA}, ${copyOf("X")}`, `${interestA}, ${noCopy}`, false],
   ["A has limits retention", `{ name: A }, ${copyOf("A")}`, `{ name: A }, ${noCopy}`, false],
   ["A gets a lower limit", interestA, "{ name: A, retention: interest, max_msgs: 5 }", true],
