@@ -223,7 +223,10 @@ export interface ConsumerInfo {
   readonly num_pending: number;
   /** The server is still counting, and `num_pending` is an upper bound. */
   readonly counting?: boolean;
-  /** The messages that the stream's limits removed before the consumer had finished them. */
+  /**
+   * The messages that the stream's limits removed before the consumer had finished them. Releases
+   * before 1.11.0 do not count them.
+   */
   readonly missed?: number;
   readonly push_bound?: boolean;
   /** Releases before 1.3.0 report these two only in the metadata. */

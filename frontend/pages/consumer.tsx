@@ -45,8 +45,13 @@ interface ConsumerProps {
   readonly consumer: ConsumerInfo;
 }
 
+function Missed({ messages }: { readonly messages: number }): JSX.Element {
+  const removed = <em class="bad">{count(messages)}, removed by the stream's limits</em>;
+  return <>{messages === 0 ? "none" : removed} since the last restart or change of leader</>;
+}
+
 function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
-  const { config, delivered, cluster, missed = 0 } = consumer;
+  const { config, delivered, cluster, missed } = consumer;
   const limit = Number(config["max_ack_pending"] ?? 0);
   const blocked = blockedKeyCount(consumer);
   const push = consumer.push_bound === true ? "a subscriber is bound" : "no subscriber";
@@ -66,12 +71,7 @@ function Summary({ account, stream, consumer }: ConsumerProps): JSX.Element {
         Pending: `${countOrBound(consumer.num_pending, consumer.counting)}${consumer.paused === true ? ", paused" : ""}`,
         Unacknowledged: `${count(consumer.num_ack_pending)}${limit > 0 ? ` of at most ${count(limit)}` : ""}`,
         ...(blocked === 0 ? {} : { Blocked: <em class="bad">{plural(blocked, "key")}</em> }),
-        Missed:
-          missed === 0 ? (
-            "none"
-          ) : (
-            <em class="bad">{count(missed)}, removed by the stream's limits</em>
-          ),
+        ...(missed === undefined ? {} : { Missed: <Missed messages={missed} /> }),
         Redelivered: count(consumer.num_redelivered),
         Delivered: `up to ${delivered.stream_seq}${delivered.last_active ? `, last ${ago(delivered.last_active)}` : ""}`,
         Acknowledged: `up to ${consumer.ack_floor.stream_seq}`,

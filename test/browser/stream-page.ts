@@ -104,6 +104,9 @@ async function checkMissed({ checks, connection, manager, page }: Workplace): Pr
   await page.getByRole("link", { name: "billing" }).click();
   await page.getByText("1,234, removed by the stream's limits").waitFor();
   await checks.screenshotBothWidths(page, "missed-consumer");
+  await goTo(page, "#/stream/APP/FULL?tab=consumers");
+  await page.getByRole("link", { name: "audit" }).click();
+  await page.getByText("none since the last restart or change of leader").waitFor();
   await goTo(page, "#/");
   await page.getByText("missed 1234 messages in the last hour").waitFor();
   await page.getByText("may soon miss messages").waitFor();

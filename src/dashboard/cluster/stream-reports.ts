@@ -246,7 +246,7 @@ export function* streamDetail(
       offline: consumer.offlineReason,
       ...consumerInfoJson(context, stream, consumer, isList, status),
       counting: status.isCounting,
-      missed: consumer.missed?.total,
+      missed: consumer.missed?.total ?? 0,
       unacknowledged: isList ? undefined : oldestUnacknowledged(consumer),
       blocked: isList ? undefined : yield* blockedKeys(stream, consumer, query),
     });
