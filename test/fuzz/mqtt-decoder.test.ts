@@ -37,7 +37,7 @@ function readFields(reader: PacketReader, level: Level): Result {
     const { subject, reply, lines } = messageOf(publish, publish.topic, 0);
     // These become parts of a NATS frame.
     expect(`${subject}\n${reply}\n${lines}`).toMatch(
-      /^[!-~\x80-\xff]+\n[!-~\x80-\xff]*\n(?:[^\r\n]+\r\n)*$/,
+      /^[!-~\x80-\uffff]+\n[!-~\x80-\uffff]*\n(?:[^\r\n]+\r\n)*$/,
     );
     return [publish.topic, publish.qos, publish.packetId, Buffer.from(publish.payload).toHex()];
   }
@@ -52,7 +52,7 @@ function readFields(reader: PacketReader, level: Level): Result {
   if (type === packetType.subscribe) {
     const { filters } = readSubscribe(reader, level);
     for (const { filter } of filters) {
-      expect(interestOf(filter)?.subject ?? "invalid").toMatch(/^[!-~\x80-\xff]+$/);
+      expect(interestOf(filter)?.subject ?? "invalid").toMatch(/^[!-~\x80-\uffff]+$/);
     }
     return filters.map(({ filter, options }) => [filter, options & 3]);
   }
