@@ -39,6 +39,11 @@ export class JwtDirectory implements AccountResolver {
   #digest: JwtDigest;
   /** The times of recent deletions, oldest first. */
   readonly #deleted: Map<string, number> = new Map();
+  /**
+   * For a cache, the time when each JWT was stored, least recently used first. JWTs that a scan of
+   * the directory finds count as just stored.
+   */
+  readonly #cached: Map<string, number> = new Map();
   /** Serializes changes to the directory. */
   #changes: Promise<unknown> = Promise.resolve();
   #count = 0;
@@ -80,8 +85,12 @@ export class JwtDirectory implements AccountResolver {
     const names = this.names();
     this.#count = names.length;
     this.#digest = new JwtDigest(this.#crypto);
-    for (const name of this.isComplete ? names : []) {
-      this.#digest.set(name, this.fetch(name));
+    this.#cached.clear();
+    for (const name of names) {
+      if (this.isComplete) {
+        this.#digest.set(name, this.fetch(name));
+      }
+      this.#noteUse(name);
     }
   }
 
@@ -160,7 +169,28 @@ export class JwtDirectory implements AccountResolver {
       : null;
   }
 
-  /** Rejects if the write fails or the directory has reached its limit. */
+  /** Like `fetch`, but null if the JWT has been cached for `ttlMillis`, unless that is 0. */
+  fetchCached(publicKey: string, ttlMillis: number): string | null {
+    const now = this.#clock.monotonicMillis();
+    const storedAt = this.#cached.get(publicKey) ?? now;
+    const jwt = ttlMillis > 0 && now - storedAt >= ttlMillis ? null : this.fetch(publicKey);
+    if (jwt !== null) {
+      this.#noteUse(publicKey, storedAt);
+    }
+    return jwt;
+  }
+
+  #noteUse(publicKey: string, storedAt: number = this.#clock.monotonicMillis()): void {
+    if (!this.isComplete) {
+      this.#cached.delete(publicKey);
+      this.#cached.set(publicKey, storedAt);
+    }
+  }
+
+  /**
+   * Rejects if the write fails, or if a full resolver has reached its limit. A cache evicts the
+   * least recently used JWTs instead.
+   */
   save(publicKey: string, jwt: string): Promise<void> {
     return this.#inTurn(() => this.#write(publicKey, jwt));
   }
@@ -255,6 +285,7 @@ export class JwtDirectory implements AccountResolver {
     }
     this.#disk.rename(aside, path);
     this.#digest.set(publicKey, jwt);
+    this.#noteUse(publicKey);
     this.#disk.syncDirectoryNow(this.#options.directory);
   }
 
@@ -312,19 +343,40 @@ export class JwtDirectory implements AccountResolver {
   /** Removes the JWT from this directory without marking the account as recently deleted. */
   remove(publicKey: string): Promise<void> {
     return this.#inTurn(async () => {
-      const path = this.#pathOf(publicKey);
-      if (!this.#disk.exists(path)) {
-        return;
+      if (this.#unlink(publicKey)) {
+        await this.#syncDirectory();
       }
-      if (this.recordsDeletions && !this.isHardDelete) {
-        this.#disk.rename(path, `${path}${deletedEnding}`);
-      } else {
-        this.#disk.remove(path);
-      }
-      this.#count -= 1;
-      this.#digest.set(publicKey, null);
-      await this.#syncDirectory();
     });
+  }
+
+  /** Returns false if there was no file. The caller syncs the directory. */
+  #unlink(publicKey: string): boolean {
+    const path = this.#pathOf(publicKey);
+    this.#cached.delete(publicKey);
+    if (!this.#disk.exists(path)) {
+      return false;
+    }
+    if (this.recordsDeletions && !this.isHardDelete) {
+      this.#disk.rename(path, `${path}${deletedEnding}`);
+    } else {
+      this.#disk.remove(path);
+    }
+    this.#count -= 1;
+    this.#digest.set(publicKey, null);
+    return true;
+  }
+
+  /** Makes room for another JWT, or throws. Preloaded JWTs can take a cache beyond its limit. */
+  #makeRoom(limit: number): void {
+    if (this.isComplete && this.#count >= limit) {
+      throw new Error("jwt store is full");
+    }
+    for (const name of this.#cached.keys()) {
+      if (this.#cached.size < limit) {
+        break;
+      }
+      this.#unlink(name);
+    }
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
@@ -337,11 +389,12 @@ export class JwtDirectory implements AccountResolver {
     const { limit } = this.#options;
     const path = this.#pathOf(publicKey);
     const isNew = !this.#disk.exists(path);
-    if (isNew && limit > 0 && this.#count >= limit) {
-      throw new Error("jwt store is full");
+    if (isNew && limit > 0) {
+      this.#makeRoom(limit);
     }
     await this.#replace(path, jwt);
     this.#digest.set(publicKey, jwt);
+    this.#noteUse(publicKey);
     this.#deleted.delete(publicKey);
     this.#count += isNew ? 1 : 0;
     await this.#syncDirectory();

@@ -15,7 +15,6 @@ import type {
   ResolverOptions,
 } from "../config/options/operator-mode-options.ts";
 import { nkeyIdOf } from "../formats/ml-dsa-nkey.ts";
-import type { Clock } from "../ports/clock.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpClient } from "../ports/http-client.ts";
 import type { TlsSettings } from "../ports/tls.ts";
@@ -98,7 +97,7 @@ export class Resolvers {
     }
     this.#formerPreload = new Map(byId);
     return resolver.kind === "cache"
-      ? new CacheResolver(directory, resolver, this.#deps, this.#host.clock)
+      ? new CacheResolver(directory, resolver, this.#deps)
       : new FullResolver(directory, resolver.timeoutMillis, this.#deps);
   }
 }
@@ -149,58 +148,25 @@ class CacheResolver implements AccountResolver {
   readonly #directory: JwtDirectory;
   readonly #options: CacheOptions;
   readonly #others: JwtLookup;
-  readonly #clock: Pick<Clock, "monotonicMillis">;
-  /**
-   * The time each JWT was fetched, least recently used first. JWTs found at startup count as just
-   * fetched.
-   */
-  readonly #had: Map<string, number>;
 
-  constructor(
-    directory: JwtDirectory,
-    options: CacheOptions,
-    others: JwtLookup,
-    clock: Pick<Clock, "monotonicMillis">,
-  ) {
+  constructor(directory: JwtDirectory, options: CacheOptions, others: JwtLookup) {
     this.#directory = directory;
     this.#options = options;
     this.#others = others;
-    this.#clock = clock;
-    this.#had = new Map(directory.names().map((name) => [name, clock.monotonicMillis()]));
   }
 
   fetch(publicKey: string): string | null | Promise<string | null> {
-    const { ttlMillis } = this.#options;
-    const now = this.#clock.monotonicMillis();
-    const had = this.#had.get(publicKey) ?? now;
-    const kept = ttlMillis > 0 && now - had >= ttlMillis ? null : this.#directory.fetch(publicKey);
-    if (kept === null) {
-      return this.#ask(publicKey);
-    }
-    this.#use(publicKey, had);
-    return kept;
+    return this.#directory.fetchCached(publicKey, this.#options.ttlMillis) ?? this.#ask(publicKey);
   }
 
   async #ask(publicKey: string): Promise<string | null> {
-    const { timeoutMillis, limit } = this.#options;
-    const text = (await this.#others.ask(publicKey, timeoutMillis))?.trim() ?? "";
+    const text = (await this.#others.ask(publicKey, this.#options.timeoutMillis))?.trim() ?? "";
     const isDeleted = this.#directory.wasJustDeleted(publicKey);
     if (text === "" || isDeleted || !this.#others.isGood(publicKey, text)) {
       return null;
     }
-    const [oldest] = this.#had.keys();
-    if (limit > 0 && this.#had.size >= limit && !this.#had.has(publicKey) && oldest !== undefined) {
-      this.#had.delete(oldest);
-      await this.#directory.remove(oldest);
-    }
     await this.#directory.save(publicKey, text);
-    this.#use(publicKey, this.#clock.monotonicMillis());
     return text;
-  }
-
-  #use(publicKey: string, had: number): void {
-    this.#had.delete(publicKey);
-    this.#had.set(publicKey, had);
   }
 }
 

@@ -226,6 +226,51 @@ test("a cache resolver looks up an account on other servers once, and stores the
   await system.close();
 });
 
+/** A cache for three JWTs, and a client of the system account that responds to its lookups. */
+async function smallCache(operator: TestOperator, accounts: readonly TestAccount[]) {
+  const directory = mkdtempSync(join(home, "small-"));
+  const config = operator.config({}, `{ type: cache, dir: "${directory}", limit: 3 }`);
+  const server = await ServerProcess.start({ config });
+  const system = await login(server, operator.system.credentials());
+  system.subscribe("$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP", {
+    callback: (_, message) => {
+      const account = accounts.find(({ id }) => message.subject.includes(id));
+      message.respond(account?.token({}, secondsAgo(100)) ?? "");
+    },
+  });
+  await system.flush();
+  const stored = (): string[] => readdirSync(directory).map((file) => file.replace(".jwt", ""));
+  return { server, system, stored, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
+}
+
+test("a full cache stores a revocation for a loaded account whose JWT it has evicted", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const others = ["B", "C", "D"].map((name) => operator.account(name));
+  await using cache = await smallCache(operator, [account, ...others]);
+  const user = createUser();
+  const credentials = account.credentials({}, {}, user);
+  const client = await login(cache.server, credentials);
+  for (const other of others) {
+    await (await login(cache.server, other.credentials())).close();
+  }
+  expect(cache.stored()).not.toContain(account.id);
+  const revocations = { [user.getPublicKey()]: secondsAgo(0).iat };
+  expect((await push(cache.system, account.token({ revocations }))).data?.code).toBe(200);
+  expect(String(await client.closed())).toMatch(/revoked/i);
+  await expect(login(cache.server, credentials)).rejects.toThrow(/authorization/i);
+  expect(cache.stored().sort()).toEqual([account, ...others.slice(1)].map(({ id }) => id).sort());
+});
+
+test("a cache admits more accounts at once than it can store", async () => {
+  const operator = new TestOperator();
+  const accounts = Array.from({ length: 12 }, (_, at) => operator.account(`A${at}`));
+  await using cache = await smallCache(operator, accounts);
+  const clients = await Promise.all(accounts.map((one) => login(cache.server, one.credentials())));
+  expect(cache.stored()).toHaveLength(3);
+  await Promise.all(clients.map((client) => client.close()));
+});
+
 test.each(["full", "cache"])("checking a configuration creates no directory: %s", (type) => {
   const directory = mkdtempSync(join(home, "checked-"));
   const config = new TestOperator().config({}, `{ type: ${type}, dir: "${directory}/jwt" }`);
