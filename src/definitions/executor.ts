@@ -2,7 +2,7 @@
 // to skip and which to repeat. It also undoes a move of a subject that has failed halfway.
 
 import { unreachable } from "../base/assert.ts";
-import { type Result, refused } from "../base/result.ts";
+import type { Result } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
@@ -10,7 +10,7 @@ import type { Definition } from "./definition.ts";
 import { type Difference, differencesOf } from "./differences.ts";
 import { inParallel } from "./in-parallel.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
-import { addsSubjectsFor, type Completion, type Step, type Write } from "./plan.ts";
+import type { Completion, Step, Write } from "./plan.ts";
 import { mayDiscardReturned, movesIn, planReturn } from "./subject-moves.ts";
 
 export const awaitsConsumers = "it has limits retention until all its consumers exist";
@@ -33,10 +33,7 @@ export interface Outcome {
   readonly returned?: string;
 }
 
-/**
- * Continues after a failure, except with the consumers of a stream that was not created, and with
- * the update that adds a rejected consumer's subjects to an interest stream.
- */
+/** Continues after a failure, except with the consumers of a stream that was not created. */
 export async function execute(
   steps: readonly Step[],
   send: Send,
@@ -53,8 +50,6 @@ class Executor {
   readonly #send: Send;
   /** The result of the latest attempt to create each stream: its failure, or null. */
   readonly #creations: Map<string, ApiFailure | null> = new Map();
-  /** The new consumers that have failed at least once, by the name of their stream. */
-  readonly #failedConsumers: Map<string, Change[]> = new Map();
 
   constructor(send: Send) {
     this.#send = send;
@@ -84,9 +79,7 @@ class Executor {
     const { stream, consumer } = change.definition;
     const action = change.kind === "missing" ? "create" : "update";
     if (consumer === null) {
-      const reply =
-        this.#withheld(change) ??
-        (await this.#send(`STREAM.${action.toUpperCase()}.${stream}`, config));
+      const reply = await this.#send(`STREAM.${action.toUpperCase()}.${stream}`, config);
       this.outcomes.set(change, outcomeOf(change, reply));
       if (action === "create") {
         this.#creations.set(stream, this.#failureOf(change));
@@ -99,23 +92,6 @@ class Executor {
       ? failed(change, { ...blocker, description: "its stream was not created" })
       : outcomeOf(change, await this.#send(`CONSUMER.CREATE.${stream}.${consumer}`, body));
     this.outcomes.set(change, outcome);
-    if (action === "create" && outcome.failure !== null) {
-      const others = this.#failedConsumers.get(stream) ?? [];
-      this.#failedConsumers.set(stream, others);
-      others.push(change);
-    }
-  }
-
-  /** Returns the failure of a stream's update that must not be sent, or else null. */
-  #withheld(update: Change): Result<JsonObject, ApiFailure> | null {
-    for (const consumer of this.#failedConsumers.get(update.definition.stream) ?? []) {
-      const failure = this.#failureOf(consumer);
-      if (failure !== null && isFinal(failure) && addsSubjectsFor(update, consumer)) {
-        const description = `it would discard the messages of its added subjects, because ${consumer.definition.label} was not created`;
-        return refused({ ...failure, description });
-      }
-    }
-    return null;
   }
 
   async #complete({ change, consumers }: Completion): Promise<void> {
@@ -222,11 +198,6 @@ const dependencyCodes: readonly (number | null)[] = [
   // No stream has the dead letter subject.
   apiErrorCode.invalidConsumerPolicy,
 ];
-
-/** Whether the server has rejected a request for a reason that no other stream can remove. */
-function isFinal({ code }: ApiFailure): boolean {
-  return code !== null && !dependencyCodes.includes(code);
-}
 
 /**
  * Returns the failed changes of each stream that lacked something which a later round may have

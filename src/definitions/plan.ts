@@ -1,12 +1,11 @@
 // Orders the changes of a definitions file into steps, so that each change finds what it depends on
 // and no stream drops a message in between. These functions send nothing: `executor.ts` does.
 
-import { coversAll, shareSubjects } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { updatedConfig } from "./differences.ts";
 import { withPendingRetention } from "./pending-retention.ts";
-import { filtersOf, originsIn, textsIn } from "./update-rules.ts";
+import { originsIn, textsIn } from "./update-rules.ts";
 
 /** Creates or updates one stream or consumer. */
 export interface Write {
@@ -125,28 +124,6 @@ function consumersBeforeSubjects(changes: readonly Change[]): readonly Change[] 
       ? (newConsumers.get(change.definition.stream) ?? [])
       : [];
   });
-}
-
-/** A server may accept a consumer only after an update of one of these fields of its stream. */
-const consumerPrerequisites = ["consumer_limits", "max_consumers", "num_replicas", "retention"];
-
-/**
- * Whether an interest stream's update adds subjects for this consumer, and cannot be the reason why
- * the consumer is accepted afterwards. Without the consumer, the stream would confirm those
- * messages and discard them.
- */
-export function addsSubjectsFor(update: Change, consumer: Change): boolean {
-  if (update.kind === "missing" || update.config["retention"] !== "interest") {
-    return false;
-  }
-  const stored = textsIn(update.config["subjects"]);
-  const added = textsIn(update.definition.given["subjects"]).filter(
-    (subject) => !coversAll(stored, [subject]),
-  );
-  return (
-    shareSubjects(added, filtersOf(consumer.definition.given)) &&
-    !update.differences.some(({ field }) => consumerPrerequisites.includes(field))
-  );
 }
 
 /**

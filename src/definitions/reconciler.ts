@@ -8,7 +8,12 @@ import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, requestApi } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
 import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
-import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
+import {
+  Fields,
+  isJsonObject,
+  type JsonObject,
+  parseRelayedObject,
+} from "../formats/json-fields.ts";
 import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
@@ -21,6 +26,7 @@ import {
 } from "./executor.ts";
 import { inParallel, maxConcurrentRequests } from "./in-parallel.ts";
 import { createdInSteps, planRetry, planSteps } from "./plan.ts";
+import { withdrawUnconsumed } from "./unconsumed-subjects.ts";
 
 const timeoutMillis = 10_000;
 
@@ -94,8 +100,8 @@ export class Reconciler {
   }
 
   /**
-   * Continues after a failure, as `execute` does. The changes must include every missing consumer
-   * of their streams.
+   * Continues after a failure, except with the consumers of a stream that was not created. The
+   * changes must include every missing consumer of their streams.
    */
   async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
     const send: Send = (operation, body) => this.#request(operation, body);
@@ -103,7 +109,17 @@ export class Reconciler {
     const blocked = blockedByLaterRound(changes.flatMap((change) => first.get(change) ?? []));
     const second = await execute(planRetry(changes, blocked, this.#createOnly), send);
     const outcomes = changes.flatMap((change) => second.get(change) ?? first.get(change) ?? []);
-    return returnSubjects(outcomes, send);
+    const list = (stream: string) => this.#listConsumers(stream);
+    return returnSubjects(await withdrawUnconsumed(outcomes, send, list), send);
+  }
+
+  /** Null if the request fails, or if the consumers do not fit in one response. */
+  async #listConsumers(stream: string): Promise<readonly JsonObject[] | null> {
+    const reply = await this.#responseTo(`CONSUMER.LIST.${stream}`);
+    const { consumers, total } = reply.ok ? reply.value : {};
+    return Array.isArray(consumers) && consumers.length === Number(total)
+      ? consumers.filter(isJsonObject).map((one) => new Fields(one).object("config") ?? {})
+      : null;
   }
 
   /** Returns the configuration in the response. */

@@ -196,19 +196,43 @@ test("a subject returns to its stream if the server rejects the new one", async 
   await checkRejectedMove(server.url);
 });
 
-test("a subject does not move to an interest stream whose consumer for it is rejected", async () => {
-  const target = (subjects: readonly string[]) => {
-    const consumers = subjects.map((name) => ({ name, filter_subject: name }));
-    return { name: "NEW", retention: "interest", max_consumers: 1, subjects, consumers } as const;
-  };
-  const definitions = { streams: [{ name: "OLD", subjects: ["a", "b"] }, target(["c"])] };
+const ofC = { name: "c", filter_subject: "c" };
+const ofB = { name: "b", filter_subject: "b" };
+
+test.each([
+  ["its consumer is rejected", [ofC], [ofC, { ...ofB, num_replicas: 3 }], "OLD"],
+  ["no stream takes its dead letters", [ofC], [ofC, { ...ofB, dead_letter_subject: "x" }], "OLD"],
+  [
+    "a wider filter is rejected",
+    [ofC],
+    [{ name: "c", filter_subject: "*", num_replicas: 3 }],
+    "OLD",
+  ],
+  ["another consumer receives it", [{ name: "all" }], [{ ...ofB, num_replicas: 3 }], "NEW"],
+])("a subject that moves to an interest stream is stored if %s", async (_, had, wanted, home) => {
+  const target = { name: "NEW", retention: "interest" } as const;
+  const old = { name: "OLD", subjects: ["a", "b"] };
+  const definitions = { streams: [old, { ...target, subjects: ["c"], consumers: had }] };
   await using server = await createServer({ definitions });
   await using client = await clientOf(server.url);
-  const streams = [{ name: "OLD", subjects: ["a"] }, target(["c", "b"])];
-  expect(await apply(server.url, { streams })).toMatch(
-    /cannot update stream NEW: it would discard.*subject b was given back to stream OLD.*exit 1$/s,
-  );
-  expect((await client.streams.info("OLD")).config.subjects).toEqual(["a", "b"]);
+  const streams = [
+    { ...old, subjects: ["a"] },
+    { ...target, subjects: ["b", "c"], consumers: wanted },
+  ];
+  const output = await apply(server.url, { streams }, "--force");
+  expect(output).toEndWith("exit 1");
+  expect(await client.streams.find("b")).toBe(home);
+  expect(/NEW: it does not keep b,.*b was given back/s.test(output)).toBe(home === "OLD");
+});
+
+test("a consumer that is valid only with its stream's new subjects is created in one run", async () => {
+  const stream = { name: "S", retention: "interest" } as const;
+  await using server = await createServer({
+    definitions: { streams: [{ ...stream, subjects: ["out.>"] }] },
+  });
+  const consumers = [{ ...ofB, deliver_subject: "out.push" }];
+  const streams = [{ ...stream, subjects: ["b"], consumers }];
+  expect(await apply(server.url, { streams }, "--force")).toEndWith("exit 0");
 });
 
 test("a subject moves in one run from a stream that changes to interest retention", async () => {

@@ -67,27 +67,13 @@ test("an update whose subject was still in use is repeated after the others", as
 
 test.each([
   [{}, []],
-  [{ "CONSUMER.CREATE.S.c": apiErrors.consumerInvalidPolicy("") }, ["CONSUMER.CREATE.S.c"]],
+  [{ "CONSUMER.CREATE.S.c": invalid }, ["CONSUMER.CREATE.S.c"]],
 ])("an early consumer is sent again only if it has failed (%#)", async (errors, again) => {
   const stored = "{ name: S, subjects: [a], retention: interest }";
   expect(await run(stored, `{ name: S, subjects: [a, b], ${interest} }`, errors)).toMatchObject({
     sent: ["CONSUMER.CREATE.S.c", "STREAM.UPDATE.S", ...again],
     failures: [],
   });
-});
-
-test.each([
-  ["adds its subject", "subjects: [a, b]", "b", false],
-  ["adds a subject within its filter", "subjects: [a, b]", ">", false],
-  ["adds another subject", "subjects: [a, b]", "a", true],
-  ["adds no subject", "subjects: [a]", ">", true],
-  ["may make room for it", "subjects: [a, b], max_consumers: 5", "b", true],
-])("after a rejected consumer, is an update sent that %s", async (_, fields, filter, isSent) => {
-  const stored = "{ name: S, subjects: [a, z], retention: interest, max_consumers: 1 }";
-  const wanted = `{ name: S, ${fields}, consumers: [{ name: c, filter_subject: "${filter}" }] }`;
-  const { sent, failures } = await run(stored, wanted, { "CONSUMER.CREATE.S.c": invalid });
-  expect(sent.includes("STREAM.UPDATE.S")).toBe(isSent);
-  expect(failures).toEqual(isSent ? [] : [expect.stringMatching(/^S: it would discard/)]);
 });
 
 test.each([
