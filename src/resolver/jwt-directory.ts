@@ -189,7 +189,7 @@ export class JwtDirectory implements AccountResolver {
 
   /**
    * Rejects if the write fails, or if a full resolver has reached its limit. A cache evicts the
-   * least recently used JWTs instead.
+   * least recently used JWT instead.
    */
   save(publicKey: string, jwt: string): Promise<void> {
     return this.#inTurn(() => this.#write(publicKey, jwt));
@@ -366,16 +366,17 @@ export class JwtDirectory implements AccountResolver {
     return true;
   }
 
-  /** Makes room for another JWT, or throws. Preloaded JWTs can take a cache beyond its limit. */
+  /**
+   * Makes room for another JWT, or throws. A cache that preloaded JWTs have taken beyond its limit
+   * keeps that size.
+   */
   #makeRoom(limit: number): void {
     if (this.isComplete && this.#count >= limit) {
       throw new Error("jwt store is full");
     }
-    for (const name of this.#cached.keys()) {
-      if (this.#cached.size < limit) {
-        break;
-      }
-      this.#unlink(name);
+    const [oldest] = this.#cached.keys();
+    if (oldest !== undefined && this.#cached.size >= limit) {
+      this.#unlink(oldest);
     }
   }
 

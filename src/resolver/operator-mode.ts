@@ -428,6 +428,15 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.has(publicKey) || this.#awaited.has(publicKey);
   }
 
+  async whenFetched(publicKey: string): Promise<void> {
+    const loading = this.#loading.get(publicKey);
+    if (loading !== undefined) {
+      await loading;
+      // The logins that have waited for it are admitted first, so that an update reviews them.
+      await new Promise<void>((resolve) => this.#host.timers.after(0, resolve));
+    }
+  }
+
   /** Returns the reason why an account JWT is unacceptable, or null. */
   errorOf(publicKey: string, text: string, tolerance?: Tolerance): string | null {
     const claims = this.#read(publicKey, text, tolerance);

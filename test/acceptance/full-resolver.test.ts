@@ -262,6 +262,42 @@ test("a full cache stores a revocation for a loaded account whose JWT it has evi
   expect(cache.stored().sort()).toEqual([account, ...others.slice(1)].map(({ id }) => id).sort());
 });
 
+test("a cache applies a revocation that is pushed while it fetches the account", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  await using server = await ServerProcess.start({
+    config: operator.config({}, `{ type: cache, dir: "${join(home, "racing")}" }`),
+  });
+  await using system = await login(server, operator.system.credentials());
+  const lookups = system.subscribe(`$SYS.REQ.ACCOUNT.${account.id}.CLAIMS.LOOKUP`, { max: 1 });
+  await system.flush();
+  const credentials = account.credentials();
+  const first = login(server, credentials).then(
+    (client) => client.closed(),
+    (failure: unknown) => failure,
+  );
+  const [lookup] = await Array.fromAsync(lookups);
+  const pushed = push(system, account.token({ revocations: { "*": secondsAgo(0).iat } }));
+  await system.flush();
+  lookup?.respond(account.token({}, secondsAgo(100)));
+  expect((await pushed).data?.message).toBe("jwt updated");
+  expect(String(await first)).toMatch(/revoked|authorization/i);
+  await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
+});
+
+test("a cache applies a revocation to a stored account that no client has used yet", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const directory = mkdtempSync(join(home, "unused-"));
+  writeFileSync(join(directory, `${account.id}.jwt`), account.token({}, secondsAgo(100)));
+  const config = operator.config({}, `{ type: cache, dir: "${directory}" }`);
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  const credentials = account.credentials();
+  await push(system, account.token({ revocations: { "*": secondsAgo(0).iat } }));
+  await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
+});
+
 test("a cache admits more accounts at once than it can store", async () => {
   const operator = new TestOperator();
   const accounts = Array.from({ length: 12 }, (_, at) => operator.account(`A${at}`));

@@ -46,6 +46,7 @@ class Member {
       trusts: () => true,
       keyOf: () => undefined,
       isKnown: () => true,
+      whenFetched: () => Promise.resolve(),
       errorOf: () => null,
       updateErrorOf: () => null,
       exchange: (_account, _text, keep) => keep().then(() => null),
