@@ -66,6 +66,8 @@ export interface ReplicatorOptions {
   readonly wantTurnEnd?: () => void;
 }
 
+const noSilence: Silence = { millis: 0, isSilent: false };
+
 export class Replicator {
   /** The ID by which peers know this server. It changes if the journal is lost. */
   readonly peer: PeerId;
@@ -440,8 +442,11 @@ export class Replicator {
     return this.#peers.currentLevelOf(this.#peerOf(id));
   }
 
+  /**
+   * This server tracks itself once a group has listed its former replica, but it is never silent.
+   */
   silenceOf(peer: PeerId): Silence {
-    return this.#peers.silenceOf(peer);
+    return peer === this.peer ? noSilence : this.#peers.silenceOf(peer);
   }
 
   /** The distance to a server: the shortest recent round trip, or 0 if none was measured. */

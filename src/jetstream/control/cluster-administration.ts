@@ -279,7 +279,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
 
   #isDown(peer: PeerId): boolean {
     const { replicator } = this.#deps;
-    return peer !== replicator.peer && replicator.silenceOf(peer).isSilent;
+    return replicator.silenceOf(peer).isSilent;
   }
 
   evacuateServer(server: NamedServer): ApiError | null {

@@ -192,6 +192,6 @@ export class RequestRouting {
 
   #isAlive(id: ReplicaId): boolean {
     const { replicator } = this.#deps;
-    return peerOf(id) === replicator.peer || !replicator.silenceOf(peerOf(id)).isSilent;
+    return !replicator.silenceOf(peerOf(id)).isSilent;
   }
 }

@@ -190,9 +190,15 @@ test.each([0, 2])(
   },
 );
 
-test.each([...seeds(30)])("drawn volumes lead to one consistent cluster, seed %d", async (seed) => {
-  const run = new VolumeRun(seed);
-  await run.run().catch((cause: unknown) => {
-    throw new Error(`${cause}\n${run.history.join("\n")}`, { cause });
-  });
-});
+/** In this seed, a meta leader that has rebuilt a replica must replace an emptied server. */
+const rebuiltLeaderSeed = 49_668_395;
+
+test.each([...seeds(30), rebuiltLeaderSeed])(
+  "drawn volumes lead to one consistent cluster, seed %d",
+  async (seed) => {
+    const run = new VolumeRun(seed);
+    await run.run().catch((cause: unknown) => {
+      throw new Error(`${cause}\n${run.history.join("\n")}`, { cause });
+    });
+  },
+);

@@ -289,11 +289,24 @@ export class ClusterRun {
       if (this.#line !== null && this.#story === "distance") {
         await checkBusyCatchUp(this.#cluster, this.#line);
       }
+      this.#checkOwnLiveness();
       const { size } = localReplicas(this.#cluster, name);
       if (this.#plot.layout === "three" && !this.#plot.faults.includes("scale") && size !== 3) {
         throw new Error(`the stream ends with ${size} replicas instead of 3`);
       }
     });
+  }
+
+  /** As the meta leader, a server that takes itself for down would retire its own replicas. */
+  #checkOwnLiveness(): void {
+    for (const at of this.#cluster.alive) {
+      const server = this.#cluster.server(at);
+      const members = server?.jetStream.engine?.context.cluster?.status.members() ?? [];
+      const own = members.filter(({ name }) => name === server?.name);
+      if (own.length > 0 && own.every(({ silentMillis }) => silentMillis !== null)) {
+        throw new Error(`server ${at} takes itself for down`);
+      }
+    }
   }
 
   async #injectFaults(): Promise<void> {

@@ -44,6 +44,7 @@ test("acknowledged messages survive faults of a busy leader that batches and del
 test.each([
   ["a new leader's gets see the messages that it has just applied as a follower", "reads", 670],
   ["a source that was removed just before a crash keeps its position", "restarts", 1048],
+  ["a server that has replaced one of its replicas does not take itself for down", "damage", 11],
   ["no client notices a step-down in favour of a server that is stopping", "planned", 12],
   ["a linearizable get that waits while its stream is scaled up is served", "planned", 19],
   ["an election follows soon if a transferee lacks the last entry", "planned", 20],
