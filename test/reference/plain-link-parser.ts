@@ -153,7 +153,7 @@ export interface ParsedInterest {
 
 /** Returns null if the line is not an interest update, and an error code if it is malformed. */
 export function readInterest(text: string, link: LinkOptions): ParsedInterest | ParseError | null {
-  const [, letter, sign] = /^([RL])S([+-])[ \t]./i.exec(text) ?? [];
+  const [, letter, sign] = /^([RL])S([+-])[ \t]./is.exec(text) ?? [];
   if (letter === undefined) {
     return null;
   }
