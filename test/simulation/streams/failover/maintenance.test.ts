@@ -10,7 +10,11 @@ import {
 } from "../../../../src/config/options/options.ts";
 import { LeadershipTransfer } from "../../../../src/jetstream/control/hosting/leadership-transfer.ts";
 import { maxHeldBytes, StreamHold } from "../../../../src/jetstream/failover/hold/stream-hold.ts";
-import { maxHoldMillis, maxLateHoldMillis } from "../../../../src/jetstream/failover/timing.ts";
+import {
+  maxHoldMillis,
+  maxLateHoldMillis,
+  maxReadWaitMillis,
+} from "../../../../src/jetstream/failover/timing.ts";
 import { LogCommitter } from "../../../../src/jetstream/replica/log/log-committer.ts";
 import { Server } from "../../../../src/server/server.ts";
 import { seeds } from "../../../support/seeds.ts";
@@ -52,6 +56,7 @@ async function expectUnnoticed(
   clients: readonly SimulatedClient[],
   event: () => Promise<void>,
   reader = clients[0] ?? cluster.client(0),
+  isExcused: (pause: { readonly what: string; readonly millis: number }) => boolean = () => false,
 ): Promise<void> {
   const seen: string[] = [];
   reader.subscribe("s.*", ({ body }) => seen.push(body));
@@ -62,7 +67,7 @@ async function expectUnnoticed(
     expect({ errors, earlyExpiries }).toEqual({ errors: [], earlyExpiries: 0 });
     expect(stored.filter(isOwn)).toEqual(published);
     expect(seen.filter(isOwn)).toEqual(published);
-    expect(pauses).toEqual([]);
+    expect(pauses.filter((pause) => !isExcused(pause))).toEqual([]);
   }
   expect(applications.flatMap(({ jobs }) => jobs).sort()).toEqual(stored.slice(1).sort());
 }
@@ -173,7 +178,15 @@ test.each(
       const config = { ...stream, num_replicas: replicas, placement: null };
       await prepare(cluster, config);
       const [admin, tags] = [cluster.administrator(0), ["region:d"]];
-      await expectUnnoticed(cluster, clientsAt(cluster, [0, 1, 4]), async () => {
+      const leaders: string[] = [];
+      cluster.client(0).subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.S", ({ body }) => {
+        leaders.push(regions[cluster.at(JSON.parse(body).leader)] ?? "");
+      });
+      // A cancellation that meets the end of the move removes the former replicas and adds them
+      // again. Gets that reach one of them in between wait for that.
+      const waitsForMoveBack = ({ what, millis }: { what: string; millis: number }): boolean =>
+        leaders.join() === "D,C" && what.includes("DIRECT.GET") && millis < maxReadWaitMillis;
+      const move = async (): Promise<void> => {
         if (by === "an update") {
           const changed = { ...config, placement: { tags } };
           await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", changed, succeeded);
@@ -185,7 +198,9 @@ test.each(
         }
         await cluster.pause(4000);
         expect(regions[await leaderOf(cluster)]).toBe(end === "completes" ? "D" : "C");
-      });
+      };
+      const clients = clientsAt(cluster, [0, 1, 4]);
+      await expectUnnoticed(cluster, clients, move, cluster.client(0), waitsForMoveBack);
     });
   },
   120_000,
