@@ -39,7 +39,9 @@ export class VolumeRun implements SeededRun {
         // The exception is a stream that was being scaled down to the volume that is lost.
         const hasLostStream =
           present.length < 3 && (await this.#isAdvised("nats stream rm SCALED"));
-        expect(hasQuorum && !hasLostStream, "a cluster with a quorum stays unhealthy").toBe(false);
+        // Two histories can also begin the same term, which halts a replica until its restart.
+        const isExcused = hasLostStream || (await world.serverWithRivalLeader()) !== null;
+        expect(hasQuorum && !isExcused, "a cluster with a quorum stays unhealthy").toBe(false);
         await this.#followAdvice();
       }
       await world.createStreams();

@@ -73,6 +73,14 @@ export class VolumeCluster extends DiagnosedCluster {
 
   /** Takes the first step that the doctor names on any server, and returns that advice. */
   async followAdvice(): Promise<string> {
+    const halted = await this.serverWithRivalLeader();
+    if (halted !== null) {
+      const advice = await this.adviceFor(halted, /^replica_damaged .*both lead/);
+      expect(advice).toContain("restart the server");
+      await this.stop(halted);
+      this.start(halted);
+      return `s${halted}: ${advice}`;
+    }
     for (const index of three) {
       for (const { check, advice } of await this.doctor(index)) {
         const quorum = /cluster rescue with a quorum of (\d)/.exec(advice)?.[1];
@@ -96,6 +104,16 @@ export class VolumeCluster extends DiagnosedCluster {
       }
     }
     return "none";
+  }
+
+  /** The server that has halted a replica because another one leads in the same term, or null. */
+  async serverWithRivalLeader(): Promise<number | null> {
+    for (const index of this.#running) {
+      if ((await this.get(index, "/healthz")).includes("both lead in term")) {
+        return index;
+      }
+    }
+    return null;
   }
 
   async #removePeers(index: number, peers: readonly string[]): Promise<void> {
