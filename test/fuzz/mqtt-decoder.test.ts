@@ -26,6 +26,8 @@ const seed = seedOr(1);
 const rounds = scaled(10_000, 10_000);
 /** Some seeds need further rounds to reach every kind of rejection. */
 const maxRounds = 20 * rounds;
+/** Far above the samples, but within the reach of a length with one damaged byte. */
+const maxPacketBytes = 4096;
 
 /** The fields that are compared, or why there are none. */
 type Result = readonly unknown[] | string;
@@ -71,7 +73,7 @@ function decode(chunks: readonly string[], level: Level): Result {
   try {
     for (const chunk of chunks) {
       reader.add(new Uint8Array(Buffer.from(chunk, "latin1")), true);
-      if (reader.next(1024 * 1024)) {
+      if (reader.next(maxPacketBytes)) {
         return readFields(reader, level);
       }
     }

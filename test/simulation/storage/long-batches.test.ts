@@ -22,9 +22,11 @@ test("a long batch is written before the turn ends, and a short one at its end",
   const { store, stores, disk } = stage;
   const sizes = (): number =>
     [...disk.files().values()].reduce((sum, file) => sum + file.length, 0);
+  const empty = sizes();
   stage.append();
   await Promise.resolve();
-  const before = sizes();
+  // The first message may be a long batch by itself.
+  const before = stores.status.syncs === 0 ? sizes() : empty;
   while (stores.status.syncs === 0) {
     stage.append();
     await Promise.resolve();

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import assert from "node:assert/strict";
 import type { Options } from "../../../src/config/options/options.ts";
 import type { Metadata } from "../../../src/jetstream/asset-level.ts";
-import { lead } from "../streams/support/stored-files.ts";
+import { lead, succeeded } from "../streams/support/stored-files.ts";
 import { StreamCluster } from "../streams/support/stream-cluster.ts";
 import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
@@ -147,8 +147,15 @@ test.each([
     await world.create({ num_replicas: 3, metadata: {} });
     await lead(cluster, 0, "S");
     const request = JSON.stringify({ placement: { preferred: "two" } });
-    await cluster.administrator(0).request("$JS.API.META.LEADER.STEPDOWN", request);
-    await cluster.pause(2000);
+    if (cluster.server(1)?.jetStream.engine?.cluster?.isLeading !== true) {
+      await cluster.ask(
+        cluster.administrator(0),
+        "$JS.API.META.LEADER.STEPDOWN",
+        request,
+        succeeded,
+      );
+      await cluster.pause(2000);
+    }
     // Like an older release, this meta leader does not compare the servers.
     const status = cluster.server(1)?.jetStream.engine?.cluster ?? {};
     Object.assign(status, { serversWithAnother: () => [] });

@@ -41,6 +41,9 @@ export interface PlayerDeps {
 /** A replicated stream may remove a message just after it has replied. */
 const settleMillis = 1500;
 
+/** A consumer that has just started queues its overdue redeliveries from a timer. */
+const dueTimerMillis = 2;
+
 function observation(values: Readonly<Record<string, unknown>>): Observation {
   const entries = Object.entries(values);
   return Object.fromEntries(entries.map(([key, value]) => [key, JSON.stringify(value ?? null)]));
@@ -123,6 +126,7 @@ export class Player {
       case "break":
         await this.#breaks.disturbStream(this.#name);
         await this.#disturbCopy();
+        await this.#connection.pause(dueTimerMillis);
         for (const consumer of this.#model.consumers.values()) {
           consumer.noteBreak();
           await this.#consumers.repeatCreation(consumer, this.#breaks.kind === "restore");

@@ -223,7 +223,7 @@ test("the creation waits for a member whose disk is too slow to report its strea
   await world.run(200);
   await world.fill(2, ["S"]);
   await world.stop(2);
-  world.simulation.machine(ip(2)).disk.maxSyncMillis = 6000;
+  world.simulation.machine(ip(2)).disk.maxSyncMillis = 15_000;
   world.definitions = declaring(["S"]);
   world.start(2, memberConfig());
   await world.millisUntil(() => world.isMeshed(three), 60_000);

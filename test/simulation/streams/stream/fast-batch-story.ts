@@ -2,6 +2,7 @@
 // stored and resends from there.
 
 import { expect } from "bun:test";
+import { maxHoldMillis } from "../../../../src/jetstream/failover/timing.ts";
 import type { Story, World } from "./feature-stories.ts";
 
 const operations = { start: 0, append: 1, commit: 2, ping: 4 } as const;
@@ -50,7 +51,9 @@ class FastPublisher {
         const last = sequence === count ? "commit" : "append";
         this.#send(sequence === 1 ? "start" : last, sequence, `f${before + sequence}`);
       }
-      const end = await this.#wait(({ count: whole, error }) => (whole ?? error) !== undefined);
+      // A batch that is sent again while the first is held would be stored twice.
+      const isEnd = ({ count: whole, error }: Answer): boolean => (whole ?? error) !== undefined;
+      const end = await this.#wait(isEnd, maxHoldMillis + waitMillis);
       if (end?.count !== undefined) {
         this.#stored = before + end.count;
         return;
@@ -78,8 +81,8 @@ class FastPublisher {
     cluster.client(cluster.alive[0] ?? 0).publish("fast", body, reply);
   }
 
-  async #wait(isMeant: (answer: Answer) => boolean): Promise<Answer | null> {
-    for (let left = waitMillis; left > 0; left -= 20) {
+  async #wait(isMeant: (answer: Answer) => boolean, millis = waitMillis): Promise<Answer | null> {
+    for (let left = millis; left > 0; left -= 20) {
       const found = this.#answers.find(isMeant);
       if (found !== undefined) {
         return found;
