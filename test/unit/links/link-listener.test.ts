@@ -94,8 +94,9 @@ describe.each(kinds)("the connection to %s", (_name, own, peer) => {
   });
 
   test("stays open at both ends while this server suspends its input", async () => {
-    const pings = "ping_interval: 1s, ping_max: 1";
-    const [servers] = await linked(own(pings), `${pings}\n${peer}`);
+    // At equal intervals, a PING of this server could just miss the peer's only chance.
+    const pings = (interval: string): string => `ping_interval: "${interval}", ping_max: 1`;
+    const [servers] = await linked(own(pings("500ms")), `${pings("1s")}\n${peer}`);
     const suspended = links(servers).map(({ connection }) => connection);
     expect(suspended).not.toBeEmpty();
     for (const connection of suspended) {

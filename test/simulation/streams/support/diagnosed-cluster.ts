@@ -18,6 +18,9 @@ export function memberConfig(more = "", seeds: readonly number[] = three): strin
     ${more}`;
 }
 
+/** A server repeats its last diagnosis for less than this. */
+const freshDiagnosisMillis = 1100;
+
 export class DiagnosedCluster extends ConfiguredServers {
   /** The stream S has one message, and s0 leads it. */
   static async formed(more = "", seed = 1): Promise<DiagnosedCluster> {
@@ -79,7 +82,13 @@ export class DiagnosedCluster extends ConfiguredServers {
   /** Each server is healthy, finds nothing, and appends to the stream's earlier messages. */
   async expectHealthy(indexes: readonly number[] = three): Promise<void> {
     for (const index of indexes) {
-      expect(await this.doctor(index)).toEqual([]);
+      const findings = await this.doctor(index);
+      // A stream has no leader for a moment while the balancer moves it.
+      const isMoving = findings.some(({ check }) => check === "stream_no_quorum");
+      if (isMoving) {
+        await this.run(freshDiagnosisMillis);
+      }
+      expect(isMoving ? await this.doctor(index) : findings).toEqual([]);
       expect(await this.get(index, "/healthz")).toContain('"ok"');
       expect((await this.request(index, "S"))["seq"]).toBeGreaterThan(1);
     }

@@ -74,13 +74,18 @@ export class VolumeCluster extends DiagnosedCluster {
   /** Takes the first step that the doctor names on any server, and returns that advice. */
   async followAdvice(): Promise<string> {
     const halted = await this.serverWithRivalLeader();
-    if (halted !== null) {
-      const advice = await this.adviceFor(halted, /^replica_damaged .*both lead/);
-      expect(advice).toContain("restart the server");
-      await this.stop(halted);
-      this.start(halted);
-      return `s${halted}: ${advice}`;
-    }
+    return halted === null ? this.#followCommands() : this.#restartAsAdvised(halted);
+  }
+
+  async #restartAsAdvised(index: number): Promise<string> {
+    const advice = await this.adviceFor(index, /^replica_damaged .*both lead/);
+    expect(advice).toContain("restart the server");
+    await this.stop(index);
+    this.start(index);
+    return `s${index}: ${advice}`;
+  }
+
+  async #followCommands(): Promise<string> {
     for (const index of three) {
       for (const { check, advice } of await this.doctor(index)) {
         const quorum = /cluster rescue with a quorum of (\d)/.exec(advice)?.[1];
