@@ -428,13 +428,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.has(publicKey) || this.#awaited.has(publicKey);
   }
 
-  async whenFetched(publicKey: string): Promise<void> {
-    const loading = this.#loading.get(publicKey);
-    if (loading !== undefined) {
-      await loading;
-      // The logins that have waited for it are admitted first, so that an update reviews them.
-      await new Promise<void>((resolve) => this.#host.timers.after(0, resolve));
-    }
+  runningFetch(publicKey: string): Promise<void> | null {
+    // The logins that have waited for it are admitted first, so that an update reviews them.
+    const nextTurn = () => new Promise<void>((resolve) => this.#host.timers.after(0, resolve));
+    return this.#loading.get(publicKey)?.then(nextTurn, nextTurn) ?? null;
   }
 
   /** Returns the reason why an account JWT is unacceptable, or null. */

@@ -278,7 +278,9 @@ test("a cache applies a revocation that is pushed while it fetches the account",
   );
   const [lookup] = await Array.fromAsync(lookups);
   const pushed = push(system, account.token({ revocations: { "*": secondsAgo(0).iat } }));
-  await system.flush();
+  // The waiting push does not delay that of another account.
+  const other = await push(system, operator.account("B").token());
+  expect(other.data?.message).toBe("jwt update skipped");
   lookup?.respond(account.token({}, secondsAgo(100)));
   expect((await pushed).data?.message).toBe("jwt updated");
   expect(String(await first)).toMatch(/revoked|authorization/i);

@@ -45,7 +45,7 @@ describe("JWTs received from other servers", () => {
       trusts: (issuer) => issuer === operator.keys.getPublicKey(),
       keyOf: () => undefined,
       isKnown: () => true,
-      whenFetched: () => Promise.resolve(),
+      runningFetch: () => null,
       errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
       updateErrorOf: () => null,
       exchange: async (_, text, keep) => {

@@ -46,7 +46,7 @@ class Member {
       trusts: () => true,
       keyOf: () => undefined,
       isKnown: () => true,
-      whenFetched: () => Promise.resolve(),
+      runningFetch: () => null,
       errorOf: () => null,
       updateErrorOf: () => null,
       exchange: (_account, _text, keep) => keep().then(() => null),
