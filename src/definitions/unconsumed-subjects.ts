@@ -3,6 +3,7 @@
 
 import { coversAll, shareSubjects } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
+import type { Change } from "./comparison.ts";
 import { updatedConfig } from "./differences.ts";
 import type { Outcome, Send } from "./executor.ts";
 import { inParallel } from "./in-parallel.ts";
@@ -41,7 +42,7 @@ export function withdrawUnconsumed(
     if (unconsumed.length === 0) {
       return outcome;
     }
-    const subjects = textsIn(current.value["subjects"]).filter((one) => !unconsumed.includes(one));
+    const subjects = subjectsWithout(unconsumed, current.value, outcome.change);
     const config = updatedConfig({ ...definition, given: { subjects } }, current.value);
     const reply = await send(`STREAM.UPDATE.${definition.stream}`, config);
     const names = unconsumed.join(", ");
@@ -56,6 +57,24 @@ function addedSubjects({ change, failure }: Outcome): readonly string[] {
   if (failure !== null || change.kind === "missing") {
     return [];
   }
-  const stored = textsIn(change.config["subjects"]);
-  return textsIn(change.definition.given["subjects"]).filter((one) => !coversAll(stored, [one]));
+  const former = formerSubjects(change);
+  return textsIn(change.definition.given["subjects"]).filter((one) => !coversAll(former, [one]));
+}
+
+/** A widened subject returns to its former width. An empty list would mean the stream's name. */
+function subjectsWithout(
+  removed: readonly string[],
+  config: JsonObject,
+  change: Change,
+): readonly string[] {
+  const former = formerSubjects(change);
+  const subjects = [
+    ...textsIn(config["subjects"]).filter((one) => !removed.includes(one)),
+    ...former.filter((one) => coversAll(removed, [one])),
+  ];
+  return subjects.length === 0 ? former : subjects;
+}
+
+function formerSubjects(change: Change): readonly string[] {
+  return change.kind === "missing" ? [] : textsIn(change.config["subjects"]);
 }

@@ -225,6 +225,25 @@ test.each([
   expect(/NEW: it does not keep b,.*b was given back/s.test(output)).toBe(home === "OLD");
 });
 
+test.each([
+  ["a widened subject", ["c", "o.x"], ["c", "o.*"]],
+  ["its only subject", ["c"], ["o.y"]],
+])("an interest stream that loses %s again has its former ones", async (_, former, subjects) => {
+  const stream = { name: "S", retention: "interest" } as const;
+  await using server = await createServer({
+    definitions: { streams: [{ ...stream, subjects: former }] },
+  });
+  await using client = await clientOf(server.url);
+  const consumers = [{ name: "y", filter_subject: "o.y", num_replicas: 3 }];
+  const output = await apply(
+    server.url,
+    { streams: [{ ...stream, subjects, consumers }] },
+    "--force",
+  );
+  expect(output).toMatch(/it does not keep o\..*exit 1$/s);
+  expect((await client.streams.info("S")).config.subjects).toEqual(former);
+});
+
 test("a consumer that is valid only with its stream's new subjects is created in one run", async () => {
   const stream = { name: "S", retention: "interest" } as const;
   await using server = await createServer({
