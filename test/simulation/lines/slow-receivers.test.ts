@@ -456,7 +456,8 @@ describe("no message is lost", () => {
 
   test.each([
     ["leaf nodes that share the memory budget", [10, 10, 10], "", 64_000, 50],
-    ["a queue group on two leaf nodes", [3.5, 3.5], " workers", 200_000, 100],
+    // The steps let 10 MB/s pass here, so the memory budget is full after about 100 MB.
+    ["a queue group on two leaf nodes", [3.5, 3.5], " workers", 200_000, 70],
     ["a leaf node that is slower than the steps", [4], "", 200_000, 60],
   ])("by %s, if a client reports its progress", async (_name, rates, queue, size, megabytes) => {
     const scene = await started(`max_pending: 8MB\n${hub.replace("64MB", "128MB")}`);
