@@ -19,8 +19,8 @@ async function skipJobs(queue: Queue): Promise<void> {
   expect(await queue.work(1)).toBe("d");
 }
 
-async function expectSkippedJobs(queue: Queue, unfinished: readonly number[] = []): Promise<void> {
-  await queue.expectStored([1, 3, ...unfinished]);
+async function expectSkippedJobs(queue: Queue): Promise<void> {
+  await queue.expectStored([1, 3]);
   await queue.ask(reset, { seq: 1 });
   expect(await queue.work(2)).toBe("ac");
 }
@@ -32,12 +32,7 @@ describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
       await skipJobs(queue);
       await queue.restart(fault);
       await queue.restart(fault);
-      // One replica syncs at an interval. If it loses both the last job's acknowledgement and its
-      // removal, that job is unfinished again.
-      const { ack_floor: floor } = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
-      const isAckLost = replicas === 1 && fault === "losePower" && floor.stream_seq < 4;
-      const { state } = JSON.parse(await queue.ask("$JS.API.STREAM.INFO.S"));
-      await expectSkippedJobs(queue, isAckLost && state.messages === 3 ? [4] : []);
+      await expectSkippedJobs(queue);
     });
   });
 

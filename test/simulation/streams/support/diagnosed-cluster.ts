@@ -105,6 +105,7 @@ export class DiagnosedCluster extends ConfiguredServers {
       using file = disk.openFile(path, "create");
       file.write(bytes, 0, bytes.length, 0);
     }
+    disk.syncVolumeNow("/");
   }
 
   /** Kills the server and returns its files, leaving an empty directory. */

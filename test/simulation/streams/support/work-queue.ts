@@ -58,10 +58,26 @@ export class Queue {
 
   async restart(fault: "kill" | "losePower"): Promise<void> {
     for (let at = 0; at < this.#replicas; at++) {
+      this.#syncConsumerFiles(at);
       this.cluster[fault](at);
       this.cluster.start(at);
     }
     await this.cluster.pause(8000);
+  }
+
+  /**
+   * With a sync interval, a power failure may undo the consumer's changes too, and finished jobs
+   * then come again. These tests are about the case in which it undoes only the removals.
+   */
+  #syncConsumerFiles(at: number): void {
+    const { disk } = this.cluster.machine(at);
+    for (const path of [...disk.files().keys()].filter((one) => one.includes("/consumers/"))) {
+      using file = disk.openFile(path, "update");
+      file.syncNow();
+      for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
+        disk.syncDirectoryNow(path.slice(0, end));
+      }
+    }
   }
 
   async expectStored(sequences: readonly number[]): Promise<void> {
