@@ -207,6 +207,11 @@ export class Scrubber {
         yield { path: segment.path, offset: from };
         prefetchedEnd = from + prefetchBytes;
       }
+      // A replica may have closed a batch since the last step, and the file lacks that until it is
+      // written.
+      if (!log.hasFile(segment)) {
+        return;
+      }
       const next = this.#check.step(segment, log.list.reader.salt, offset, end);
       if (next === "damaged") {
         this.status.damagedSegments++;

@@ -184,3 +184,22 @@ test("the scrubber reads nothing until its prefetch has ended", async () => {
   await stage.time.run(20_000);
   expect([waiting.length, [...new Set(checked())]]).toEqual([1, stage.segments.slice(0, 1)]);
 });
+
+test("a batch that a replica has closed but not written during a pass is no damage", async () => {
+  const stage = new Stage(
+    { segmentLimits: { ...segmentLimits, minBytes: 1e6, maxBytes: 1e6 } },
+    true,
+  );
+  const { store } = stage;
+  await stage.fill();
+  const waiting: (() => void)[] = [];
+  stage.disk.prefetch = (_path, _position, _length, onDone): void => void waiting.push(onDone);
+  await stage.time.run(5000);
+  expect(waiting).toHaveLength(1);
+  store.suspendWrites?.();
+  store.append(runOfOne(messageOf(count + 1)));
+  store.closeBatch?.();
+  waiting.pop()?.();
+  await stage.time.run(1000);
+  expect(store.integrity?.counts.damagedSegments).toBe(0);
+});
