@@ -9,7 +9,7 @@ import {
 import { ReplicaRegistry } from "../../../../src/jetstream/control/hosting/replica-registry.ts";
 import { StreamHold } from "../../../../src/jetstream/failover/hold/stream-hold.ts";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
-import { healthOf, untilHealthy } from "../support/server-health.ts";
+import { healthOf, untilHealthy, untilHealthy } from "../support/server-health.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
@@ -128,6 +128,8 @@ async function beginScaling(cluster: StreamCluster, from: number, to: number): P
   const stream = { name: "S", subjects: ["s"], num_replicas: from };
   await cluster.ask(user, "$JS.API.STREAM.CREATE.S", stream, success);
   await cluster.ask(user, "s", "before", success);
+  // Adding replicas needs servers that have joined.
+  await untilHealthy(cluster);
   void user.request("$JS.API.STREAM.UPDATE.S", JSON.stringify({ ...stream, num_replicas: to }));
   while (holds.mock.calls.length === 0) {
     await cluster.pause(1);
