@@ -186,15 +186,13 @@ test("the scrubber reads nothing until its prefetch has ended", async () => {
 });
 
 test("a batch that a replica has closed but not written during a pass is no damage", async () => {
-  const stage = new Stage(
-    { segmentLimits: { ...segmentLimits, minBytes: 1e6, maxBytes: 1e6 } },
-    true,
-  );
+  const oneSegment = { ...segmentLimits, minBytes: 1e6, maxBytes: 1e6 };
+  const stage = new Stage({ segmentLimits: oneSegment, syncIntervalMillis: 1000 }, true);
   const { store } = stage;
   await stage.fill();
   const waiting: (() => void)[] = [];
   stage.disk.prefetch = (_path, _position, _length, onDone): void => void waiting.push(onDone);
-  await stage.time.run(5000);
+  await stage.time.run(20_000);
   expect(waiting).toHaveLength(1);
   store.suspendWrites?.();
   store.append(runOfOne(messageOf(count + 1)));

@@ -9,7 +9,7 @@ import {
 import { ReplicaRegistry } from "../../../../src/jetstream/control/hosting/replica-registry.ts";
 import { StreamHold } from "../../../../src/jetstream/failover/hold/stream-hold.ts";
 import type { Received, SimulatedClient } from "../../host/simulated-client.ts";
-import { healthOf, untilHealthy, untilHealthy } from "../support/server-health.ts";
+import { healthOf, untilHealthy } from "../support/server-health.ts";
 import { StreamCluster } from "../support/stream-cluster.ts";
 
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
