@@ -3,7 +3,6 @@
 
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
-import { concatBytes } from "../../base/bytes.ts";
 import { loggable } from "../../base/loggable.ts";
 import { NetworkError } from "../../base/server-error.ts";
 import type {
@@ -16,6 +15,7 @@ import { occupyingThread } from "../shared-pool.ts";
 import { tlsOptions, tlsVersions } from "../tls/bun-tls-context.ts";
 import { hostNameError } from "../tls/certificate-names.ts";
 import { proxyFor } from "./proxy-rules.ts";
+import { bodyWithin } from "./response-body.ts";
 
 export const defaultTls: TlsSettings = {
   certificate: null,
@@ -55,6 +55,9 @@ export class BunHttpClient implements HttpClient {
       });
       const location = response.headers.get("location");
       const body = await bodyWithin(response, maxBytes);
+      if (body === null) {
+        throw new RangeError(`the response exceeds ${maxBytes} bytes`);
+      }
       return { status: response.status, body, ...(location !== null && { location }) };
     } catch (cause) {
       // Do not use fetch's own message, which may include the URL and its password.
@@ -117,19 +120,6 @@ async function followRedirects(first: string, options: BunFetchRequestInit): Pro
 function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {
   const error = hostNameError(new X509Certificate(raw), host);
   return error === null ? undefined : new NetworkError("EPROTO", `x509: ${loggable(error)}`);
-}
-
-async function bodyWithin(response: Response, maxBytes: number): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of response.body ?? []) {
-    length += chunk.length;
-    if (length > maxBytes) {
-      throw new RangeError(`the response exceeds ${maxBytes} bytes`);
-    }
-    chunks.push(chunk);
-  }
-  return concatBytes(chunks);
 }
 
 /** Describes why `fetch` failed, without its own message. */

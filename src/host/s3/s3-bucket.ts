@@ -11,11 +11,10 @@ import type {
   ObjectListing,
   OpenBucket,
 } from "../../ports/object-store.ts";
+import { bodyPart, bodyWithin } from "../network/response-body.ts";
 import { type CredentialsDeps, S3Credentials } from "./s3-credentials.ts";
 import { bucketUrl, regionOf, variable } from "./s3-endpoints.ts";
 import {
-  bodyPart,
-  bodyWithin,
   endedEarly,
   HttpRequests,
   rejected,

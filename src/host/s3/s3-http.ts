@@ -2,7 +2,7 @@
 // deadline, follows no redirect, and reports a failure by its status and error code alone, because
 // the rest of an error may quote credentials.
 
-import { concatBytes, utf8Text } from "../../base/bytes.ts";
+import { utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { ObjectFailure } from "../../ports/object-store.ts";
 import {
@@ -11,6 +11,7 @@ import {
   fetchFailure,
   fetchSession,
 } from "../network/bun-http-client.ts";
+import { bodyPart } from "../network/response-body.ts";
 
 export interface HttpRequest {
   readonly method: string;
@@ -171,40 +172,6 @@ function contentOf(
   const sized = new Headers(headers);
   sized.set("content-length", `${body.length}`);
   return { headers: sized, body: new ReadableStream({ pull }) };
-}
-
-/** Returns the whole body, or null if it is larger than `maxBytes`. */
-export async function bodyWithin(response: Response, maxBytes: number): Promise<Uint8Array | null> {
-  const body = await bodyPart(response, 0, maxBytes + 1);
-  return body.length > maxBytes ? null : body;
-}
-
-/**
- * Returns `length` bytes of the body from `start` on, or fewer if it ends before. The rest is not
- * downloaded.
- */
-export async function bodyPart(
-  response: Response,
-  start: number,
-  length: number,
-): Promise<Uint8Array> {
-  const { headers } = response;
-  const declared = headers.has("transfer-encoding") ? null : headers.get("content-length");
-  if (start === 0 && declared !== null && Number(declared) <= length) {
-    return response.bytes();
-  }
-  const parts: Uint8Array[] = [];
-  let at = 0;
-  for await (const chunk of response.body ?? []) {
-    if (at + chunk.length > start) {
-      parts.push(chunk.subarray(Math.max(0, start - at), start + length - at));
-    }
-    at += chunk.length;
-    if (at >= start + length) {
-      break;
-    }
-  }
-  return concatBytes(parts);
 }
 
 async function serviceFailure(response: Response): Promise<ServiceFailure> {

@@ -6,6 +6,7 @@ import { utf8Text } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { AccessKeys, ObjectFailure } from "../../ports/object-store.ts";
+import { bodyWithin } from "../network/response-body.ts";
 import type {
   ContainerSource,
   InstanceSource,
@@ -13,7 +14,7 @@ import type {
   WebIdentitySource,
 } from "./credential-source.ts";
 import { type Environment, variable } from "./s3-endpoints.ts";
-import { bodyWithin, type HttpRequests, rejected, unreachable, xmlText } from "./s3-http.ts";
+import { type HttpRequests, rejected, unreachable, xmlText } from "./s3-http.ts";
 
 export interface KeyRequestDeps {
   readonly environment: Environment;
