@@ -21,9 +21,8 @@ import {
   type ServiceFailure,
   timedOut,
   unreachable,
-  xmlElements,
-  xmlText,
 } from "./s3-http.ts";
+import { parseXml, type XmlElement, xmlChildren, xmlText } from "./s3-xml.ts";
 import { UploadChecksums } from "./upload-checksums.ts";
 
 /** `timeoutMillis` is the deadline of a request with little data. */
@@ -348,21 +347,22 @@ function extentOf({
 }
 
 /** Returns null unless the listing is complete: a truncated one would make objects look unused. */
-function listingIn(xml: string, root: string, prefix: string): ObjectListing | null {
+function listingIn(body: string, root: string, prefix: string): ObjectListing | null {
+  const [xml] = xmlChildren(parseXml(body), "ListBucketResult");
   const isEscaped = xmlText(xml, "EncodingType") === "url";
-  const keyIn = (element: string, name: string): string => {
-    const text = xmlText(element, name) ?? "";
+  const keyIn = (element: XmlElement, name: string): string => {
+    const text = xmlText(element, name);
     return isEscaped ? decodeURIComponent(text.replaceAll("+", " ")) : text;
   };
-  const objects = xmlElements(xml, "Contents").map((element) => ({
+  const objects = xmlChildren(xml, "Contents").map((element) => ({
     key: keyIn(element, "Key"),
     size: Number(xmlText(element, "Size")),
   }));
-  const prefixes = xmlElements(xml, "CommonPrefixes").map((element) => keyIn(element, "Prefix"));
+  const prefixes = xmlChildren(xml, "CommonPrefixes").map((element) => keyIn(element, "Prefix"));
   const isTruncated = xmlText(xml, "IsTruncated") === "true";
   const next = isTruncated ? xmlText(xml, "NextContinuationToken") || null : null;
   const isSound =
-    xml.trimEnd().endsWith("</ListBucketResult>") &&
+    xml !== undefined &&
     isTruncated === (next !== null) &&
     [...objects.map(({ key }) => key), ...prefixes].every((key) => key.startsWith(root + prefix));
   if (!isSound) {

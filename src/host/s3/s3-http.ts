@@ -1,4 +1,4 @@
-// Sends one HTTP request to S3 or a source of credentials, and reads XML responses. A request has a
+// Sends one HTTP request to S3 or a source of credentials. A request has a
 // deadline, follows no redirect, and reports a failure by its status and error code alone, because
 // the rest of an error may quote credentials.
 
@@ -12,6 +12,7 @@ import {
   fetchSession,
 } from "../network/bun-http-client.ts";
 import { bodyPart } from "../network/response-body.ts";
+import { parseXml, xmlText } from "./s3-xml.ts";
 
 export interface HttpRequest {
   readonly method: string;
@@ -59,13 +60,6 @@ const regionCodes: ReadonlySet<string> = new Set([
   "IllegalLocationConstraintException",
   "InvalidRegion",
 ]);
-const entities: Readonly<Record<string, string>> = {
-  amp: "&",
-  lt: "<",
-  gt: ">",
-  quot: '"',
-  apos: "'",
-};
 
 export function unreachable(reason: string): ObjectFailure {
   return { failure: "unreachable", reason };
@@ -176,7 +170,8 @@ function contentOf(
 
 async function serviceFailure(response: Response): Promise<ServiceFailure> {
   const { status, headers } = response;
-  const named = xmlText(utf8Text(await bodyPart(response, 0, maxErrorBytes)), "Code") ?? "";
+  const error = parseXml(utf8Text(await bodyPart(response, 0, maxErrorBytes)));
+  const named = xmlText(error, "Code");
   const code = isWord(named) ? named : "";
   const region = headers.get("x-amz-bucket-region") ?? "";
   const isMisplaced =
@@ -197,27 +192,4 @@ function kindOf(status: number, code: string): ObjectFailure["failure"] {
   // A 404 without a code comes from a proxy, and says nothing about the key.
   const isTransient = [408, 429].includes(status) || (status === 404 && code === "");
   return status >= 500 || isTransient || transientCodes.has(code) ? "unreachable" : "rejected";
-}
-
-/**
- * Returns the content of each element with this name. Such elements must have no attributes and
- * must not be nested.
- */
-export function xmlElements(xml: string, name: string): readonly string[] {
-  return xml
-    .split(`<${name}>`)
-    .slice(1)
-    .map((rest) => rest.slice(0, Math.max(0, rest.indexOf(`</${name}>`))));
-}
-
-/** Returns the text of the first element with this name, or null if there is none. */
-export function xmlText(xml: string, name: string): string | null {
-  const [content] = xmlElements(xml, name);
-  return (
-    content?.replace(/&(#x[0-9A-Fa-f]{1,5}|#[0-9]{1,6}|[a-z]{2,4});/g, (whole, entity: string) =>
-      entity.startsWith("#")
-        ? String.fromCodePoint(Number(`0${entity.slice(1)}`))
-        : (entities[entity] ?? whole),
-    ) ?? null
-  );
 }

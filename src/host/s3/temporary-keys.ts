@@ -14,7 +14,8 @@ import type {
   WebIdentitySource,
 } from "./credential-source.ts";
 import { type Environment, variable } from "./s3-endpoints.ts";
-import { type HttpRequests, rejected, unreachable, xmlText } from "./s3-http.ts";
+import { type HttpRequests, rejected, unreachable } from "./s3-http.ts";
+import { parseXml, xmlText } from "./s3-xml.ts";
 
 export interface KeyRequestDeps {
   readonly environment: Environment;
@@ -83,7 +84,8 @@ async function assumeRole(
     return xml;
   }
   const names = ["AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration"];
-  return keysOf(names.map((name) => xmlText(xml, name)?.trim()));
+  const response = parseXml(xml);
+  return keysOf(names.map((name) => xmlText(response, name).trim()));
 }
 
 async function containerKeys(

@@ -240,6 +240,18 @@ describe("failures", () => {
     }
   });
 
+  test("a listing may have attributes, CDATA and whitespace", async () => {
+    using s3 = new MockS3();
+    using client = new Client(s3);
+    const contents =
+      '<Contents id="1">\n<Key id="2"><![CDATA[007]]></Key><Size>1</Size></Contents>';
+    s3.intercept = () =>
+      new Response(`\n<?xml version="1.0"?><ListBucketResult>${contents}</ListBucketResult>`);
+    expect(await client.bucket.list("", firstPage)).toMatchObject({
+      objects: [{ key: "007", size: 1 }],
+    });
+  });
+
   test("a listing without URL encoding has its XML entities decoded", async () => {
     using s3 = new MockS3();
     using client = new Client(s3);
@@ -385,7 +397,7 @@ describe("credentials", () => {
       s3.secrets.set(id, "temporary");
       const end = new Date(client.nowMillis + 3_600_000).toISOString();
       return new Response(
-        `<Credentials><AccessKeyId>${id}</AccessKeyId><SecretAccessKey>temporary</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${end}</Expiration></Credentials>`,
+        `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>${id}</AccessKeyId><SecretAccessKey>temporary</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${end}</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`,
       );
     };
     return client;
