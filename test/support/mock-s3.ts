@@ -33,6 +33,7 @@ export class MockS3 implements Disposable {
   pageSize = 2;
   verifiesCrc = true;
   supportsRanges = true;
+  rangeStatus = 206;
   /** A response that it returns replaces the normal one. */
   intercept: (request: MockRequest) => Response | Promise<Response> | null = () => null;
   readonly endpoint: string;
@@ -145,7 +146,7 @@ export class MockS3 implements Disposable {
     };
     return part.length === 0
       ? s3Error(416, "InvalidRange")
-      : new Response(part, { status: 206, headers });
+      : new Response(part, { status: this.rangeStatus, headers });
   }
 
   #list(query: URLSearchParams): Response {

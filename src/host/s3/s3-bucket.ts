@@ -335,7 +335,8 @@ function extentOf({
   status,
   headers,
 }: Response): { readonly start: number; readonly size: number | null } | null {
-  if (status === 200) {
+  // rclone and lakeFS send a range with status 200.
+  if (status === 200 && !headers.has("content-range")) {
     const length = headers.get("content-length");
     return { start: 0, size: length === null ? null : Number(length) };
   }

@@ -173,7 +173,7 @@ async function serviceFailure(response: Response): Promise<ServiceFailure> {
   const error = parseXml(utf8Text(await bodyPart(response, 0, maxErrorBytes)));
   const named = xmlText(error, "Code");
   const code = isWord(named) ? named : "";
-  const region = headers.get("x-amz-bucket-region") ?? "";
+  const region = headers.get("x-amz-bucket-region") ?? xmlText(error, "Region");
   const isMisplaced =
     (status === 301 || (status === 400 && regionCodes.has(code))) && isWord(region);
   const hint = isMisplaced ? ` (the bucket is in the region ${region})` : "";

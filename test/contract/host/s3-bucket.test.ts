@@ -61,7 +61,9 @@ const configured = ({ endpoint }: MockS3, text: string): BucketSettings =>
 
 const complete = new MockS3();
 const minimal = Object.assign(new MockS3(), { verifiesCrc: false, supportsRanges: false });
+const lax = Object.assign(new MockS3(), { rangeStatus: 200 });
 afterAll(() => {
+  lax[Symbol.dispose]();
   complete[Symbol.dispose]();
   minimal[Symbol.dispose]();
 });
@@ -69,6 +71,10 @@ objectStoreContract("the S3 client", (prefix) => new Client(complete, { prefix }
 objectStoreContract(
   "the S3 client, with a store that ignores ranges and CRCs",
   (prefix) => new Client(minimal, { prefix }).bucket,
+);
+objectStoreContract(
+  "the S3 client, with a store that sends ranges with status 200",
+  (prefix) => new Client(lax, { prefix }).bucket,
 );
 
 describe("uploads", () => {
@@ -215,6 +221,15 @@ describe("failures", () => {
     const init = { status: 400, headers: { "x-amz-bucket-region": "eu-west-1" } };
     s3.intercept = () => new Response(`<Error><Code>${code}</Code></Error>`, init);
     const reason = `400 ${code}${hint}`;
+    expect(await client.bucket.get("a", 9)).toEqual({ failure: "rejected", reason });
+  });
+
+  test("the bucket's region is also read from the error's body", async () => {
+    using s3 = new MockS3();
+    using client = new Client(s3);
+    const xml = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>garage</Region></Error>";
+    s3.intercept = () => new Response(xml, { status: 400 });
+    const reason = "400 AuthorizationHeaderMalformed (the bucket is in the region garage)";
     expect(await client.bucket.get("a", 9)).toEqual({ failure: "rejected", reason });
   });
 
