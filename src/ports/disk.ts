@@ -29,7 +29,8 @@ export interface Disk {
   isDirectory(path: string): boolean;
   size(path: string): number;
   list(path: string): readonly string[];
-  makeDirectory(path: string): void;
+  /** Also creates missing ancestors. By default, only the owner can enter the new directories. */
+  makeDirectory(path: string, mode?: number): void;
   /**
    * Resolves `second` relative to the directory that contains `first`, unless `second` is absolute.
    */

@@ -28,6 +28,7 @@ const hardRequestEnding = ".removal";
 const deletionMillis = 10_000;
 /** Readable by owner and group. */
 const fileMode = 0o640;
+const directoryMode = 0o750;
 
 const digestBytes = 32;
 
@@ -70,7 +71,7 @@ export class JwtDirectory implements AccountResolver {
     const early = this.#early ?? [];
     this.#early = null;
     if (!this.#disk.exists(directory)) {
-      this.#disk.makeDirectory(directory);
+      this.#disk.makeDirectory(directory, directoryMode);
     }
     this.recount();
     for (const [publicKey, jwt] of early) {

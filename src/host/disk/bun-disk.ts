@@ -170,8 +170,8 @@ export class BunDisk implements Disk {
     return this.#open(path, () => readdirSync(path).sort());
   }
 
-  makeDirectory(path: string): void {
-    attempt("mkdir", path, () => mkdirSync(path, { recursive: true }));
+  makeDirectory(path: string, mode = 0o700): void {
+    attempt("mkdir", path, () => mkdirSync(path, { recursive: true, mode }));
   }
 
   resolveFrom(first: string, second: string): string {

@@ -209,14 +209,14 @@ export class QueuedDisk implements Disk {
 
   // --- names
 
-  makeDirectory(path: string): void {
+  makeDirectory(path: string, mode = 0o700): void {
     const missing: string[] = [];
     for (let next = path; !this.isDirectory(next); next = dirname(next)) {
       missing.unshift(next);
     }
     for (const made of missing) {
       this.#expect("mkdir", made, "missing");
-      const steps = only("mkdir", made, ["mkdirat", workingDirectory, cText(made), 0o777]);
+      const steps = only("mkdir", made, ["mkdirat", workingDirectory, cText(made), mode]);
       this.#names.change({ path: made, kind: "directory" }, steps, this.queue.isResponsive);
     }
   }

@@ -198,6 +198,17 @@ describe.skipIf(thread === null)("during a stall", () => {
     expect(file.canOverwrite()).toBeBoolean();
   });
 
+  test("only the owner can enter new directories, with or without the queue", () => {
+    const queued = queuedDisk(new StalledCalls());
+    const paths = [queued, host.disk].flatMap((disk) => {
+      const store = `${newDirectory()}/jetstream`;
+      disk.makeDirectory(`${store}/ACME`);
+      return [store, `${store}/ACME`];
+    });
+    queued.queue.close();
+    expect(paths.map((path) => statSync(path).mode & 0o777)).toEqual(paths.map(() => 0o700));
+  });
+
   test("a name that is too long is rejected at once, and fails no other change", () => {
     const calls = new StalledCalls();
     const [disk, path] = [queuedDisk(calls), `${newDirectory()}/streams`];
