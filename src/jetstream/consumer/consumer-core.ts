@@ -45,15 +45,16 @@ export interface CoreOwner extends StreamListener {
   } | null;
 }
 
-/** The part of ordering per key that acknowledgements and dead letters use. */
+/** The part of ordering per key that acknowledgements, dead letters and removals use. */
 export interface CoreOrder {
+  onPurged(): void;
   onLeft(sequence: number): void;
   retry(sequence: number): void;
 }
 
 /**
- * The view of the components. They change the core only through its methods, and `Consumer` alone
- * assigns its fields.
+ * The view of the components. They change the core only through its methods, and only `Consumer`
+ * and the functions that it calls assign its fields.
  */
 export type ConsumerCore = Readonly<OwnedCore>;
 

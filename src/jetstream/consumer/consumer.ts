@@ -1,21 +1,17 @@
-// Assembles a consumer from its components and manages its lifecycle. It uses its stream only
-// through stream-access.ts.
+// Assembles a consumer from its components, manages its lifecycle, and passes API requests and
+// stream events on to them. It uses its stream only through stream-access.ts.
 
+import { hasFilter, provesAcknowledged, withFilterChange } from "./filter-change.ts";
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Length } from "../../base/text.ts";
-import { bigNanosPerMicro, bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
-import { isMigrationCopy } from "../../protocol/migration-copy.ts";
-import { type ApiError, unreadableNow } from "../api-error.ts";
+import type { ApiError } from "../api-error.ts";
 import { deadlineNowNanos } from "../deadline-time.ts";
-import { failoverActiveMillis } from "../failover/timing.ts";
-import { firstExisting } from "../store/message-reads.ts";
-import { MessageView } from "../store/message-view.ts";
+import type { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead } from "../store/unreadable.ts";
-import { type StreamLimit, streamLimit } from "../stream/limit-removals.ts";
+import type { StreamLimit } from "../stream/limit-removals.ts";
 import {
   type Inheritance,
   type ReceiverState,
@@ -34,16 +30,16 @@ import {
   type FormerFilter,
   formerFiltersOf,
   withFormerFilters,
-  withReplacedFilter,
 } from "./config/former-filters.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
+import { ConsumerPause } from "./consumer-pause.ts";
 import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
-import { startSequenceOf } from "./cursor.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
+import { InactivityWatch } from "./inactivity-watch.ts";
 import { LimitMeter, type LimitUse } from "./limit-use.ts";
 import type { MissedMessages } from "./missed-messages.ts";
 import { OneShotTimer } from "./one-shot-timer.ts";
@@ -54,15 +50,26 @@ import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
+import {
+  forgetAcknowledged,
+  moveForReset,
+  moveToStart,
+  releaseFrom,
+  startOfReset,
+  whenResetIsDurable,
+} from "./start-position.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 import type { ConsumerActivity } from "./state/consumer-state.ts";
+import type { CopiedPending } from "./state/removals.ts";
 import {
-  applyMissedRemovals,
-  applyPurge,
-  applyPurgeProgress,
-  applyRemoval,
-  type CopiedPending,
-} from "./state/removals.ts";
+  countBeforeExpiry,
+  followExpiry,
+  followPurge,
+  followPurgeProgress,
+  followRemoval,
+  nothingUnfinished,
+  type Unfinished,
+} from "./stream-removals.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
@@ -72,21 +79,6 @@ export type DeleteReason = "asked" | "inactive" | "stream";
  * be no such request.
  */
 const beginAtLatestMillis = 1000;
-/**
- * Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to
- * the inactive threshold.
- */
-const graceMillis = 100;
-const graceRangeMillis = 900;
-/**
- * After a migration, an unused consumer outlasts its inactive threshold for this long, so that its
- * client can switch servers.
- */
-const maxSwitchMillis = 300_000;
-/** While the cluster has not confirmed the clock, a pause is checked at this interval. */
-const unconfirmedPauseMillis = 250;
-/** The longest timer of a pause, because the wall clock may be corrected in the meantime. */
-const maxPauseSleepMillis = 30_000;
 
 export class Consumer implements StreamListener, CoreOwner {
   formerFilterUpTo = 0;
@@ -106,18 +98,13 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #push: PushReceiver | null;
   readonly #receiver: Receiver;
   readonly #redeliveryTimer: RedeliveryTimer;
-  // Most consumers never need these timers, or only at first, so they are created on demand.
+  readonly #inactivity: InactivityWatch;
+  // Most consumers never need these parts, or only at first, so they are created on demand.
   #beginTimer: OneShotTimer | null = null;
-  #activeUntil: number = Number.NEGATIVE_INFINITY;
-  #inactivityTimer: OneShotTimer | null = null;
-  /** Set while pending messages make the inactivity timer run for longer than the threshold. */
-  #shortenInactivityTimer: (() => void) | null = null;
-  #pauseTimer: OneShotTimer | null = null;
+  #pause: ConsumerPause | null = null;
   #order: KeyOrder | null = null;
   #limitMeter: LimitMeter | null = null;
-  /** The undelivered and the unacknowledged messages before a bulk removal for max_age. */
-  #undeliveredBeforeExpiry = 0;
-  #pendingBeforeExpiry = 0;
+  #beforeExpiry: Unfinished = nothingUnfinished;
   readonly #turn: () => void;
   #filter: SubjectFilter;
   /** Read from the configuration on demand. */
@@ -149,6 +136,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#receiver = receiver;
     this.#delivery = new Delivery(core, receiver, this.#ackFailover);
     this.#redeliveryTimer = new RedeliveryTimer(core);
+    this.#inactivity = new InactivityWatch(core, receiver, this.#pull);
   }
 
   *recover(): Gradual<void> {
@@ -197,7 +185,11 @@ export class Consumer implements StreamListener, CoreOwner {
     const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);
-    this.#choosePosition(copied?.areStored === true);
+    moveToStart(core, this.#recovered, copied?.areStored === true);
+    this.formerFilterUpTo = this.#recovered === null ? 0 : core.ledger.deliveredStream;
+    if (core.config.sourcing) {
+      this.reset(0n, () => undefined);
+    }
     core.stateStore.started();
     this.#applySettings();
     this.#warnOfIgnoredKeys();
@@ -223,7 +215,7 @@ export class Consumer implements StreamListener, CoreOwner {
       }
     });
     this.#push?.start();
-    this.#watchInactivity();
+    this.#inactivity.restart();
     this.#applyPause();
     this.#redeliveryTimer.arm();
     if (this.#recovered === null) {
@@ -297,7 +289,7 @@ export class Consumer implements StreamListener, CoreOwner {
   inheritReceivers(inheritance: Inheritance): void {
     this.#receiver.inherit(inheritance);
     if (inheritance.settleMillis > 0) {
-      this.#activeUntil = this.#core.now + failoverActiveMillis;
+      this.#inactivity.onFailover();
     }
     if (inheritance.states.length > 0) {
       this.wantPump();
@@ -355,8 +347,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#push?.stop();
     this.#redeliveryTimer.stop();
     this.stopBackgroundWork();
-    this.#inactivityTimer?.stop();
-    this.#pauseTimer?.stop();
+    this.#inactivity.stop();
+    this.#pause?.stop();
     this.#limitMeter?.stop();
     core.missed?.stop();
     for (const owned of this.#owned.splice(0)) {
@@ -376,16 +368,11 @@ export class Consumer implements StreamListener, CoreOwner {
    * includes the consumer's position, so delivery waits for `update` or `cancelUpdate`.
    */
   prepareUpdate(wanted: ConsumerConfig): ConsumerConfig {
-    const { config, cursor, ledger } = this.#core;
-    const { stream } = this.#deps;
-    if (stream.config.retention !== "workqueue" || this.#hasFilterOf(wanted)) {
-      return withFormerFilters(wanted, config);
+    if (this.#deps.stream.config.retention !== "workqueue" || hasFilter(wanted, this.#filter)) {
+      return withFormerFilters(wanted, this.config);
     }
     this.#delivery.isRefiltering = true;
-    // A search in the background would move the cursor.
-    cursor.recount();
-    const passed = Math.max(cursor.next, ledger.nextInStream) - 1;
-    return withReplacedFilter(wanted, config, passed, firstExisting(stream.store));
+    return withFilterChange(this.#core, wanted);
   }
 
   /** The result of `prepareUpdate` could not be stored. */
@@ -419,7 +406,7 @@ export class Consumer implements StreamListener, CoreOwner {
       core.applyLowerMaxDeliver();
     }
     if (old.inactiveThresholdNanos !== config.inactiveThresholdNanos) {
-      this.#watchInactivity();
+      this.#inactivity.restart();
     }
     if (old.pauseUntilNanos !== config.pauseUntilNanos) {
       this.#applyPause();
@@ -536,44 +523,20 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     const { firstNeeded, trackedFrom } = core.ledger;
     this.#noteReset(core.now);
-    core.ledger.startAt(start, (exceeded) => this.deadLetters?.isOwed(exceeded) === true);
-    // A migration or a source resets its consumer to continue where it was, and must skip nothing.
-    const isContinued =
-      sequence > 0n || core.config.sourcing || core.config.ackPolicy === "flow_control";
-    core.cursor.startAt(start, core.config, isContinued ? 0 : this.#deps.stream.visibleSequence);
-    core.lastDelivered = 0;
-    core.lastAcknowledged = 0;
-    core.stateStore.writeSnapshot();
+    moveForReset(core, start, sequence > 0n);
     this.#order?.start();
     // A sourcing consumer also resets itself at startup, when the other consumers may not be
     // listening yet.
     if (start > firstNeeded && this.#hasBegun) {
-      this.#releaseFrom(firstNeeded);
+      releaseFrom(core, firstNeeded);
     }
     this.wantPump();
-    const reply = (): void => core.stateStore.whenDurable((failure) => onDone(failure, start));
-    const { store, config } = this.#deps.stream;
-    const losesProof = config.retention === "workqueue" && core.ledger.trackedFrom > trackedFrom;
-    if (losesProof && !core.stateStore.isReplicated && store.failure === null) {
-      // Recovery can no longer repeat the removals of the jobs that were acknowledged so far.
-      store.whenSynced(reply);
-    } else {
-      reply();
-    }
+    whenResetIsDurable(core, trackedFrom, (failure) => onDone(failure, start));
   }
 
-  /**
-   * Gives up the proof of the acknowledgements so far, so that they cause no further removal from a
-   * work queue. The promise resolves when that is durable, or when it has failed.
-   */
+  /** See the function of this name. */
   forgetAcknowledged(): Promise<unknown> {
-    const { ledger, stateStore } = this.#core;
-    const first = Math.max(ledger.trackedFrom, firstExisting(this.#deps.stream.store));
-    if (this.#isRunning && first <= ledger.floorStream) {
-      ledger.trackedFrom = ledger.floorStream + 1;
-      stateStore.writeSnapshot();
-    }
-    return new Promise((resolve) => stateStore.whenDurable(resolve));
+    return forgetAcknowledged(this.#core);
   }
 
   // --- stream events
@@ -583,50 +546,15 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   onRemoved(sequence: number, isPurged = false, limit: StreamLimit | null = null): void {
-    const core = this.#core;
-    if (core.isFenced) {
-      return;
-    }
-    const isAhead = core.cursor.removed(sequence);
-    if (limit !== null && (isAhead || core.ledger.isUnfinished(sequence))) {
-      core.noteMissed(limit, 1);
-    }
-    // Each publish to a full stream comes here for every lagging consumer, whose ledger does not
-    // know the message.
-    if (isAhead && !isPurged && this.#order === null) {
-      return;
-    }
-    const { store } = this.#deps.stream;
-    if (isPurged || this.#order !== null) {
-      core.removedTicket = store.written;
-    }
-    if (isPurged && core.isUndelivered(sequence)) {
-      this.#order?.onPurged();
-    }
-    if (applyRemoval(core.ledger, store, sequence, isPurged, core)) {
-      this.touch();
-    }
+    followRemoval(this.#core, sequence, isPurged, limit);
   }
 
-  /**
-   * A bulk removal may empty the store without naming its messages, so the missed ones are the
-   * difference between two counts.
-   */
   onExpiring(below: number): void {
-    const { cursor, ledger } = this.#core;
-    const hasAny = cursor.next < below || ledger.order !== null;
-    this.#undeliveredBeforeExpiry = hasAny ? (cursor.exactPending ?? 0) : 0;
-    this.#pendingBeforeExpiry = ledger.pendingBelow(below);
+    this.#beforeExpiry = countBeforeExpiry(this.#core, below);
   }
 
   onExpired(below: number): void {
-    const core = this.#core;
-    const before = this.#undeliveredBeforeExpiry;
-    const undelivered = before === 0 ? 0 : Math.max(0, before - core.cursor.pending);
-    const missed = undelivered + this.#pendingBeforeExpiry - core.ledger.pendingBelow(below);
-    if (missed > 0 && !core.isFenced) {
-      core.noteMissed(streamLimit.maxAge, missed);
-    }
+    followExpiry(this.#core, below, this.#beforeExpiry);
   }
 
   get backlog(): Backlog {
@@ -634,26 +562,11 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   onPurging(from: number, below: number): void {
-    const core = this.#core;
-    const { store } = this.#deps.stream;
-    // With order per key, a dropped message would free its key before the purge is durable.
-    if (!core.isFenced && this.#order === null && core.ledger.pending.size > 0) {
-      core.removedTicket = store.written;
-      applyPurgeProgress(core.ledger, store, from, below);
-    }
+    followPurgeProgress(this.#core, from, below);
   }
 
   onPurged(isPrefix = false, isReported = false): void {
-    const core = this.#core;
-    const { store } = this.#deps.stream;
-    if (core.isFenced) {
-      return;
-    }
-    core.removedTicket = store.written;
-    applyPurge(core.ledger, store, isPrefix, isReported);
-    this.#order?.onPurged();
-    core.cursor.purged();
-    this.wantPump();
+    followPurge(this.#core, isPrefix, isReported);
   }
 
   needs(sequence: number): boolean {
@@ -661,17 +574,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   provesAcknowledged(message: MessageView): boolean {
-    const { ledger, config, awaitsAcks } = this.#core;
-    const { sequence } = message;
-    this.#formerFilters ??= formerFiltersOf(config);
-    return (
-      ledger.provesAcknowledged(sequence, awaitsAcks) &&
-      // This policy passes matching messages without delivering them.
-      config.deliverPolicy !== "last_per_subject" &&
-      this.#formerFilters.every(
-        ({ upTo, filter }) => sequence > upTo || filter?.matches(message.subject) === true,
-      )
-    );
+    this.#formerFilters ??= formerFiltersOf(this.config);
+    return provesAcknowledged(this.#core, this.#formerFilters, message);
   }
 
   // --- events from the consumer's components
@@ -730,10 +634,7 @@ export class Consumer implements StreamListener, CoreOwner {
     if (core.hasAcknowledged) {
       core.hasAcknowledged = false;
       core.lastAcknowledged = core.now;
-      if (this.#pull !== null) {
-        this.#pull.lastUsed = core.lastAcknowledged;
-        this.#shortenInactivityTimer?.();
-      }
+      this.#inactivity.onAcknowledged();
     }
     core.stateStore.settle();
     // A redelivery is sent before the confirmation of an acknowledgement that followed it.
@@ -770,145 +671,16 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Starts the timer that reports the consumer as inactive, if it has an inactive threshold. */
-  #watchInactivity(): void {
-    const { random, events } = this.#deps;
-    const { inactiveThresholdNanos } = this.config;
-    const grace = this.#pull === null ? 0 : graceMillis + random.below(graceRangeMillis);
-    const threshold = Number(inactiveThresholdNanos) / nanosPerMilli + grace;
-    const watchedSince = this.#core.now;
-    const millisLeft = (): number => {
-      const idleSince = Math.max(this.#receiver.idleSince, this.#activeUntil);
-      const isInUse = idleSince === Number.POSITIVE_INFINITY || this.#awaitsSwitch(watchedSince);
-      const left = isInUse ? threshold : idleSince + threshold - this.#core.now;
-      this.#shortenInactivityTimer = left > threshold ? countDown : null;
-      return left;
-    };
-    const countDown = (): void => {
-      this.#shortenInactivityTimer = null;
-      this.#inactivityTimer ??= new OneShotTimer(this.#deps);
-      this.#inactivityTimer.countDown(threshold, millisLeft, () => {
-        // A client may have arrived while a quorum was confirming the leadership.
-        const end = (): void => (millisLeft() > 0 ? this.#watchInactivity() : events.onInactive());
-        this.#core.whenLeading(() => {
-          if (this.#isRunning) {
-            end();
-          }
-        });
-      });
-    };
-    this.#inactivityTimer?.stop();
-    this.#shortenInactivityTimer = null;
-    if (inactiveThresholdNanos > 0n) {
-      countDown();
-    }
-  }
-
-  /**
-   * Whether a migration has moved this consumer, and its client may still be connected to the
-   * origin.
-   */
-  #awaitsSwitch(watchedSince: number): boolean {
-    const { stream, clock } = this.#deps;
-    if (isMigrationCopy(stream.config.metadata)) {
-      // Watches, and the readers with which the command verifies the copy, have not moved.
-      const { durable, ackPolicy, memoryStorage } = this.config;
-      return durable !== "" || ackPolicy !== "none" || !memoryStorage;
-    }
-    const { migratedMillis = 0 } = stream;
-    const openMillis = clock.wallMillis() - migratedMillis;
-    if (
-      openMillis > maxSwitchMillis ||
-      Number(this.createdNanos / bigNanosPerMilli) >= migratedMillis
-    ) {
-      return false;
-    }
-    const usedAt = this.#pull?.lastUsed ?? this.#receiver.idleSince;
-    return usedAt <= Math.max(watchedSince, this.#core.now - openMillis);
-  }
-
-  /** Pauses delivery until `pause_until`, or resumes it if that time is not set or has passed. */
   #applyPause(): void {
-    const { pauseUntilNanos: until } = this.config;
-    const { clock } = this.#deps;
-    // No advisory is due if only an unconfirmed clock has prolonged a pause that had ended.
-    let wasAhead = false;
-    // Checked again when the timer fires, because long timers are capped and the wall clock may
-    // have been adjusted.
-    const millisLeft = (): number => {
-      const left = until === null || until <= 0n ? null : until - deadlineNowNanos(clock);
-      const millis = left === null ? Number.NEGATIVE_INFINITY : Number(left) / nanosPerMilli;
-      wasAhead ||= millis > 0;
-      if (
-        clock.agreement === "pending" ? left !== null : clock.agreement === "none" && millis > 0
-      ) {
-        return unconfirmedPauseMillis;
-      }
-      return millis > 0 ? Math.min(Math.floor(millis) + 1, maxPauseSleepMillis) : 0;
-    };
-    const millis = millisLeft();
-    this.#delivery.isPaused = millis > 0;
-    this.#pauseTimer?.stop();
-    if (millis > 0) {
-      this.#pauseTimer ??= new OneShotTimer(this.#deps);
-      this.#pauseTimer.countDown(millis, millisLeft, () => {
-        this.#delivery.isPaused = false;
-        if (wasAhead) {
-          this.#core.advisories.paused(false, until);
-        }
-        this.#pumpInTime();
-      });
+    if (this.config.pauseUntilNanos !== null) {
+      this.#pause ??= new ConsumerPause(this.#core, this.#delivery, () => this.#pumpInTime());
     }
-  }
-
-  // --- start position and filter changes
-
-  #choosePosition(arePendingStored: boolean): void {
-    const core = this.#core;
-    const { ledger, cursor, config } = core;
-    const { store } = this.#deps.stream;
-    if (this.#recovered === null) {
-      const { isAdopted = false } = this.#deps;
-      if (isAdopted) {
-        core.warn("has lost its state; it starts again from where it was created");
-      }
-      cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null, (start) => {
-        ledger.startAt(start);
-        core.stateStore.writeSnapshot();
-      });
-    } else {
-      const { lastSequence } = store.state;
-      // A replicated stream cannot have lost messages that its consumers' state refers to, so the
-      // position is that of a reset.
-      const mayBeAhead = config.optStartSequence > 0n || core.stateStore.isReplicated;
-      const isAhead = ledger.deliveredConsumer === 0 && mayBeAhead;
-      if (ledger.nextInStream - 1 > lastSequence && !isAhead) {
-        core.warn(
-          `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`,
-        );
-        ledger.cutTo(lastSequence);
-        core.stateStore.writeSnapshot();
-      }
-      applyMissedRemovals(ledger, store, arePendingStored);
-      cursor.moveTo(ledger.nextInStream, this.#recovered);
-      this.formerFilterUpTo = ledger.deliveredStream;
-    }
-    if (config.replay === "original") {
-      core.pacing ??= new Pacing();
-      core.pacing.replayUpTo(store.state.lastSequence);
-    }
-    if (config.sourcing) {
-      this.reset(0n, () => undefined);
-    }
-  }
-
-  #hasFilterOf(config: ConsumerConfig): boolean {
-    return sortedPatterns(new SubjectFilter(filtersOf(config))) === sortedPatterns(this.#filter);
+    this.#pause?.apply();
   }
 
   #refilter(): void {
     const core = this.#core;
-    if (this.#hasFilterOf(core.config)) {
+    if (hasFilter(core.config, this.#filter)) {
       return;
     }
     const { stream } = this.#deps;
@@ -919,62 +691,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#listening = stream.listen(this);
     core.cursor.recount();
     this.#order?.onRefiltered();
-    this.#releaseFrom(core.ledger.floorStream + 1, former);
-  }
-
-  /**
-   * Removes the matching messages at or after `from` that were kept only for this consumer: those
-   * of an interest stream, or a work queue's finished jobs that waited for a copy.
-   */
-  #releaseFrom(from: number, filter?: SubjectFilter): void {
-    const { stream } = this.#deps;
-    if (stream.config.retention === "interest" || this.isSourcing) {
-      stream.reconcile(from, undefined, filter);
-    }
+    releaseFrom(core, core.ledger.floorStream + 1, former);
   }
 }
 
-function sortedPatterns(filter: SubjectFilter): string {
-  return filter.isAll ? ">" : [...filter.patterns].sort().join(" ");
-}
-
-/**
- * A reset without a sequence continues after the ack floor. On a work queue it also passes the jobs
- * that were given up before the first pending one, which the floor may not have passed yet. With
- * ordering per key, it has.
- */
-function startOfPlainReset({ ledger, deps }: OwnedCore): number {
-  const { pending, exceeded, order } = ledger;
-  if (deps.stream.config.retention !== "workqueue" || exceeded.size === 0 || order !== null) {
-    return ledger.floorStream + 1;
-  }
-  return pending.size === 0 ? ledger.nextInStream : pending.sequence(pending.first());
-}
-
-/** Returns the start sequence for a reset, or the reason why the deliver policy forbids it. */
-function startOfReset(core: OwnedCore, sequence: bigint): number | string {
-  if (sequence === 0n) {
-    return startOfPlainReset(core);
-  }
-  const { config } = core;
-  const { store } = core.deps.stream;
-  const wanted = startSequenceOf(sequence);
-  switch (config.deliverPolicy) {
-    case "all":
-      return wanted;
-    case "by_start_sequence":
-      return sequence < config.optStartSequence ? "below start seq" : wanted;
-    case "by_start_time": {
-      const micros = Number((config.optStartTimeNanos ?? 0n) / bigNanosPerMicro);
-      const first = attemptRead(() => store.sequenceAt(micros));
-      if (first === "unavailable") {
-        return unreadableNow;
-      }
-      return wanted < first ? "below start time" : wanted;
-    }
-    default:
-      // No other request could give such a consumer the position that it had at the origin of a
-      // migration.
-      return isMigrationCopy(core.deps.stream.config.metadata) ? wanted : "not allowed";
-  }
-}

@@ -1,0 +1,85 @@
+// Updates a running consumer when its stream removes messages: its cursor, its ledger and its count
+// of missed messages.
+
+import { type StreamLimit, streamLimit } from "../stream/limit-removals.ts";
+import type { OwnedCore } from "./consumer-core.ts";
+import { applyPurge, applyPurgeProgress, applyRemoval } from "./state/removals.ts";
+
+/** The numbers of undelivered and of unacknowledged messages. */
+export interface Unfinished {
+  readonly undelivered: number;
+  readonly pending: number;
+}
+
+export const nothingUnfinished: Unfinished = { undelivered: 0, pending: 0 };
+
+export function followRemoval(
+  core: OwnedCore,
+  sequence: number,
+  isPurged: boolean,
+  limit: StreamLimit | null,
+): void {
+  if (core.isFenced) {
+    return;
+  }
+  const isAhead = core.cursor.removed(sequence);
+  if (limit !== null && (isAhead || core.ledger.isUnfinished(sequence))) {
+    core.noteMissed(limit, 1);
+  }
+  // Each publish to a full stream comes here for every lagging consumer, whose ledger does not
+  // know the message.
+  if (isAhead && !isPurged && core.order === null) {
+    return;
+  }
+  const { store } = core.deps.stream;
+  if (isPurged || core.order !== null) {
+    core.removedTicket = store.written;
+  }
+  if (isPurged && core.isUndelivered(sequence)) {
+    core.order?.onPurged();
+  }
+  if (applyRemoval(core.ledger, store, sequence, isPurged, core)) {
+    core.owner.touch();
+  }
+}
+
+/**
+ * A bulk removal for max_age may empty the store without naming its messages, so the missed ones
+ * are the difference between two counts.
+ */
+export function countBeforeExpiry({ cursor, ledger }: OwnedCore, below: number): Unfinished {
+  const hasAny = cursor.next < below || ledger.order !== null;
+  const undelivered = hasAny ? (cursor.exactPending ?? 0) : 0;
+  const pending = ledger.pendingBelow(below);
+  return undelivered + pending === 0 ? nothingUnfinished : { undelivered, pending };
+}
+
+export function followExpiry(core: OwnedCore, below: number, before: Unfinished): void {
+  const undelivered =
+    before.undelivered === 0 ? 0 : Math.max(0, before.undelivered - core.cursor.pending);
+  const missed = undelivered + before.pending - core.ledger.pendingBelow(below);
+  if (missed > 0 && !core.isFenced) {
+    core.noteMissed(streamLimit.maxAge, missed);
+  }
+}
+
+export function followPurgeProgress(core: OwnedCore, from: number, below: number): void {
+  const { store } = core.deps.stream;
+  // With order per key, a dropped message would free its key before the purge is durable.
+  if (!core.isFenced && core.order === null && core.ledger.pending.size > 0) {
+    core.removedTicket = store.written;
+    applyPurgeProgress(core.ledger, store, from, below);
+  }
+}
+
+export function followPurge(core: OwnedCore, isPrefix: boolean, isReported: boolean): void {
+  const { store } = core.deps.stream;
+  if (core.isFenced) {
+    return;
+  }
+  core.removedTicket = store.written;
+  applyPurge(core.ledger, store, isPrefix, isReported);
+  core.order?.onPurged();
+  core.cursor.purged();
+  core.owner.wantPump();
+}
