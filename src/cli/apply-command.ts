@@ -6,7 +6,7 @@ import { ServerError } from "../base/server-error.ts";
 import type { ApiFailure } from "../client/api-request.ts";
 import { noRespondersError } from "../client/client-connection.ts";
 import { type Change, isChange } from "../definitions/comparison.ts";
-import type { Outcome } from "../definitions/executor.ts";
+import type { Outcome } from "../definitions/outcome.ts";
 import { readDefinitionsFile } from "../definitions/read-definitions.ts";
 import { Reconciler } from "../definitions/reconciler.ts";
 import { movesIn, type SubjectMove } from "../definitions/subject-moves.ts";

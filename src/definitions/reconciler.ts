@@ -17,15 +17,11 @@ import {
 import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
-import {
-  blockedByLaterRound,
-  execute,
-  type Outcome,
-  returnSubjects,
-  type Send,
-} from "./executor.ts";
+import { blockedByLaterRound, execute } from "./executor.ts";
 import { inParallel, maxConcurrentRequests } from "./in-parallel.ts";
+import type { Outcome, Send } from "./outcome.ts";
 import { createdInSteps, planRetry, planSteps } from "./plan.ts";
+import { returnSubjects } from "./subject-moves.ts";
 import { withdrawUnconsumed } from "./unconsumed-subjects.ts";
 
 const timeoutMillis = 10_000;

@@ -1,12 +1,16 @@
-// Finds the subjects that a file moves from one stream to another, and plans their return if the
+// Finds the subjects that a file moves from one stream to another, and gives them back if the
 // other stream has not taken them. Subjects may not overlap, so the former stream must release a
 // subject before the server can accept or reject the new one.
 
+import type { Result } from "../base/result.ts";
+import type { ApiFailure } from "../client/api-request.ts";
 import { commonSubjects, coversAll, shareSubjects } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { type Difference, updatedConfig } from "./differences.ts";
+import { inParallel } from "./in-parallel.ts";
+import type { Outcome, Send } from "./outcome.ts";
 import { originsIn, risks, textsIn } from "./update-rules.ts";
 
 export interface SubjectMove {
@@ -38,6 +42,61 @@ export function movesIn(changes: readonly Change[]): readonly SubjectMove[] {
         })),
       );
   });
+}
+
+/** Gives each subject back to its former stream if the stream that was to take it has failed. */
+export async function returnSubjects(
+  outcomes: readonly Outcome[],
+  send: Send,
+): Promise<readonly Outcome[]> {
+  const failures = new Set(outcomes.filter(({ failure }) => failure).map(({ change }) => change));
+  const changes = outcomes.map(({ change }) => change);
+  const moves = Map.groupBy(movesIn(changes), ({ from }) => from);
+  const lookUp = ({ definition }: Change) => send(`STREAM.INFO.${definition.stream}`);
+  return inParallel(outcomes, async (outcome) => {
+    const own = moves.get(outcome.change) ?? [];
+    const moved = own.filter(({ to }) => failures.has(to)).map(({ subject }) => subject);
+    if (moved.length === 0) {
+      return outcome;
+    }
+    const others: JsonObject[] = [];
+    for (const change of new Set(own.map(({ to }) => to))) {
+      // If a stream that does not respond has the subject, the server rejects the return.
+      const reply = await lookUp(change);
+      others.push(reply.ok ? reply.value : {});
+    }
+    const { definition } = outcome.change;
+    const current = await lookUp(outcome.change);
+    if (!current.ok) {
+      return { ...outcome, returned: returnText(definition, moved, current) };
+    }
+    const update = planReturn(definition, moved, current.value, others);
+    if (update === null) {
+      return outcome;
+    }
+    if (mayDiscardReturned(definition.stream, current.value, changes)) {
+      return { ...outcome, returned: withheldText(definition, update.subjects) };
+    }
+    const reply = await send(`STREAM.UPDATE.${definition.stream}`, update.config);
+    return { ...outcome, returned: returnText(definition, update.subjects, reply) };
+  });
+}
+
+function returnText(
+  { label }: Definition,
+  subjects: readonly string[],
+  reply: Result<JsonObject, ApiFailure>,
+): string {
+  const [noun, verb] = subjects.length === 1 ? ["subject", "was"] : ["subjects", "were"];
+  const names = `${noun} ${subjects.join(", ")}`;
+  return reply.ok
+    ? `${names} ${verb} given back to ${label}, because the move has failed`
+    : `${names} may have no stream, because the move has failed and so has the return to ${label}: ${reply.refusal.description}`;
+}
+
+function withheldText({ label }: Definition, subjects: readonly string[]): string {
+  const [noun, verb] = subjects.length === 1 ? ["subject", "has"] : ["subjects", "have"];
+  return `${noun} ${subjects.join(", ")} ${verb} no stream, because the move has failed and ${label} could discard those messages after the forced update: correct the errors above, and apply the file again`;
 }
 
 /**

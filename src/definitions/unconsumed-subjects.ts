@@ -5,8 +5,8 @@ import { coversAll, shareSubjects } from "../config/subject-lists.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
 import { updatedConfig } from "./differences.ts";
-import type { Outcome, Send } from "./executor.ts";
 import { inParallel } from "./in-parallel.ts";
+import type { Outcome, Send } from "./outcome.ts";
 import { filtersOf, textsIn } from "./update-rules.ts";
 
 /** Returns the configurations of all of a stream's consumers, or null if they are unknown. */

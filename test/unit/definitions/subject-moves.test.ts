@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import { accepted, refused } from "../../../src/base/result.ts";
-import { returnSubjects } from "../../../src/definitions/executor.ts";
-import { mayDiscardReturned, movesIn } from "../../../src/definitions/subject-moves.ts";
+import {
+  mayDiscardReturned,
+  movesIn,
+  returnSubjects,
+} from "../../../src/definitions/subject-moves.ts";
 import { changesBetween, nameOf, storedStreams } from "./stored-streams.ts";
 
 /** Expands `A=a,b B=c` to the streams A and B with these subjects. */
