@@ -1,7 +1,6 @@
 // Assembles a consumer from its components, manages its lifecycle, and passes API requests and
 // stream events on to them. It uses its stream only through stream-access.ts.
 
-import { hasFilter, provesAcknowledged, withFilterChange } from "./filter-change.ts";
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Length } from "../../base/text.ts";
@@ -26,11 +25,7 @@ import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
 import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
 import { checkConsumerUpdate } from "./config/consumer-config-check.ts";
 import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
-import {
-  type FormerFilter,
-  formerFiltersOf,
-  withFormerFilters,
-} from "./config/former-filters.ts";
+import { type FormerFilter, formerFiltersOf, withFormerFilters } from "./config/former-filters.ts";
 import { checkKeyOrder, keyOrderOf } from "./config/key-order-config.ts";
 import { type CoreOwner, OwnedCore } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
@@ -39,6 +34,7 @@ import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
+import { hasFilter, provesAcknowledged, withFilterChange } from "./filter-change.ts";
 import { InactivityWatch } from "./inactivity-watch.ts";
 import { LimitMeter, type LimitUse } from "./limit-use.ts";
 import type { MissedMessages } from "./missed-messages.ts";
@@ -694,4 +690,3 @@ export class Consumer implements StreamListener, CoreOwner {
     releaseFrom(core, core.ledger.floorStream + 1, former);
   }
 }
-
