@@ -137,6 +137,27 @@ export function configOf(fields: readonly ConfigField[], form: FormData): Config
   return config;
 }
 
+/** The server keeps these metadata keys if an update omits them. */
+const guaranteeKeys: readonly string[] = [
+  "midge.reads",
+  "midge.write_caching",
+  "midge.dead_letter.subject",
+  "midge.order.on_failure",
+];
+
+/** Gives an empty value to each guarantee that the user has removed from the form. */
+export function withRemovals(config: Config, loaded: Config): Config {
+  const removals = Object.entries(loaded["metadata"] ?? {})
+    .filter(([key, value]) => guaranteeKeys.includes(key) && value !== "")
+    .map(([key]) => [key, ""]);
+  return removals.length === 0
+    ? config
+    : {
+        ...config,
+        metadata: { ...Object.fromEntries(removals), ...(config["metadata"] as Config) },
+      };
+}
+
 /**
  * Returns a FieldError for the field that the error mentions first, or the failure itself if it
  * mentions none.

@@ -13,6 +13,7 @@ import {
   fieldText,
   otherField,
   otherSettings,
+  withRemovals,
 } from "./config-fields.ts";
 
 interface ConfigButtonProps {
@@ -93,17 +94,22 @@ function Inputs({ fields, load }: ConfigButtonProps): JSX.Element {
 
 export function ConfigButton(props: ConfigButtonProps): JSX.Element {
   const { title, description, canDestroy = false, fields, save } = props;
+  const loaded = useRef<Config>({});
+  const load = async (): Promise<Config> => {
+    loaded.current = await props.load();
+    return loaded.current;
+  };
   const run = async (form: FormData): Promise<void> => {
     if (!form.has(otherField)) {
       throw new Error("The current configuration has not been loaded.");
     }
-    await save(configOf(fields, form)).catch((failure: unknown) => {
+    await save(withRemovals(configOf(fields, form), loaded.current)).catch((failure: unknown) => {
       throw atField(fields, failure);
     });
   };
   return (
     <ActionButton title={title} description={description} canDestroy={canDestroy} run={run}>
-      <Inputs {...props} />
+      <Inputs {...props} load={load} />
     </ActionButton>
   );
 }

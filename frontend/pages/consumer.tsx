@@ -227,7 +227,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
   }
   const props = { account, stream, consumer };
   const metadata = (consumer.config["metadata"] ?? {}) as Readonly<Record<string, string>>;
-  const deadLetterSubject = metadata["midge.dead_letter.subject"];
+  const deadLetterSubject = metadata["midge.dead_letter.subject"] ?? "";
   return (
     <StreamSettings.Provider value={value.config}>
       <Panel title={title} note={visible(account)}>
@@ -246,7 +246,7 @@ export function Consumer({ route }: { readonly route: Route }): JSX.Element {
       {value.history === undefined ? null : <AssetGraphs history={value.history} />}
       <Unacknowledged {...props} />
       {isOwn ? <Pending {...props} /> : null}
-      {isOwn && deadLetterSubject !== undefined ? (
+      {isOwn && deadLetterSubject !== "" ? (
         <ConsumerDeadLetters subject={deadLetterSubject} />
       ) : null}
     </StreamSettings.Provider>

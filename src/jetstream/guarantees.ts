@@ -1,5 +1,5 @@
 // Finds the guarantees that an update removes, and those that the server requires and a stream
-// lacks. They are chosen in metadata, which a tool that does not know it drops from an update.
+// lacks.
 
 import { type StreamGuarantee, streamGuarantees } from "../base/stream-guarantee.ts";
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";

@@ -45,6 +45,25 @@ test(
   limitMillis,
 );
 
+test("apply removes a guarantee that has an empty value in the file", async () => {
+  const file = (reads: string, caching: string, onFailure: string, dead_letter_subject: string) => {
+    const ordered = { "midge.order.key": "subject", "midge.order.on_failure": onFailure };
+    const consumers = [{ name: "c", dead_letter_subject, metadata: ordered }];
+    const metadata = { "midge.reads": reads, "midge.write_caching": caching };
+    return { streams: [{ name: "D" }, { name: "S", metadata, consumers }] };
+  };
+  await using server = await createServer({
+    definitions: file("linearizable", "false", "block", "D"),
+  });
+  await using client = await clientOf(server.url);
+  const removed = file("", "", "", "");
+  expect(await apply(server.url, removed, "--force")).toEndWith("exit 0");
+  expect(await apply(server.url, removed, "--dry-run")).toEndWith("exit 0");
+  const infos = [await client.streams.info("S"), await client.consumers.info("S", "c")];
+  const values = infos.flatMap(({ config }) => Object.values(config.metadata ?? {}));
+  expect(values.join(" ")).not.toMatch(/linearizable|false|block|D/);
+});
+
 test("a change to interest retention keeps the messages for a consumer of the same file", async () => {
   await using server = await createServer({ definitions: { streams: [{ name: "S" }] } });
   await using client = await clientOf(server.url);

@@ -79,6 +79,35 @@ async function checkTexts({ manager, page }: Workplace): Promise<void> {
   await manager.streams.delete("JOBS");
 }
 
+async function checkRemovedGuarantees({ manager, page }: Workplace): Promise<void> {
+  const key = "midge.dead_letter.subject";
+  const metadata = { "midge.reads": "linearizable" };
+  await manager.streams.add({ name: "SAFE", subjects: ["safe.*"], metadata });
+  await manager.consumers.add("SAFE", {
+    durable_name: "workers",
+    ack_policy: "explicit",
+    filter_subject: "safe.job",
+    metadata: { [key]: "safe.dead" },
+  });
+  await goTo(page, "#/stream/APP/SAFE/workers");
+  const consumerDialog = await openDialog(page, "Edit consumer", { [key]: "" });
+  await confirm(consumerDialog, "Edit consumer");
+  await consumerDialog.waitFor({ state: "hidden" });
+  const consumer = await manager.consumers.info("SAFE", "workers");
+  ensure(!consumer.config.metadata?.[key], "the consumer still has its dead letter subject");
+  await goTo(page, "#/stream/APP/SAFE");
+  await openDetails(page);
+  const dialog = await openDialog(page, "Edit stream");
+  await dialog.getByText("Other settings").click();
+  const json = dialog.locator("textarea");
+  await json.fill(JSON.stringify({ ...JSON.parse(await json.inputValue()), metadata: {} }));
+  await confirm(dialog, "Edit stream");
+  await dialog.waitFor({ state: "hidden" });
+  const { config } = await manager.streams.info("SAFE");
+  ensure(!config.metadata?.["midge.reads"], "the stream still has linearizable reads");
+  await manager.streams.delete("SAFE");
+}
+
 async function checkBusyQueue({ checks, connection, manager, page }: Workplace): Promise<void> {
   await manager.streams.add({ name: "BUSY", subjects: ["busy"], retention: "workqueue" });
   await manager.consumers.add("BUSY", { durable_name: "workers", ack_policy: "explicit" });
@@ -133,6 +162,7 @@ export async function checkStreamPage(place: Workplace): Promise<void> {
     ["a work queue opens on its consumers, and each tab has its own link", checkTabs],
     ["a link without a tab opens the one that its parameters belong to", checkLinks],
     ["a work queue's summary and its consumer's dialog read plainly", checkTexts],
+    ["a guarantee that is deleted from a form is removed", checkRemovedGuarantees],
     ["an empty work queue says that acknowledged jobs leave", checkBusyQueue],
     ["missed messages appear in the consumer's row, on its page and as a problem", checkMissed],
     ["on a phone, a stream's tabs are on the first screen", checkPhone],

@@ -17,6 +17,7 @@ import {
   type Kind,
   listOf,
   mapped,
+  maybe,
   optional,
   plainText,
   record,
@@ -40,7 +41,7 @@ const action = word(["", "create", "update"], {
   refusal: (written) => `unknown consumer action: ${written}`,
 });
 
-type ConfigRecord = ConsumerConfig & { readonly deadLetterSubject: string };
+type ConfigRecord = ConsumerConfig & { readonly deadLetterSubject: string | null };
 
 const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   durable: optional("durable_name", plainText),
@@ -80,7 +81,7 @@ const configRecord = record<ConfigRecord>("server.ConsumerConfig", {
   priorityTimeoutNanos: optional("priority_timeout", durationNanos),
   // A Midge extension. Responses report it in the metadata, so that clients that reject unknown
   // fields accept them.
-  deadLetterSubject: optional("dead_letter_subject", plainText),
+  deadLetterSubject: optional("dead_letter_subject", maybe(plainText)),
 });
 
 export const consumerConfigKind: Kind<ConsumerConfig> = mapped(
@@ -93,7 +94,7 @@ export const consumerConfigKind: Kind<ConsumerConfig> = mapped(
 
 /** Returns an object to serialize with goJson. */
 export function consumerConfigJson(config: ConsumerConfig): object {
-  return configRecord.write({ ...config, deadLetterSubject: "" });
+  return configRecord.write({ ...config, deadLetterSubject: null });
 }
 
 const requestKind = record<ConsumerRequest>("server.CreateConsumerRequest", {

@@ -19,14 +19,16 @@ export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata
 }
 
 /**
- * Moves the `dead_letter_subject` field of a request into the metadata. An empty subject means that
- * the field was not set.
+ * Moves the `dead_letter_subject` field of a request into the metadata. An empty field does not
+ * replace a subject in the request's metadata.
  */
 export function withDeadLetterSubject(
   metadata: ConsumerConfig["metadata"],
-  subject: string,
+  subject: string | null,
 ): ConsumerConfig["metadata"] {
-  return subject === "" ? metadata : { ...metadata, [subjectKey]: subject };
+  return subject === null
+    ? metadata
+    : { ...metadata, [subjectKey]: subject || deadLetterSubjectOf({ metadata }) };
 }
 
 /**

@@ -53,6 +53,15 @@ export function checkKeyOrderUpdate(old: ConsumerConfig, next: ConsumerConfig): 
     : apiErrors.consumerCreate(`${orderKey} can not be updated`);
 }
 
+/**
+ * An empty `on_failure` selects the default. It is not stored, because a replica on release 1.11
+ * would consider the settings invalid, and deliver without order.
+ */
+export function withoutEmptyOnFailure(config: ConsumerConfig): ConsumerConfig {
+  const { [onFailureKey]: onFailure, ...metadata } = config.metadata ?? {};
+  return onFailure === "" ? { ...config, metadata } : config;
+}
+
 /** Returns the settings, null if there are none, or the reason why they are invalid. */
 function readKeyOrder(config: ConsumerConfig): KeyOrderConfig | string | null {
   const metadata = config.metadata ?? {};

@@ -16,10 +16,9 @@ export function requestsCaching({ metadata }: StreamConfig): boolean {
 
 /** The server's default does not apply to its own streams, whose names begin with `$`. */
 export function usesCaching(config: StreamConfig, isDefault: boolean): boolean {
-  const isChosen =
-    config.metadata?.[cachingKey] === undefined
-      ? isDefault && !config.name.startsWith("$")
-      : requestsCaching(config);
+  const isChosen = config.metadata?.[cachingKey]
+    ? requestsCaching(config)
+    : isDefault && !config.name.startsWith("$");
   return isChosen && conflictOf(config) === null;
 }
 
@@ -32,7 +31,7 @@ export function isVolatileReplica(config: StreamConfig, isDefault: boolean): boo
 }
 
 export function cachingRefusal(config: StreamConfig): ApiError | null {
-  const value = config.metadata?.[cachingKey] ?? "false";
+  const value = config.metadata?.[cachingKey] || "false";
   if (value !== "true") {
     return value === "false" ? null : invalid(`metadata ${cachingKey} must be "true" or "false"`);
   }

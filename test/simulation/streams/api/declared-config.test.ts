@@ -75,6 +75,11 @@ class Deployment {
   }
 }
 
+function ownMetadata(reply: string): object {
+  const entries = Object.entries(JSON.parse(reply).config.metadata);
+  return Object.fromEntries(entries.filter(([key]) => !key.startsWith("_nats.")));
+}
+
 const kinds = ["standalone", "R1", "R3"];
 
 describe.each(kinds)("%s", (kind) => {
@@ -135,6 +140,48 @@ describe.each(kinds)("%s", (kind) => {
 });
 
 describe.each(kinds)("%s", (kind) => {
+  test("a stream keeps the guarantees that a request omits, until they get an empty value", async () => {
+    const run = new Deployment(kind, { cachesWrites: true });
+    const guarantees = { ...linearizable, "midge.write_caching": "false" };
+    const removed = { "midge.reads": "", "midge.write_caching": "" };
+    await run.cluster.play(async () => {
+      await run.stream("CREATE", "S", { metadata: { ...guarantees, team: "a" } });
+      expect(ownMetadata(await run.stream("UPDATE", "S"))).toEqual(guarantees);
+      await run.restart({ cachesWrites: true });
+      expect(ownMetadata(await run.stream("CREATE", "S"))).toEqual(guarantees);
+      expect(ownMetadata(await run.stream("UPDATE", "S", { metadata: removed }))).toEqual(removed);
+      expect(ownMetadata(await run.stream("CREATE", "S"))).toEqual(removed);
+      expect(run.warnings(/removed the guarantee (synced_writes)/)).toHaveLength(
+        kind === "R3" ? 1 : 0,
+      );
+      const weaker = { "midge.write_caching": "true", "midge.direct_get.allow_stale": "true" };
+      expect(ownMetadata(await run.stream("UPDATE", "S", { metadata: weaker }))).toEqual(weaker);
+      expect(ownMetadata(await run.stream("UPDATE", "S"))).toEqual({});
+    });
+  });
+
+  test("a consumer keeps the guarantees that a request omits, until they get an empty value", async () => {
+    const run = new Deployment(kind, { hasStatusInMetadata: false });
+    const ordered = { "midge.order.key": "subject" };
+    const all = { ...ordered, "midge.order.on_failure": "block", "midge.dead_letter.subject": "D" };
+    const declare = async (action: string, config: object = {}): Promise<object> =>
+      ownMetadata(await run.consumer(action, { metadata: ordered, ...config }));
+    await run.cluster.play(async () => {
+      await run.stream("CREATE", "S");
+      await run.stream("CREATE", "D");
+      await declare("create", { metadata: { ...all, team: "a" } });
+      for (const action of ["", "update", "create"]) {
+        expect(await declare(action)).toEqual(all);
+      }
+      const metadata = { ...ordered, "midge.order.on_failure": "" };
+      const removed = { ...ordered, "midge.dead_letter.subject": "" };
+      expect(await declare("update", { metadata, dead_letter_subject: "" })).toEqual(removed);
+      expect(await declare("create")).toEqual(removed);
+      expect(await declare("update")).toEqual(ordered);
+      expect(await declare("create", { dead_letter_subject: "" })).toEqual(ordered);
+    });
+  });
+
   test("each guarantee that an update removes is logged once", async () => {
     const run = new Deployment(kind, { cachesWrites: true });
     const ordered = { "midge.order.key": "subject" };
@@ -151,9 +198,12 @@ describe.each(kinds)("%s", (kind) => {
       for (const description of ["one", "two"]) {
         await run.stream("UPDATE", "S", {
           description,
-          metadata: { "midge.direct_get.allow_stale": "true" },
+          metadata: { "midge.direct_get.allow_stale": "true", "midge.reads": "" },
         });
-        await run.consumer("update", { description, metadata: ordered });
+        await run.consumer("update", {
+          description,
+          metadata: { ...ordered, "midge.order.on_failure": "", "midge.dead_letter.subject": "" },
+        });
       }
       expect(run.warnings(/(\w)': an update removed the guarantee (\w+)/)).toEqual([
         "S linearizable_reads",
@@ -181,7 +231,9 @@ describe.each(kinds)("%s", (kind) => {
       expect(await run.stream("CREATE", "KV_A", { metadata: linearizable })).toContain(
         "did_create",
       );
-      expect(await run.stream("UPDATE", "KV_A")).toContain("demand linearizable_reads");
+      expect(await run.stream("UPDATE", "KV_A", { metadata: { "midge.reads": "" } })).toContain(
+        "demand linearizable_reads",
+      );
       expect(await run.api("STREAM.INFO.KV_A")).toContain('"midge.reads":"linearizable"');
       expect(
         await run.api("STREAM.RESTORE.KV_B", { config: { name: "KV_B" }, state: {} }),

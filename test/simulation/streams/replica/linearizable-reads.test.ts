@@ -96,7 +96,8 @@ test.each([1, 3])(
     const cluster = new StreamCluster(6);
     await cluster.play(async () => {
       const origin = { ...stream, num_replicas: 1 };
-      await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...origin, metadata: {} }, success);
+      const stale = { "midge.direct_get.allow_stale": "true" };
+      await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...origin, metadata: stale }, success);
       await cluster.ask(0, "s.a", "first", success);
       const mirror = { name: "M", mirror: { name: "S" }, num_replicas: replicas };
       await cluster.ask(0, "$JS.API.STREAM.CREATE.M", mirror, success);
@@ -112,7 +113,8 @@ test.each([1, 3])(
       expect(await responders()).toEqual(["M", "S"]);
       await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", origin, success);
       expect(await responders()).toEqual(["S"]);
-      await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...origin, metadata: {} }, success);
+      const removed = { ...stale, "midge.reads": "" };
+      await cluster.ask(0, "$JS.API.STREAM.UPDATE.S", { ...origin, metadata: removed }, success);
       expect(await responders()).toEqual(["M", "S"]);
     });
   },
@@ -126,7 +128,7 @@ test("settings that cannot give the guarantee are rejected with the reason", asy
         body.includes("10052") ? JSON.parse(body).error.description : null,
       );
     expect(await reasonFor({ metadata: { "midge.reads": "linearisable" } })).toBe(
-      'metadata midge.reads must be "linearizable" or absent',
+      'metadata midge.reads must be "linearizable" or empty',
     );
     expect(
       await reasonFor({ metadata: { ...metadata, "midge.direct_get.allow_stale": "true" } }),
