@@ -394,11 +394,11 @@ class CellRun implements AsyncDisposable {
   }
 }
 
-/** Resolves to the sender when its messages on `probe` reach the receiver. */
-export async function untilReached(sender: Peer, receiver: Peer): Promise<Peer> {
+/** Resolves to the sender when its messages on the subject reach the receiver. */
+export async function untilReached(sender: Peer, receiver: Peer, subject = "probe"): Promise<Peer> {
   const isReached = (): boolean => {
-    sender.line.send(sender.publication("probe", "0"));
-    return receiver.received.has("probe");
+    sender.line.send(sender.publication(subject, "0"));
+    return receiver.received.has(subject);
   };
   await waitUntil("the subscription interest", isReached, patienceMillis, 20);
   return sender;
@@ -409,9 +409,7 @@ export async function untilReached(sender: Peer, receiver: Peer): Promise<Peer> 
  * causes a reset if the server closes the socket too early.
  */
 async function readAfterClose(site: Site, receiver: Peer): Promise<void> {
-  const isClosing = (line: string): boolean =>
-    line.includes(receiver.logMark) && line.includes("connection closed");
-  await waitUntil("the close", () => site.log().split("\n").some(isClosing), patienceMillis, 50);
+  await site.untilClosed(receiver);
   receiver.onMessage = ({ body }): void => {
     if (Number.parseInt(body, 10) % 10 === 0) {
       receiver.ping();

@@ -1,12 +1,13 @@
 // Stops a server while its link to another server has a backlog on a thin line. The other server's
-// subscriber must still get every message that the stopping server has confirmed.
+// subscriber must still get every message that the stopping server has confirmed. Only a leaf node
+// that publishes is disconnected instead.
 
 import { connect, createServer, type Socket } from "node:net";
 import { HeldPorts } from "../support/held-ports.ts";
 import { untilReached } from "./cell-run.ts";
 import { faultsOf, untilReceived } from "./oracle.ts";
 import type { Peer } from "./peer.ts";
-import { at, type ServerEnding, Site } from "./site.ts";
+import { at, type ServerEnding, Site, stillPublishing } from "./site.ts";
 import { clientPort, openPeer, type Ports } from "./transports.ts";
 
 export const linkKinds = [
@@ -22,6 +23,8 @@ export interface LinkCell {
   readonly ending: ServerEnding;
   /** What the stopping server is to the other one. */
   readonly link: (typeof linkKinds)[number];
+  /** Whether the other server's subscriber answers each message with one of its own. */
+  readonly isTwoWay: boolean;
 }
 
 /** The line needs longer for the burst than the round trips of a stopping server may take. */
@@ -102,7 +105,7 @@ function blocksOf({ link }: LinkCell, linePort: number, closedPort: number, isDi
 
 /** Returns the faults. */
 export async function runLinkCell(cell: LinkCell): Promise<string[]> {
-  const { profile, ending, link } = cell;
+  const { profile, ending, link, isTwoWay } = cell;
   await using owned = new AsyncDisposableStack();
   let linePort = 0;
   const closedPort = owned.use(new HeldPorts()).takeClosing();
@@ -132,17 +135,25 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   await receiver.subscribe("data");
   await receiver.subscribe("probe");
   await untilReached(publisher, receiver);
+  if (isTwoWay) {
+    await publisher.subscribe("answer");
+    await untilReached(receiver, publisher, "answer");
+    receiver.onMessage = (): void => receiver.line.send(receiver.publication("answer", "0"));
+  }
   publisher.line.send(publisher.burst("data", burst.count, burst.size));
   await publisher.flush();
   const hasBacklog = (receiver.received.get("data")?.length ?? 0) < burst.count;
   line.onStop();
   const code = await stopping.end(ending);
   const expected = [{ receiver, subject: "data", count: burst.count }];
-  await untilReceived(expected);
-  return [
-    ...faultsOf(expected),
+  const faults = [
     ...(hasBacklog ? [] : ["the link had no backlog"]),
-    ...stopping.losses(),
     ...(code === 0 ? [] : [`the server exited with ${code}`]),
   ];
+  if (isTwoWay && link === "hub") {
+    const isMoved = stopping.losses().some((loss) => loss.includes(stillPublishing));
+    return isMoved ? faults : [...faults, "the leaf node stayed connected"];
+  }
+  await untilReceived(expected);
+  return [...faultsOf(expected), ...faults, ...stopping.losses()];
 }

@@ -5,6 +5,7 @@ import { type Cell, runCell } from "./cell-run.ts";
 import { linkKinds, runLinkCell } from "./link-run.ts";
 import { serverEndings } from "./site.ts";
 import { profiles } from "./transports.ts";
+import { runTwoWayCell } from "./two-way-run.ts";
 import { waitingStates } from "./waiting-states.ts";
 
 export interface NamedCell {
@@ -36,11 +37,27 @@ const ofInProcessClients: readonly NamedCell[] = waitingStates.map((state) =>
 
 const ofLinks: readonly NamedCell[] = serverEndings.flatMap((ending) =>
   (["plain", "TLS"] as const).flatMap((profile) =>
-    linkKinds.map((link) => ({
-      name: `${ending}, ${profile}, ${link}, thin line`,
-      run: () => runLinkCell({ profile, ending, link }),
+    linkKinds.flatMap((link) =>
+      [false, true].map((isTwoWay) => ({
+        name: `${ending}, ${profile}, ${link}, thin line${isTwoWay ? ", both directions" : ""}`,
+        run: () => runLinkCell({ profile, ending, link, isTwoWay }),
+      })),
+    ),
+  ),
+);
+
+const ofTwoWayClients: readonly NamedCell[] = serverEndings.flatMap((ending) =>
+  (["plain", "TLS"] as const).flatMap((profile) =>
+    [false, true].map((isClustered) => ({
+      name: `${ending}, ${profile}, ${isClustered ? "cluster" : "standalone"}, both directions`,
+      run: () => runTwoWayCell({ profile, ending, isClustered }),
     })),
   ),
 );
 
-export const matrix: readonly NamedCell[] = [...ofServers, ...ofInProcessClients, ...ofLinks];
+export const matrix: readonly NamedCell[] = [
+  ...ofServers,
+  ...ofInProcessClients,
+  ...ofLinks,
+  ...ofTwoWayClients,
+];

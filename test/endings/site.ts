@@ -28,6 +28,9 @@ export interface SiteOptions {
   links?(ports: Ports, tls: string): string;
 }
 
+/** The cause that the log gives for disconnecting a peer before it has its backlog. */
+export const stillPublishing = "the receiver is still publishing";
+
 const maxLeaseAttempts = 200;
 
 export const at = (port: number): string => `listen: "127.0.0.1:${port}"`;
@@ -124,6 +127,13 @@ export class Site implements Target, AsyncDisposable {
   log(): string {
     const path = join(this.#directory, "server.log");
     return existsSync(path) ? readFileSync(path, "utf8") : "";
+  }
+
+  /** Resolves when the server has closed this peer's connection, though maybe not its socket. */
+  async untilClosed({ logMark }: { readonly logMark: string }): Promise<void> {
+    const isClosing = (line: string): boolean =>
+      line.includes(logMark) && line.includes("connection closed");
+    await waitUntil("the close", () => this.log().split("\n").some(isClosing), patienceMillis, 50);
   }
 
   /** The losses that the server has reported. */

@@ -25,11 +25,15 @@ const sample = [
   "SIGTERM, plain, standalone, rate limit",
   "SIGTERM, plain, cluster, nothing",
   "SIGTERM, TLS, leaf node over WebSocket, thin line",
+  "SIGTERM, plain, leaf node, thin line, both directions",
+  "SIGTERM, plain, hub, thin line, both directions",
+  "SIGTERM, TLS, cluster, both directions",
+  "lame duck mode, plain, standalone, both directions",
   "lame duck mode, PROXY, cluster, full receiver",
   "stop(), plain, embedded standalone, bcrypt",
 ];
 
-test.each(sample)("nothing is lost: %s", async (name) => {
+test.each(sample)("an ending keeps its guarantees: %s", async (name) => {
   const cell = matrix.find((one) => one.name === name);
   expect(await required(cell, "the cell").run()).toEqual([]);
 });

@@ -1,6 +1,7 @@
 // Writes the backlogs of the connections that a stopping server has closed. It then keeps each
 // socket open until the peer closes it, because input that reaches a closed socket causes a reset,
-// which discards the bytes that are still on their way.
+// which discards the bytes that are still on their way. A client or an accepted leaf node that
+// still publishes is disconnected at once instead, so that it moves to another server.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { Timer } from "../../base/timer.ts";
@@ -13,6 +14,7 @@ import { closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { ConnectionSession } from "./connection-session.ts";
+import type { PublishDetector } from "./publish-detector.ts";
 import type { WriteLimits } from "./receiver.ts";
 
 /** A stopping server gives up on a receiver that has read nothing for this long. */
@@ -37,7 +39,7 @@ interface Closing {
   readonly label: string;
   readonly lastInMillis: number;
   readonly writeLimits: WriteLimits | null;
-  readonly session: Pick<ConnectionSession, "unansweredSinceMillis"> | null;
+  readonly session: Pick<ConnectionSession, "unansweredSinceMillis" | "detectPublishes"> | null;
 }
 
 class ClosingBacklog implements SocketHandlers {
@@ -46,6 +48,7 @@ class ClosingBacklog implements SocketHandlers {
   readonly #label: string;
   /** Another server keeps sending while it reads. A client's input proves nothing. */
   readonly #isLink: boolean;
+  readonly #hasPublish: PublishDetector | null;
   readonly #beganMillis: number;
   readonly #deadlineMillis: number;
   readonly #onEnded: () => void;
@@ -63,6 +66,7 @@ class ClosingBacklog implements SocketHandlers {
     this.#socket = closing.socket;
     this.#label = closing.label;
     this.#isLink = closing.session?.unansweredSinceMillis !== undefined;
+    this.#hasPublish = closing.session?.detectPublishes?.() ?? null;
     this.#beganMillis = clock.monotonicMillis();
     this.#deadlineMillis = closing.writeLimits?.writeDeadlineMillis ?? deps.writeDeadlineMillis();
     this.#onEnded = onEnded;
@@ -79,9 +83,14 @@ class ClosingBacklog implements SocketHandlers {
     }
   }
 
-  data(): void {
+  data(chunk: Uint8Array): void {
     if (this.#isLink) {
       this.#idleMillis = 0;
+    }
+    if (this.#state !== "ended" && this.#hasPublish?.(chunk)) {
+      this.#end("the receiver is still publishing, and must reconnect");
+      // A FIN or a close frame would wait behind the bytes that the socket has accepted.
+      this.#socket.terminate();
     }
   }
 

@@ -8,6 +8,7 @@ import type { Outcome } from "../../wasm/fabric.ts";
 import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { PendingOp } from "../../wasm/fabric-ops.ts";
 import type { Framing } from "../rate/framing.ts";
+import type { PublishDetector } from "./publish-detector.ts";
 
 /** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
@@ -40,6 +41,11 @@ export interface ConnectionSession {
   readonly decoder?: Decoder;
   /** Called once, when a rate limit first applies. Only clients have it. */
   metering?(): Metering;
+  /**
+   * Called when a stopping server keeps the socket only for its backlog. Absent or null if the peer
+   * cannot move to another server.
+   */
+  detectPublishes?(): PublishDetector | null;
   /** Sends the first bytes to the peer. */
   greet(): void;
   /** Called when protocol input begins. Starts the authentication deadline. */

@@ -35,6 +35,7 @@ import {
   recordOf,
 } from "../connection/connection-record.ts";
 import { type Metering, type OpResult, opResult } from "../connection/connection-session.ts";
+import { detectPublishLines, type PublishDetector } from "../connection/publish-detector.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
 import { ClientFraming } from "../rate/client-framing.ts";
 import type { Client } from "./client.ts";
@@ -165,6 +166,10 @@ export class ClientSession implements Client, AdmittedSession {
       maxControlLine: this.#deps.limits.maxControlLine,
     }));
     return { decoder: this.#deps.fabric, framing };
+  }
+
+  detectPublishes(): PublishDetector {
+    return detectPublishLines();
   }
 
   awaitPeer(): void {

@@ -12,6 +12,10 @@ import { trim } from "../../base/trim.ts";
 import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
+import {
+  detectPublishLines,
+  type PublishDetector,
+} from "../../broker/connection/publish-detector.ts";
 import { type Requester, requestInfoHeader } from "../../broker/imports/request-info.ts";
 import type { HashedAccounts } from "../../config/account-hashes.ts";
 import type { ConnectionType } from "../../config/options/user-options.ts";
@@ -191,6 +195,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   override get waitsForMoves(): boolean {
     return this.isRegistered && !(this.isSpoke || this.isMoving || this.isExchangingInterest);
+  }
+
+  /** A hub cannot move to another server, so it gets its backlog whatever it sends. */
+  detectPublishes(): PublishDetector | null {
+    return this.isDialled ? null : detectPublishLines();
   }
 
   get leafCluster(): string {

@@ -1,5 +1,5 @@
-// Finds the boundaries and kinds of the packets of a rate-limited client. They are validated when
-// their turn comes.
+// Finds the boundaries and kinds of the packets of a rate-limited or closed client, without
+// validating them.
 
 import type { FrameKind, Framing } from "../../broker/rate/framing.ts";
 import { packetType, reasonCode } from "./codes.ts";

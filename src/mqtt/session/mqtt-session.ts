@@ -21,6 +21,7 @@ import {
   type OpResult,
   opResult,
 } from "../../broker/connection/connection-session.ts";
+import type { PublishDetector } from "../../broker/connection/publish-detector.ts";
 import { connectedSlotOptions } from "../../broker/connection/slot-options.ts";
 import type { PermissionSet } from "../../broker/session/permission-sets.ts";
 import { closeWithProtocolError } from "../../broker/session/protocol-errors.ts";
@@ -49,6 +50,7 @@ import {
 } from "../packet/codes.ts";
 import { PacketFraming } from "../packet/packet-framing.ts";
 import type { PacketReader } from "../packet/packet-reader.ts";
+import { detectPublishPackets } from "../packet/publish-packets.ts";
 import { connack, disconnect } from "../packet/server-packets.ts";
 import type { OnStored } from "../store/log-writer.ts";
 import { AcceptedClient } from "./accepted-client.ts";
@@ -237,11 +239,26 @@ export class MqttSession implements AdmittedClient, AdmittedSession, PacketHandl
   }
 
   metering(): Metering {
-    this.#framing = new PacketFraming(
+    this.#framing = this.#newFraming();
+    return { decoder: this.decoder, framing: this.#framing };
+  }
+
+  /**
+   * After unread input, the next packet cannot be found. Such a client is nearly always in the
+   * middle of a publish.
+   */
+  detectPublishes(): PublishDetector {
+    const isPersistent = (this.#accepted?.stored ?? null) !== null;
+    return this.decoder.hasUnread
+      ? (): boolean => true
+      : detectPublishPackets(this.#newFraming(), isPersistent);
+  }
+
+  #newFraming(): PacketFraming {
+    return new PacketFraming(
       () => this.maxPacketBytes,
       () => this.#keepaliveMillis,
     );
-    return { decoder: this.decoder, framing: this.#framing };
   }
 
   // --- deadlines

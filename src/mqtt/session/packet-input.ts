@@ -96,6 +96,11 @@ export class PacketInput implements MeteredDecoder {
     this.#fabric.saveInput(slot);
   }
 
+  /** Whether input has arrived that no packet has been read from. */
+  get hasUnread(): boolean {
+    return this.#reader.peek() !== null;
+  }
+
   beginMetering(): void {
     this.#stopsBeforePublish = true;
   }
@@ -111,7 +116,7 @@ export class PacketInput implements MeteredDecoder {
       return outcome.done;
     }
     if (handler.isWaiting) {
-      if (!handler.readsAhead || this.#reader.peek() !== null) {
+      if (!handler.readsAhead || this.hasUnread) {
         handler.connection.suspendInput();
       }
       return outcome.done;

@@ -129,16 +129,35 @@ describe.each(fabrics)("a receiver that a stopping server closes over %s", (_nam
     expect(rig.fabric.totals().subscriptions).toBe(1);
     for (let step = 0; step < 5; step++) {
       rig.time.advance(maxUnreadMillis - 500);
-      socket.handlers?.data(Buffer.from("PUB b 4\r\nlate\r\n"));
+      socket.handlers?.data(Buffer.from("PING\r\nPONG\r\nSUB pub 2\r\nUNSUB 1\r\n"));
       socket.makeRoom(mebibyte);
     }
     expect(socket.take() === backlog).toBeTrue();
-    expect(publisher.hear()).not.toContain("late");
     rig.time.advance(1000);
     expect([socket.isShutDown, socket.isEnded]).toEqual([true, false]);
     socket.hangUp();
     expect(rig.broker.closingBacklogs.isEmpty).toBeTrue();
     expect(rig.log.has("Discarded")).toBeFalse();
+  });
+
+  test.each([
+    ["a publish", "", ["PUB b 4\r\nlate\r\n"]],
+    ["an acknowledgement", "", ["PING\r\npub\t$JS.ACK.S.w.1.1.1.1.0 0\r\n\r\n"]],
+    ["a verb in two chunks", "", ["HP", "UB b 12 16\r\n"]],
+    ["the publish after an unfinished one", "PUB b 4\r\nla", ["te\r\n", "PUB b 4\r\n"]],
+  ])("is reset at %s, which is not published", (_input, before, chunks) => {
+    const { rig, socket, publisher, close } = behind();
+    socket.handlers?.data(Buffer.from(before));
+    close?.(closedReason.serverShutdown);
+    for (const chunk of chunks) {
+      expect(socket.isReset).toBeFalse();
+      socket.handlers?.data(Buffer.from(chunk));
+    }
+    expect(socket.isReset).toBeTrue();
+    expect(publisher.hear()).not.toContain("late");
+    expect(rig.broker.closingBacklogs.isEmpty).toBeTrue();
+    const text = `Discarded ${backlog.length} bytes of backlog: the receiver is still publishing`;
+    expect(rig.log.lines.filter((line) => line.includes(text))).toHaveLength(1);
   });
 
   test("is given up if it reads nothing, although it keeps sending", () => {
