@@ -4,6 +4,8 @@
 
 import { assert } from "./assert.ts";
 import type { Gradual } from "./gradual.ts";
+import { type LoadCause, loadKind } from "./load-cause.ts";
+import { LoadMeter } from "./load-meter.ts";
 
 /**
  * The time of one turn for all priorities together. After it, each priority gets only its minimum.
@@ -59,6 +61,21 @@ export const shares: Readonly<Record<Priority, Share>> = {
   background: usualShare,
 };
 
+/** The jobs of the other priorities keep the kind of the work that queued them. */
+const kinds: Readonly<Partial<Record<Priority, string>>> = {
+  replication: loadKind.replication,
+  delivery: loadKind.delivering,
+};
+
+/** These priorities can have jobs in every turn, so their time is sampled. */
+const frequent: readonly Priority[] = [
+  "replication",
+  "delivery",
+  "steady",
+  "reading",
+  "publishing",
+];
+
 /** A queue is compacted when this many finished jobs have accumulated at its front. */
 const maxFinishedJobs = 1024;
 
@@ -79,6 +96,7 @@ export interface SchedulerStatus {
 
 export class Scheduler {
   readonly clock: TurnClock;
+  readonly load: LoadMeter = new LoadMeter();
   /** In the order of their priority, which is that of the fields below. */
   readonly #queues: JobQueue[] = [];
   readonly timers: JobQueue = this.#queueOf("timers");
@@ -231,9 +249,12 @@ export class Job implements Disposable {
    */
   readonly name: string;
   readonly addedMillis: number;
+  /** The work that queued the job, to which its time is charged. */
+  readonly cause: LoadCause;
   step: Step | null;
 
-  constructor(name: string, step: Step, addedMillis: number) {
+  constructor(name: string, step: Step, addedMillis: number, cause: LoadCause) {
+    this.cause = cause;
     this.name = name;
     this.step = step;
     this.addedMillis = addedMillis;
@@ -251,6 +272,8 @@ export class JobQueue {
   readonly #scheduler: Scheduler;
   readonly #slice: TimeSlice;
   readonly #wake: () => void;
+  readonly #kind: string | undefined;
+  readonly #isFrequent: boolean;
   readonly #jobs: Job[] = [];
   /** The steps of `addOnce` that are waiting. */
   readonly #merging: Set<Step> = new Set();
@@ -261,6 +284,8 @@ export class JobQueue {
     this.#scheduler = scheduler;
     this.#slice = new TimeSlice(scheduler, priority);
     this.#wake = wake;
+    this.#kind = kinds[priority];
+    this.#isFrequent = frequent.includes(priority);
   }
 
   /**
@@ -286,7 +311,8 @@ export class JobQueue {
    * per turn.
    */
   add(name: string, step: Step): Disposable {
-    const job = new Job(name, step, this.#scheduler.clock.monotonicMillis());
+    const { clock, load } = this.#scheduler;
+    const job = new Job(name, step, clock.monotonicMillis(), load.cause);
     this.#jobs.push(job);
     this.#stayAwake();
     return job;
@@ -362,10 +388,25 @@ export class JobQueue {
     this.#slice.extend();
     do {
       const job = jobs[this.#next++];
-      if (job?.step?.() === true) {
+      if (job !== undefined && this.#takeStep(job)) {
         jobs.push(job);
       }
     } while (this.#next < Math.min(end, jobs.length) && (ignoresTime || !this.#slice.isSpent));
+  }
+
+  /** Returns whether work remains. */
+  #takeStep({ step, cause }: Job): boolean {
+    if (step === null) {
+      return false;
+    }
+    const { load } = this.#scheduler;
+    const kind = this.#kind ?? cause.kind;
+    const span = this.#isFrequent
+      ? load.nest(kind, cause.client, cause.stream)
+      : load.time(kind, cause.client, cause.stream);
+    const hasMore = step() === true;
+    load.end(span);
+    return hasMore;
   }
 
   endTurn(): void {

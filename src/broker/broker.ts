@@ -139,7 +139,7 @@ export class Broker {
     this.fabric = fabric;
     this.memory = deps.memoryBudget ?? new MemoryBudget();
     this.rejections = new RecentRejections(clock);
-    this.router = new Router(fabric);
+    this.router = new Router(fabric, timers.scheduler.load);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
     this.#publishing = timers.scheduler.publishing;
     this.inputPauses = new InputPauses(
@@ -538,6 +538,8 @@ export class Broker {
       clock,
       log,
       router: this.router,
+      load: this.#deps.timers.scheduler.load,
+      serverId: this.#deps.serverInfo.serverId,
       flushList: this.flushList,
       slowConsumers: this.slowConsumers,
       lingering: this.#lingering,

@@ -4,6 +4,8 @@
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
 import { pushAll } from "../base/lists.ts";
+import type { LoadLabel } from "../base/load-cause.ts";
+import { LoadMeter, type LoadSpan } from "../base/load-meter.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import type { AccountIndex } from "../wasm/fabric-handles.ts";
 import type { ConnectionSession } from "./connection/connection-session.ts";
@@ -23,6 +25,9 @@ export class Router {
   readonly #message: PassingMessage;
   /** By receiver number. 0 is never assigned. */
   readonly #subscribers: (Subscriber | null)[] = [null];
+  /** Their labels, which would be slow to read from objects of so many shapes. */
+  readonly #labels: (LoadLabel | undefined)[] = [undefined];
+  readonly #load: LoadMeter;
   readonly #free: number[] = [];
   /**
    * Numbers released while rows may still refer to them. They are reused only after the rows are
@@ -31,7 +36,8 @@ export class Router {
   #released: number[] = [];
   #isRouting = false;
 
-  constructor(fabric: Fabric) {
+  constructor(fabric: Fabric, load: LoadMeter = new LoadMeter()) {
+    this.#load = load;
     this.#fabric = fabric;
     this.#message = new PassingMessage(fabric.rows);
   }
@@ -43,6 +49,7 @@ export class Router {
   register(subscriber: Subscriber): number {
     const receiver = this.#free.pop() ?? this.#subscribers.length;
     this.#subscribers[receiver] = subscriber;
+    this.#labels[receiver] = subscriber.loadLabel;
     return receiver;
   }
 
@@ -50,6 +57,7 @@ export class Router {
   release(receiver: number): void {
     assert(this.#subscribers[receiver] !== null, "the receiver is not registered");
     this.#subscribers[receiver] = null;
+    this.#labels[receiver] = undefined;
     this.#released.push(receiver);
     if (!this.#isRouting && this.#fabric.rows.count === 0) {
       this.#reclaim();
@@ -68,10 +76,17 @@ export class Router {
     this.#isRouting = true;
     const message = this.#message;
     message.round += 1;
+    let label: LoadLabel | undefined;
+    let span: LoadSpan | null = null;
     try {
       for (let row = 0; row < rows.count; row++) {
-        const subscriber = this.#subscribers[rows.receiver(row)];
+        const receiver = rows.receiver(row);
+        const subscriber = this.#subscribers[receiver];
         if (subscriber) {
+          if (this.#labels[receiver] !== label) {
+            label = this.#labels[receiver];
+            span = this.#relabel(span, label);
+          }
           this.hasReachedStream ||= subscriber.trace !== undefined;
           message.moveTo(row);
           subscriber.deliver(message);
@@ -85,8 +100,20 @@ export class Router {
       throw markFatal(error);
     } finally {
       this.#isRouting = false;
+      this.#relabel(span, undefined);
     }
     this.#reclaim();
+  }
+
+  /** Ends the span of the former subscribers, and returns one for those with this label. */
+  #relabel(former: LoadSpan | null, label: LoadLabel | undefined): LoadSpan | null {
+    const load = this.#load;
+    if (former !== null) {
+      load.end(former);
+    }
+    return label === undefined
+      ? null
+      : load.nest(label.kind, label.client ?? load.cause.client, label.stream);
   }
 
   #reclaim(): void {

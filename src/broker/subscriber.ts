@@ -1,6 +1,7 @@
 // Defines the interface of a message receiver inside the server.
 
 import type { HoldRole } from "../base/holds.ts";
+import type { LoadLabel } from "../base/load-cause.ts";
 import type { PassingMessage } from "./message.ts";
 
 export interface Subscriber {
@@ -15,6 +16,8 @@ export interface Subscriber {
    * this subject.
    */
   trace?(subject: string): KeptTrace;
+  /** What its time is charged to. Without it, a delivery is part of the sender's work. */
+  readonly loadLabel?: LoadLabel | undefined;
   /** The subscriber's part in holding the messages of the stream with this key. */
   readonly holding?: { readonly role: HoldRole; readonly key: number };
 }

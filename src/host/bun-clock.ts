@@ -1,5 +1,6 @@
 // Implements the clock and timer ports on Bun's event loop.
 
+import { backgroundCause, type LoadCause } from "../base/load-cause.ts";
 import { type JobQueue, Scheduler } from "../base/scheduler.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -57,18 +58,44 @@ const sharedTick: SharedTick = new SharedTick({
 
 function endOfTurn(action: () => void): void {
   sharedTick.noteTurn();
-  setImmediate(exitingOnError, action);
+  setImmediate(runDeferred, action, loopScheduler.load.cause);
+}
+
+function runDeferred(action: () => void, { kind, client, stream }: LoadCause): void {
+  const { load } = loopScheduler;
+  const span = load.sample(kind, client, stream);
+  try {
+    exitingOnError(action);
+  } finally {
+    load.end(span);
+  }
+}
+
+/**
+ * A timer is not charged to the work that started it, because many timers start themselves again
+ * for as long as the server runs.
+ */
+function runTimer(action: () => void): void {
+  exitingOnError(() => loopScheduler.load.charge(backgroundCause, action));
 }
 
 /** All servers in a process share it, because they share one event loop. */
 export const loopScheduler: Scheduler = new Scheduler(new BunClock(), { endOfTurn });
+
+loopScheduler.load.start({
+  monotonicMillis: () => performance.now(),
+  threadCpuMillis: () => {
+    const { user, system } = process.threadCpuUsage();
+    return (user + system) / 1000;
+  },
+});
 
 export class BunTimers implements Timers {
   readonly scheduler: Scheduler = loopScheduler;
 
   after(millis: number, action: () => void): Disposable {
     const due = new DueAction(loopScheduler.timers, action);
-    due.timer = setTimeout(exitingOnError, timerMillis(millis), () => due.be());
+    due.timer = setTimeout(runTimer, timerMillis(millis), () => due.be());
     return due;
   }
 
@@ -76,7 +103,7 @@ export class BunTimers implements Timers {
     if (schedule === "shared") {
       return sharedTick.add(millis, action);
     }
-    const timer = setInterval(exitingOnError, timerMillis(millis), action);
+    const timer = setInterval(runTimer, timerMillis(millis), action);
     return { [Symbol.dispose]: () => clearInterval(timer) };
   }
 

@@ -4,6 +4,7 @@
 import type { Account } from "../accounts/account.ts";
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
+import { loadKind } from "../base/load-cause.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
 import { AccountSurplus } from "../broker/account-surplus.ts";
@@ -63,7 +64,9 @@ function channelOf({ broker, accounts, host }: SystemServiceDeps): SystemChannel
     deliver: (message) => {
       const { subject } = message;
       try {
-        subscriber.deliver(message);
+        const { load } = host.timers.scheduler;
+        const cause = { kind: loadKind.monitoring, client: load.cause.client, stream: null };
+        load.charge(cause, () => subscriber.deliver(message));
       } catch (error) {
         host.log.error(`System request or event "${loggable(subject)}": ${containedError(error)}`);
       }

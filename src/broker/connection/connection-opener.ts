@@ -1,6 +1,7 @@
 // Turns accepted or dialled sockets into connections. Each gets a slot in the fabric, a session and
 // an entry in the registry. The caller's session factory determines the protocol.
 
+import { type LoadCause, loadKind } from "../../base/load-cause.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -18,6 +19,8 @@ export const ignoringHandlers: SocketHandlers = {
   drain: (): void => undefined,
   close: (): void => undefined,
 };
+
+const loginCause: LoadCause = { kind: loadKind.logins, client: null, stream: null };
 
 export interface OpenerDeps {
   /** Passed to every connection. */
@@ -45,6 +48,14 @@ export class ConnectionOpener {
     socket: Socket,
     sessions: SessionFactory,
     origin: ConnectionOrigin | null = null,
+  ): Connection | null {
+    return this.#deps.shared.load.charge(loginCause, () => this.#open(socket, sessions, origin));
+  }
+
+  #open(
+    socket: Socket,
+    sessions: SessionFactory,
+    origin: ConnectionOrigin | null,
   ): Connection | null {
     const { shared, connections, slotOptions } = this.#deps;
     const slot = this.#openSlot(sessions.slotOptions?.() ?? slotOptions());

@@ -3,6 +3,8 @@
 // the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
+import { loadKind } from "../../base/load-cause.ts";
+import type { LoadMeter } from "../../base/load-meter.ts";
 import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { Log } from "../../ports/log.ts";
@@ -24,6 +26,7 @@ import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
 import type { ClosingBacklogs } from "./closing-backlogs.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
 import { connectionLabel } from "./connection-label.ts";
+import { ConnectionLoad } from "./connection-load.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import { ConnectionOutput, type OutputDeps, pingLength } from "./connection-output.ts";
 import {
@@ -71,6 +74,8 @@ const laterPartRows = 1024;
 export interface ConnectionDeps extends OutputDeps {
   readonly router: Router;
   readonly log: Log;
+  readonly load: LoadMeter;
+  readonly serverId: string;
   readonly inputPauses: InputPauses;
   readonly closingSlots: ClosingSlots;
   readonly closingBacklogs: ClosingBacklogs;
@@ -142,6 +147,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   #mustSendViolation = false;
   #waiting: Uint8Array[] | null = null;
   readonly #output: ConnectionOutput;
+  readonly #load: ConnectionLoad;
   /** Set until the PROXY and TLS phases are complete. */
   #handshake: PendingHandshake | null = null;
 
@@ -154,6 +160,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   ) {
     this.#deps = deps;
     this.#output = new ConnectionOutput(this, deps);
+    this.#load = new ConnectionLoad(this, deps.serverId);
     this.socket = socket;
     this.#decoder = deps.fabric;
     this.origin = origin;
@@ -246,6 +253,15 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   // --- socket events
 
   data(chunk: Uint8Array): void {
+    const span = this.#deps.load.sample(this.#load.inputKind, this.#load, null);
+    try {
+      this.#data(chunk);
+    } finally {
+      this.#deps.load.end(span);
+    }
+  }
+
+  #data(chunk: Uint8Array): void {
     if (this.isClosed || this.#life.kind === "disconnected") {
       this.#limited?.discard(chunk);
       return;
@@ -380,6 +396,15 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
 
   /** Resumes processing input after suspendInput(). */
   resumeInput(): void {
+    const span = this.#deps.load.sample(this.#load.inputKind, this.#load, null);
+    try {
+      this.#resumeInput();
+    } finally {
+      this.#deps.load.end(span);
+    }
+  }
+
+  #resumeInput(): void {
     if (!this.isSuspended || this.isClosed || this.#waitsForLink()) {
       return;
     }
@@ -764,9 +789,13 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * the first reason is recorded.
    */
   closeFor(given: ClosedReason): void {
-    if (this.isClosed) {
-      return;
+    if (!this.isClosed) {
+      const cause = { kind: loadKind.logins, client: this.#load, stream: null };
+      this.#deps.load.charge(cause, () => this.#close(given));
     }
+  }
+
+  #close(given: ClosedReason): void {
     const former = this.#life;
     const reason = recordedReason(former, given);
     const deps = this.#deps;

@@ -127,10 +127,12 @@ export class InternalSubscription implements Disposable {
 class ShowingSubscriber implements Subscriber {
   readonly #shadow: ShadowSpec;
   readonly #inner: Subscriber;
+  readonly loadLabel: Subscriber["loadLabel"];
 
   constructor(shadowSpec: ShadowSpec, inner: Subscriber) {
     this.#shadow = shadowSpec;
     this.#inner = inner;
+    this.loadLabel = inner.loadLabel;
   }
 
   deliver(message: PassingMessage): void {

@@ -3,6 +3,7 @@
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { type LoadCause, loadKind } from "../../base/load-cause.ts";
 import type {
   Http,
   HttpAddress,
@@ -32,7 +33,9 @@ const partLength = 64 * 1024;
  */
 const firstPartLength = 512 * 1024;
 
-const work = loopScheduler.requests;
+const maxAgentLength = 64;
+
+const { requests: work, load } = loopScheduler;
 
 /** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
@@ -49,7 +52,8 @@ function responseTo(
   handler: RequestHandler,
 ): Response | Promise<Response> {
   const { path, query } = targetOf(request.url);
-  const answered = handler({
+  const cause = causeOf(request, remoteAddress);
+  const incoming: HttpRequest = {
     method: request.method,
     path: decodedPath(path),
     query,
@@ -57,10 +61,19 @@ function responseTo(
     ...(mayBeHttp10(request) && { mayBeHttp10: true }),
     header: (name) => request.headers.get(name) ?? "",
     body: (maxBytes) => bytesWithin(request, maxBytes),
-  });
-  return answered instanceof Promise
-    ? answered.then((response) => sent(request, response))
-    : sent(request, answered);
+  };
+  const send = (response: HttpResponse): Response | Promise<Response> =>
+    load.charge(cause, () => sent(request, response));
+  const answered = load.charge(cause, () => handler(incoming));
+  return answered instanceof Promise ? answered.then(send) : send(answered);
+}
+
+/** The requests of one program on one host count as one client. */
+function causeOf({ headers }: Request, address: string): LoadCause {
+  const name = (headers.get("user-agent") ?? "").slice(0, maxAgentLength);
+  const details = { kind: "HTTP", name, cid: 0, user: "", address };
+  const client = { serverId: "", account: "", key: `${address} ${name}`, describe: () => details };
+  return { kind: loadKind.monitoring, client, stream: null };
 }
 
 /**
@@ -195,6 +208,7 @@ async function bodyOf(
   pieces: Iterator<string>,
   signal: AbortSignal,
 ): Promise<string | ReadableStream<Uint8Array>> {
+  const { cause } = load;
   const first = await nextPart(pieces, firstPartLength, signal);
   if (first.isLast) {
     return first.text;
@@ -204,7 +218,9 @@ async function bodyOf(
   return new ReadableStream<Uint8Array>({
     start: (controller): void => controller.enqueue(encoder.encode(first.text)),
     pull: async (controller): Promise<void> => {
-      const { text, isLast } = await nextPart(pieces, partLength, reading.signal);
+      const { text, isLast } = await load.charge(cause, () =>
+        nextPart(pieces, partLength, reading.signal),
+      );
       if (reading.signal.aborted) {
         return;
       }

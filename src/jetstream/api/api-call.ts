@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
+import { backgroundCause, type LoadCause } from "../../base/load-cause.ts";
 import { loggable } from "../../base/loggable.ts";
 import type { RejectionCause } from "../../base/recent-rejections.ts";
 import type { Result } from "../../base/result.ts";
@@ -69,6 +70,8 @@ export class ApiCall {
    * watching the API.
    */
   readonly #watchedReply: string = "";
+  /** What the request's time is charged to. */
+  cause: LoadCause = backgroundCause;
   onAnswered: () => void = () => undefined;
   #isEnded = false;
   /**
@@ -222,6 +225,11 @@ export class ApiCall {
   get nearClusters(): readonly string[] {
     const { cluster = "", alts = [] } = this.#operation.client ?? {};
     return [cluster, ...alts].filter((name) => name !== "");
+  }
+
+  /** Charges the work to this request. Use it for long work after a wait. */
+  charged(work: () => void): void {
+    this.context.timers.scheduler.load.charge(this.cause, work);
   }
 
   // --- the reply

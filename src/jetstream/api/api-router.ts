@@ -2,6 +2,7 @@
 // and sends the reply. On the executing server it queues requests, so that a flood neither starves
 // messages nor grows without limit.
 
+import { apiRoutingLabel } from "../../base/load-cause.ts";
 import { textAt } from "../../base/text.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import {
@@ -23,6 +24,7 @@ import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes
 import { domainSubjects, ownSubjects } from "./api-subjects.ts";
 import { DelayedReplies } from "./delayed-replies.ts";
 import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
+import { requestCause } from "./request-cause.ts";
 import type {
   ApiOperation,
   DispatchResult,
@@ -110,6 +112,7 @@ export class ApiRouter {
       : (this.#dispatch === null ? ownPatterns : []).map((pattern) =>
           accountClient.subscribeHere(pattern, {
             deliver: (message) => this.#accept(account, message, 2, "only"),
+            loadLabel: apiRoutingLabel,
           }),
         );
     // An account without JetStream that defaults to this domain is served by a leaf node of the
@@ -138,7 +141,7 @@ export class ApiRouter {
         this.#accept(account, message, skipped, delivery);
       const queue = delivery === "queue" ? acceptQueue : undefined;
       return patterns.map((pattern) =>
-        account.accountClient.subscribe(pattern, { deliver }, queue),
+        account.accountClient.subscribe(pattern, { deliver, loadLabel: apiRoutingLabel }, queue),
       );
     });
   }
@@ -310,7 +313,12 @@ export class ApiRouter {
 
   // --- on the server that executes it
 
-  execute({ account: name, operation, isReadOnly }: ApiRequest, execution: Execution): void {
+  execute(
+    { account: name, stream, operation, isReadOnly }: ApiRequest,
+    execution: Execution,
+  ): void {
+    const { serverId, timers } = this.#context;
+    const sender = timers.scheduler.load.cause.client;
     this.#withAccount(
       name,
       (account) => {
@@ -319,6 +327,16 @@ export class ApiRouter {
           account.name === name ? this.#routeOf(account.isSystem, tokens) : foreignRequest;
         const call = new ApiCall(this.#context, account, route, operation, (result) =>
           execution.finish(result),
+        );
+        call.cause = requestCause(
+          {
+            serverId,
+            account,
+            kind: route.kind,
+            stream: route.isSystem === undefined && route !== foreignRequest ? stream : "",
+            relayedFor: operation.isRelayed || this.#dispatch !== null ? operation.client : null,
+          },
+          sender,
         );
         call.isRepeatable = isReadOnly;
         call.isSuperseded = (): boolean => !execution.isCurrent();
@@ -331,7 +349,7 @@ export class ApiRouter {
           // Leadership may have moved while the request was queued.
           hasBegun = !call.isEnded && execution.isCurrent();
           if (hasBegun) {
-            route.serve(call);
+            call.charged(() => route.serve(call));
           } else {
             call.decline();
           }

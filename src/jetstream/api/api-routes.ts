@@ -1,5 +1,6 @@
 // Maps API subjects to their handlers, and to the checks that precede each handler, in one table.
 
+import { apiKind, loadKind } from "../../base/load-cause.ts";
 import { zeroTime } from "../../formats/go-time.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
@@ -57,6 +58,8 @@ export interface Route extends ReplyForm {
   /** The subject after "API."; "*" matches one token and ">" one or more. */
   readonly pattern: string;
   readonly patternTokens: readonly string[];
+  /** The kind of work that its time counts as. */
+  readonly kind: string;
   readonly serve: Serve;
   /** A read-only request. It is executed only when no other requests are queued. */
   readonly isInfo?: boolean;
@@ -82,7 +85,8 @@ const served: Check = (call) => call.isServed();
 const hasBody: Check = (call) => call.check(!call.isEmpty, apiErrors.badRequest);
 const hasNoBody: Check = (call) => call.check(call.isEmpty, apiErrors.notEmptyRequest);
 
-interface RouteOptions extends Omit<Route, "pattern" | "patternTokens" | "type" | "serve"> {
+interface RouteOptions
+  extends Omit<Route, "pattern" | "patternTokens" | "kind" | "type" | "serve"> {
   /** In the order in which nats-server reports their errors. The default is `served` alone. */
   readonly checks?: readonly Check[];
 }
@@ -94,7 +98,9 @@ function route(pattern: string, type: string, handler: Serve, options: RouteOpti
       handler(call);
     }
   };
-  return { pattern, patternTokens: pattern.split("."), type, serve, ...rest };
+  const patternTokens = pattern.split(".");
+  const kind = apiKind(patternTokens.filter((token) => token !== "*" && token !== ">").join("."));
+  return { pattern, patternTokens, kind, type, serve, ...rest };
 }
 
 const noPage = { total: 0, offset: 0, limit: 0 };
@@ -209,6 +215,7 @@ export const routes: readonly Route[] = [
 export const unknownRequest: Route = {
   pattern: ">",
   patternTokens: [">"],
+  kind: loadKind.apiRouting,
   type: "system",
   serve: ignore,
   scope: "each",
@@ -221,6 +228,7 @@ export const unknownRequest: Route = {
 export const foreignRequest: Route = {
   pattern: ">",
   patternTokens: [">"],
+  kind: loadKind.apiRouting,
   type: "system",
   scope: "meta",
   serve: (call) => call.refuse(apiErrors.notEnabledForAccount),

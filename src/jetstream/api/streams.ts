@@ -94,7 +94,7 @@ export function streamInfo(call: ApiCall): void {
     stream.whenDurable(() =>
       subjects === undefined && !wanted.deleted_details
         ? call.answer(fields)
-        : call.context.work.run("stream info", answerLongInfo(call, fields)),
+        : call.charged(() => call.context.work.run("stream info", answerLongInfo(call, fields))),
     );
   };
   if (wanted.subjects_filter === "") {

@@ -6,6 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../base/latin1-text.ts";
+import { apiRoutingLabel } from "../../base/load-cause.ts";
 import { Timer } from "../../base/timer.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -118,6 +119,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     this.#deps = deps;
     this.#subscription = deps.systemClient.subscribe(peerPrefix + deps.self, {
       deliver: (message) => this.#receive(message.bodyText()),
+      loadLabel: apiRoutingLabel,
     });
   }
 

@@ -1,6 +1,7 @@
 // Carries frames between the replicas of different servers as messages in the system account. That
 // account has a dedicated route connection, so client traffic cannot delay a vote.
 
+import { replicationLabel } from "../../base/load-cause.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -86,7 +87,9 @@ export class SystemTransport implements PeerTransport, Disposable {
         }
       });
     }
-    this.#resources.use(this.#client.subscribe(this.#self, { deliver }));
+    this.#resources.use(
+      this.#client.subscribe(this.#self, { deliver, loadLabel: replicationLabel }),
+    );
     this.#resources.use(
       this.#client.watchInterest(({ subject, isIncomplete }) => {
         if (isIncomplete) {

@@ -3,6 +3,8 @@
 // with thousands of them does not delay other streams.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
+import { backgroundCause } from "../../base/load-cause.ts";
+import type { LoadMeter } from "../../base/load-meter.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
@@ -44,6 +46,7 @@ export class Scans {
   }
 
   readonly #work: Pick<JobQueue, "add" | "isSpent"> | null;
+  readonly #meter: LoadMeter | null;
   /** Null for a store that never waits for a disk. */
   readonly #store: MessageStore | null;
   /** The scans that can take a step, in the order of their next steps. */
@@ -58,7 +61,12 @@ export class Scans {
   /** Set by `failAll`. Work that pauses between its scans must then stop. */
   isEnded = false;
 
-  constructor(work: Pick<JobQueue, "add" | "isSpent"> | null, store: MessageStore | null = null) {
+  constructor(
+    work: Pick<JobQueue, "add" | "isSpent"> | null,
+    store: MessageStore | null = null,
+    meter: LoadMeter | null = null,
+  ) {
+    this.#meter = meter;
     this.#work = work;
     this.#store = work === null || store?.integrity === undefined ? null : store;
   }
@@ -168,8 +176,12 @@ export class Scans {
         work.return(undefined);
       },
     };
+    const stepInTurn = (): boolean => withdraw() && queue(step(mayWait));
+    // One job runs the scans of all clients, so each scan keeps its own cause.
+    const meter = this.#meter;
+    const cause = meter?.cause ?? backgroundCause;
     const running: Running = {
-      step: () => withdraw() && queue(step(mayWait)),
+      step: meter === null ? stepInTurn : () => meter.charge(cause, stepInTurn),
       fail: (): void => {
         if (withdraw()) {
           scan[Symbol.dispose]();

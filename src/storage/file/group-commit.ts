@@ -4,6 +4,7 @@
 // module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
+import { backgroundCause, type LoadCause, loadKind } from "../../base/load-cause.ts";
 import { Timer } from "../../base/timer.ts";
 import type { DiskQueue } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -57,6 +58,8 @@ export class GroupCommit {
   readonly #wake: () => void;
   readonly #timers: Timers;
   #dirty: Committed[] = [];
+  /** The work that changed each one, to which its flush is charged. */
+  readonly #causes: Map<Committed, LoadCause> = new Map();
   readonly #unsynced: Set<Committed> = new Set();
   readonly #intervalMillis: number;
   readonly #timer = new Timer();
@@ -100,6 +103,7 @@ export class GroupCommit {
 
   /** Schedules a flush at the end of the turn. One call per flush is enough. */
   mark(committed: Committed): void {
+    this.#causes.set(committed, this.#timers.scheduler.load.cause);
     if (this.#dirty.push(committed) === 1) {
       this.#wake();
     }
@@ -125,8 +129,9 @@ export class GroupCommit {
    * first.
    */
   soon(committed: Committed): void {
+    const { cause } = this.#timers.scheduler.load;
     const flushed = Promise.resolve().then(() =>
-      this.#waitsForDisk() ? this.mark(committed) : committed.flush(),
+      this.#waitsForDisk() ? this.mark(committed) : this.#flush(committed, undefined, cause),
     );
     flushed.catch((error: unknown) => {
       // A bug must end the process, so rethrow it outside the promise.
@@ -160,6 +165,7 @@ export class GroupCommit {
 
   /** Cancels the scheduled flush and sync of a log or journal that has closed or failed. */
   forget(committed: Committed): void {
+    this.#causes.delete(committed);
     this.#unsynced.delete(committed);
     this.#sharers.delete(committed);
     this.#delayed.delete(committed);
@@ -181,7 +187,7 @@ export class GroupCommit {
         if (redo !== null && committed.canShareSync) {
           this.#sharers.add(committed);
         } else {
-          committed.flush();
+          this.#flush(committed);
         }
       }
     }
@@ -202,7 +208,7 @@ export class GroupCommit {
     this.#dirty = [];
     for (const committed of dirty) {
       if (committed.commitsInParts && !this.willShare(committed)) {
-        committed.flush();
+        this.#flush(committed);
       } else {
         this.#dirty.push(committed);
       }
@@ -238,9 +244,26 @@ export class GroupCommit {
     const batch = isWorthwhile ? redo.begin() : null;
     this.#isSharing = batch !== null;
     for (const committed of sharers) {
-      committed.flush(batch !== null && committed.canShareSync ? batch : undefined);
+      this.#flush(committed, batch !== null && committed.canShareSync ? batch : undefined);
     }
-    batch?.commit();
+    if (batch !== null) {
+      const { load } = this.#timers.scheduler;
+      const span = load.nest(loadKind.storing, null, null);
+      batch.commit();
+      load.end(span);
+    }
+  }
+
+  #flush(
+    committed: Committed,
+    batch?: RedoBatch,
+    cause: LoadCause = this.#causes.get(committed) ?? backgroundCause,
+  ): void {
+    const { load } = this.#timers.scheduler;
+    this.#causes.delete(committed);
+    const span = load.nest(loadKind.storing, cause.client, cause.stream);
+    committed.flush(batch);
+    load.end(span);
   }
 
   #syncAll(): void {

@@ -1,0 +1,164 @@
+// Charges the event loop's time to its causes. Each place where the loop starts work opens a span,
+// and deferred work opens one with the cause that was current when it was queued. A nested span
+// interrupts the outer one, so no time is counted twice.
+
+import { backgroundCause, type LoadCause, type LoadClient, type LoadStream } from "./load-cause.ts";
+import { LoadHistory, type LoadPeriod, type LoadWindow } from "./load-history.ts";
+
+/** After this many reads of the clock in a period, frequent spans are sampled. */
+export const maxExactReads = 512;
+/** One of this many sampled spans is timed, and counts for all of them. */
+const samplingFactor = 16;
+/** The part of a sample beyond this is a stall, which the other spans did not have. */
+const maxSampleMillis = 50;
+const randomRange = 2 ** 32;
+
+export interface LoadClocks {
+  monotonicMillis(): number;
+  /** The CPU time of the loop's thread. */
+  threadCpuMillis(): number;
+}
+
+export class LoadSpan implements LoadCause {
+  readonly kind: string;
+  readonly client: LoadClient | null;
+  readonly stream: LoadStream | null;
+  /** The factor for the measured time; 0 if the span is not timed. */
+  readonly weight: number;
+  /** Null for the span that represents an idle loop. */
+  readonly outer: LoadSpan | null;
+
+  constructor(
+    kind: string,
+    client: LoadClient | null,
+    stream: LoadStream | null,
+    weight: number,
+    outer: LoadSpan | null,
+  ) {
+    this.kind = kind;
+    this.client = client;
+    this.stream = stream;
+    this.weight = weight;
+    this.outer = outer;
+  }
+}
+
+const idle: LoadSpan = new LoadSpan(backgroundCause.kind, null, null, 0, null);
+
+export class LoadMeter {
+  /** Each is called when a period has ended. That may be in the middle of any other work. */
+  readonly listeners: Set<(period: LoadPeriod) => void> = new Set();
+  #current: LoadSpan = idle;
+  #running: { readonly clocks: LoadClocks; readonly history: LoadHistory } | null = null;
+  #sinceMillis = 0;
+  #reads = 0;
+  #random = 1;
+
+  /** Until this call, the meter tracks causes but measures nothing. */
+  start(clocks: LoadClocks): void {
+    this.#sinceMillis = clocks.monotonicMillis();
+    this.#reads = 0;
+    const history = new LoadHistory(this.#sinceMillis, () => clocks.threadCpuMillis());
+    this.#running = { clocks, history };
+  }
+
+  /** The cause of the running work. Keep it with work that is deferred. */
+  get cause(): LoadCause {
+    return this.#current;
+  }
+
+  get isTiming(): boolean {
+    return this.#current.weight > 0;
+  }
+
+  /** Opens a span that is always timed, for work that may be rare and long. */
+  time(kind: string, client: LoadClient | null, stream: LoadStream | null): LoadSpan {
+    return this.#open(kind, client, stream, 1);
+  }
+
+  /** Opens a span for work that may be frequent and short, such as a chunk of input. */
+  sample(kind: string, client: LoadClient | null, stream: LoadStream | null): LoadSpan {
+    return this.#open(kind, client, stream, this.#reads < maxExactReads ? 1 : this.#draw());
+  }
+
+  /** Opens a span that is timed if the current one is. Outside any span, it is like `sample`. */
+  nest(kind: string, client: LoadClient | null, stream: LoadStream | null): LoadSpan {
+    const current = this.#current;
+    return current === idle
+      ? this.sample(kind, client, stream)
+      : this.#open(kind, client, stream, current.weight);
+  }
+
+  /** Also ends the nested spans that an exception has left open. */
+  end(span: LoadSpan): void {
+    this.#switchTo(span.outer ?? idle);
+  }
+
+  /** Runs the work in a span that is always timed. */
+  charge<Result>({ kind, client, stream }: LoadCause, work: () => Result): Result {
+    const span = this.time(kind, client, stream);
+    try {
+      return work();
+    } finally {
+      this.end(span);
+    }
+  }
+
+  window(): LoadWindow {
+    if (this.#running === null) {
+      return { busy: 0, parts: [] };
+    }
+    this.#read();
+    return this.#running.history.window(this.#sinceMillis);
+  }
+
+  #open(
+    kind: string,
+    client: LoadClient | null,
+    stream: LoadStream | null,
+    weight: number,
+  ): LoadSpan {
+    const span = new LoadSpan(kind, client, stream, weight, this.#current);
+    this.#switchTo(span);
+    return span;
+  }
+
+  #switchTo(next: LoadSpan): void {
+    if (this.#current.weight > 0 || next.weight > 0) {
+      this.#read();
+    }
+    this.#current = next;
+  }
+
+  /** Charges the time since the last read to the current span. */
+  #read(): void {
+    if (this.#running === null) {
+      return;
+    }
+    const { clocks, history } = this.#running;
+    const now = clocks.monotonicMillis();
+    const span = this.#current;
+    const period = history.current;
+    if (span.weight > 0) {
+      const millis = now - this.#sinceMillis;
+      period.add(span, millis + (span.weight - 1) * Math.min(millis, maxSampleMillis), now);
+    }
+    this.#sinceMillis = now;
+    this.#reads++;
+    if (history.advance(now)) {
+      this.#reads = 0;
+      for (const listener of this.listeners) {
+        listener(period);
+      }
+    }
+  }
+
+  /**
+   * Returns a span's weight. A fixed stride could always meet the same step of a repeating
+   * workload, so this is a linear congruential generator.
+   */
+  #draw(): number {
+    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) | 0;
+    return this.#random >>> 0 < randomRange / samplingFactor ? samplingFactor : 0;
+  }
+}

@@ -1,0 +1,68 @@
+// Represents a connection in the accounting of the event loop's time.
+
+import { type LoadClient, type LoadClientDetails, loadKind } from "../../base/load-cause.ts";
+import { addressOf } from "../../formats/address.ts";
+import type { ConnectionSession, SessionKind } from "./connection-session.ts";
+
+const kindNames: Readonly<Record<SessionKind, string>> = {
+  client: "Client",
+  mqtt: "MQTT",
+  route: "Route",
+  gateway: "Gateway",
+  leafnode: "Leafnode",
+};
+
+type LoadedSession = Pick<ConnectionSession, "kind" | "account" | "isRegistered"> & {
+  /** Only a client has these three. */
+  readonly identity?: object | null;
+  readonly details?: { readonly name: string; readonly user: string };
+  readonly mqttClient?: string;
+  /** Only a link has these two. */
+  readonly remoteName?: string;
+  readonly requester?: { readonly user: string } | null;
+};
+
+export interface LoadedConnection {
+  readonly cid: number;
+  readonly host: string;
+  readonly port: number;
+  readonly session: LoadedSession | null;
+}
+
+export class ConnectionLoad implements LoadClient {
+  readonly serverId: string;
+  readonly #connection: LoadedConnection;
+
+  constructor(connection: LoadedConnection, serverId: string) {
+    this.#connection = connection;
+    this.serverId = serverId;
+  }
+
+  get #isLoggedIn(): boolean {
+    const { session } = this.#connection;
+    return session !== null && session.identity !== null && session.isRegistered !== false;
+  }
+
+  /** The kind of work that the connection's input begins as. */
+  get inputKind(): string {
+    return this.#isLoggedIn ? loadKind.messaging : loadKind.logins;
+  }
+
+  /** A client is in the global account until it has logged in, but is not one of its users. */
+  get account(): string {
+    return this.#isLoggedIn ? (this.#connection.session?.account?.name ?? "") : "";
+  }
+
+  describe(): LoadClientDetails {
+    const { cid, host, port, session } = this.#connection;
+    const details = session?.details;
+    return {
+      kind: kindNames[session?.kind ?? "client"],
+      name: session?.remoteName ?? session?.mqttClient ?? details?.name ?? "",
+      cid,
+      // The user name of a failed login may be a mistyped password.
+      user: this.#isLoggedIn ? (details?.user ?? session?.requester?.user ?? "") : "",
+      address: port === 0 ? host : addressOf(host, port),
+    };
+  }
+}
