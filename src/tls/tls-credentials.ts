@@ -8,6 +8,7 @@ import { defaultCiphers } from "../config/options/cipher-suites.ts";
 import type { DialTlsOptions } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { CertificateFiles, TlsOptions } from "../config/options/tls-options.ts";
+import { normalizedPem } from "../formats/pem-text.ts";
 import type { Host } from "../ports/host.ts";
 import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
 
@@ -126,7 +127,7 @@ function readPair(
 
 function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: string): string {
   try {
-    return disk.readText(path);
+    return normalizedPem(disk.readText(path));
   } catch (failure) {
     if (failure instanceof DiskError) {
       throw errorAt(options, `${prefix}${failure.message}`);

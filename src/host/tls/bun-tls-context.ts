@@ -72,6 +72,10 @@ export function examineSettings(settings: TlsSettings): Result<SettingsInfo, str
   if (authorities?.usablePem === "") {
     return refused(invalidCa);
   }
+  // Bun would take an empty text for no key, and then fail every handshake.
+  if (settings.key === "") {
+    return refused("tls: the key file is empty");
+  }
   try {
     secureContext(settings);
     return accepted({

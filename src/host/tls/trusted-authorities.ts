@@ -1,6 +1,7 @@
 // Reads the CA certificates that TLS settings trust: those of the CA file, or else the system's.
 
 import { X509Certificate } from "node:crypto";
+import { normalizedPem } from "../../formats/pem-text.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
 import { loadNodeTls } from "../libraries.ts";
 
@@ -50,7 +51,7 @@ function parseAuthorities(text: string): Authorities {
   const damagedLines: number[] = [];
   let usablePem = "";
   let line = 1;
-  for (const entry of text.replace(/^\uFEFF/, "").split(/^(?=-----BEGIN )/m)) {
+  for (const entry of normalizedPem(text).split(/^(?=-----BEGIN )/m)) {
     if (certificateStart.test(entry)) {
       const certificate = parseCertificate(entry);
       if (certificate === null) {
