@@ -123,6 +123,8 @@ function readQuery(
       authorization = value;
     } else if (key === "access_token" && route.takesWebhooks) {
       authorization = bearerOf(value, settings);
+    } else if (key === "lastEventId" && route.headers?.includes("Last-Event-ID")) {
+      readLastEventId(value, given);
     } else if (name === undefined) {
       throw new HttpFailure(400, `unknown query parameter ${JSON.stringify(key)}`);
     } else if (value !== "" || name === "previousRevision") {
@@ -130,6 +132,16 @@ function readQuery(
     }
   }
   return authorization;
+}
+
+/**
+ * event-source-polyfill resumes with a query parameter instead of the header. An EventSource keeps
+ * its URL when it reconnects, so a header is more recent.
+ */
+function readLastEventId(value: string, given: Map<ParameterName, string>): void {
+  if (value !== "" && !given.has("Last-Event-ID")) {
+    given.set("Last-Event-ID", checked("Last-Event-ID", value));
+  }
 }
 
 function bearerOf(accessToken: string, { webhookOrigins }: WebhookSettings): string {

@@ -197,6 +197,13 @@ test("a stream deduplicates, resumes after an event, and reports that it was cre
   for (const seq of [2, 3, 4, 5, 6]) {
     expect((await resumed.next()).data["seq"]).toBe(seq);
   }
+  using byQuery = await gateway.events(`/streams/S/messages?from=new&lastEventId=${id}`);
+  expect([(await byQuery.next()).id, (await byQuery.next()).data["seq"]]).toEqual([id, 2]);
+  using byBoth = await gateway.events("/streams/S/messages?lastEventId=1", {
+    "last-event-id": "5",
+  });
+  expect([(await byBoth.next()).event, (await byBoth.next()).data["seq"]]).toEqual(["ready", 6]);
+  expect(await gateway.status("GET /streams/S/messages?lastEventId=x")).toBe(400);
   await streams.delete("S");
   expect((await resumed.next()).event).toBe("closed");
   expect(await gateway.status("GET /streams/S/messages")).toBe(404);
