@@ -3,14 +3,9 @@
 
 import { utf8Bytes } from "../base/text.ts";
 import type { UserOptions } from "../config/options/user-options.ts";
+import { isBcryptHash } from "../formats/bcrypt-hash.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { type Claimant, HashChecks, type SecretMatch } from "./hash-checks.ts";
-
-const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
-
-export function isBcryptHash(secret: string): boolean {
-  return bcryptForm.test(secret);
-}
 
 export class Password {
   readonly isBcrypt: boolean;
@@ -23,7 +18,7 @@ export class Password {
   #decoy: Password | null = null;
 
   constructor(secret: string, crypto: Crypto) {
-    this.isBcrypt = bcryptForm.test(secret);
+    this.isBcrypt = isBcryptHash(secret);
     this.#crypto = crypto;
     this.#hash = this.isBcrypt ? secret : "";
     this.#digest = digestOf(secret, crypto);
@@ -109,7 +104,7 @@ export class Passwords {
 
   of(user: UserOptions): Password {
     const secret = user.password ?? "";
-    return bcryptForm.test(secret)
+    return isBcryptHash(secret)
       ? this.ofSecret(secret)
       : this.#known.getOrInsertComputed(user, () => this.ofSecret(secret));
   }
@@ -117,6 +112,6 @@ export class Passwords {
   ofSecret(secret: string): Password {
     const create = (): Password =>
       this.#formerByHash.get(secret) ?? new Password(secret, this.#crypto);
-    return bcryptForm.test(secret) ? this.#byHash.getOrInsertComputed(secret, create) : create();
+    return isBcryptHash(secret) ? this.#byHash.getOrInsertComputed(secret, create) : create();
   }
 }

@@ -48,7 +48,9 @@ function* ofLinks({ cluster, leafnodes }: Options, entries: ConfigEntries): Iter
 function* ofRemote(remote: LeafnodeRemote, node: ConfigNode | null): Iterable<Note> {
   const { denyImports, denyExports, urls, compression } = remote;
   const exported = denyImports.filter((one) => !denyExports.some((other) => isSubset(one, other)));
-  if (exported.length > 0) {
+  const isSendingAll =
+    denyExports.length === 0 && nodeOf(node, "deny_exports deny_export") !== null;
+  if (exported.length > 0 && !isSendingAll) {
     const reason = `on nats-server, deny_imports also keeps local messages from the hub's wildcard subscribers: if they must stay local, add ${exported.map((one) => goQuote(one)).join(", ")} to deny_exports`;
     yield [nodeOf(node, "deny_imports deny_import"), reason];
   }

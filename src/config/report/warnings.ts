@@ -1,6 +1,7 @@
 // Warns about valid settings that are probably mistakes: an open monitoring port, permissions that
 // have no effect, and values that do not behave as they appear to.
 
+import { isBcryptHash } from "../../formats/bcrypt-hash.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
@@ -17,7 +18,6 @@ import {
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
 
-const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 const advisedPayload = 8 * 1024 * 1024;
 /** Tokens after `$JS.` that have another purpose and so cannot be domain names. */
 const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
@@ -296,7 +296,7 @@ function* ineffectivePermissions(permissions: PermissionOptions | null): Iterabl
 }
 
 function isPlain(password: string | null): boolean {
-  return password !== null && password !== "" && !bcryptForm.test(password);
+  return password !== null && password !== "" && !isBcryptHash(password);
 }
 
 function plainReason(count: number, name: string): string {

@@ -5,13 +5,13 @@ import { claimPlaceholder } from "../options/oidc-options.ts";
 import type { PermissionOptions } from "../options/user-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import { decodePermissions, decodeSubjects } from "./permissions.ts";
+import { decodeSubjects, decodeWithEmptyLists } from "./permissions.ts";
 
 export function decodeTemplates(
   node: ConfigNode,
   diagnostics: Diagnostics,
 ): PermissionOptions | null {
-  const permissions = decodePermissions(node, diagnostics);
+  const permissions = decodeWithEmptyLists(node, diagnostics);
   const lists = permissions === null ? [] : [permissions.publish, permissions.subscribe];
   checkTemplates(
     lists.flatMap(({ allow, deny }) => [...(allow ?? []), ...deny]),

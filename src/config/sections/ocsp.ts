@@ -68,12 +68,18 @@ export function decodeOcspCache(node: ConfigNode, diagnostics: Diagnostics): Ocs
  * other for revocation.
  */
 export function refuseStapling(node: ConfigNode, diagnostics: Diagnostics): void {
-  if (!isOff(node)) {
+  if (!isOff(node) && !hasModeNever(node)) {
     diagnostics.error(
       node,
       `${goQuote(node.key)} is not supported: this runtime has no OCSP stapling`,
     );
   }
+}
+
+function hasModeNever({ content }: ConfigNode): boolean {
+  const entries = content.kind === "map" ? content.entries : [];
+  const mode = entries.find(({ key }) => key.toLowerCase() === "mode");
+  return mode !== undefined && stringOf(mode).toLowerCase() === "never";
 }
 
 /** Returns null for a negative time, which selects the default. */

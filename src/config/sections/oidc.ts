@@ -14,6 +14,7 @@ import { aliases, type BlockKeys, field, readBlock, section, type Writable } fro
 import { decodeTemplateList, decodeTemplates } from "./claim-templates.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { entriesOf, integerBetween, itemsOf, stringOf, stringsOf } from "./expect.ts";
+import { refuseEmptyAllowLists } from "./permissions.ts";
 import { decodeUserRateLimit } from "./rate-limit.ts";
 import { decodeBucketGrants, decodeStreamGrants } from "./stream-grants.ts";
 import { decodeConnectionTypes } from "./users.ts";
@@ -139,6 +140,11 @@ function decodeRule(node: ConfigNode, diagnostics: Diagnostics): OidcRule {
   readBlock(node, ruleKeys, rule, diagnostics);
   if (rule.grants !== undefined && rule.permissions?.isConfined === false) {
     diagnostics.error(node, 'a rule with "buckets" or "streams" cannot set "confined: false"');
+  }
+  // With grants, an empty list allows nothing besides them.
+  const written = entriesOf(node).findLast(({ key }) => key.toLowerCase() === "permissions");
+  if (rule.grants === undefined && rule.permissions !== null && written !== undefined) {
+    refuseEmptyAllowLists(written, rule.permissions, diagnostics);
   }
   return rule;
 }

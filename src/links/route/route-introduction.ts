@@ -2,10 +2,10 @@
 // one. RouteMesh handles everything after that.
 
 import type { SecretMatch } from "../../auth/hash-checks.ts";
-import { isBcryptHash } from "../../auth/password.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ClusterOptions } from "../../config/options/cluster-options.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
+import { isBcryptHash } from "../../formats/bcrypt-hash.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";

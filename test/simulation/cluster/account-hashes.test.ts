@@ -81,7 +81,7 @@ test.each([
   ['mappings { a: "{{account-hash-import()}}" }', "not available in this context"],
   ['accounts { A { exports: [{ stream: "{{account-hash(1)}}" }] } }', "too many arguments"],
   [
-    'leaf { remotes: [{ url: "nats://h", deny_imports: "{{account-hash-import()}}" }] }',
+    'leaf { remotes: [{ url: "nats://h", deny_imports: "{{account-hash-import()}}", deny_exports: [] }] }',
     "not available in this context",
   ],
 ])("%s is rejected", (text, reason) => {

@@ -148,8 +148,23 @@ describe("the cluster on the command line", () => {
     expect(configured(file, { connectRetries: 1 }).cluster?.login?.user).toBe("a");
   });
 
-  test("clears the file's credentials when it sets the address", () => {
-    expect(configured(file, { clusterListen: "nats://:7222" }).cluster?.login).toBeNull();
+  test("keeps the file's credentials, and presents them on routes that have none", () => {
+    const flags = { clusterListen: "nats://:7222", routes: "nats://x:1,nats://u:p@y:1" };
+    expect(configured(file, flags).cluster).toMatchObject({
+      login: { user: "a", password: "b" },
+      routes: [
+        { user: "a", password: "b" },
+        { user: "u", password: "p" },
+      ],
+    });
+    const replaced = configured(file, { ...flags, clusterListen: "nats://c:d@:7222" }).cluster;
+    expect([replaced?.login?.user, replaced?.routes[0]?.user]).toEqual(["c", ""]);
+  });
+
+  test("does not present the hash of the file's password", () => {
+    const hashed = file.replace("password: b", () => `password: "$2b$04$${"a".repeat(53)}"`);
+    const { cluster } = configured(hashed, { clusterListen: "nats://:7222" });
+    expect([cluster?.login?.user, cluster?.routes[0]?.password]).toEqual(["a", ""]);
   });
 
   test("clears the file's value with an empty string", () => {
@@ -159,6 +174,10 @@ describe("the cluster on the command line", () => {
 
   const faults: readonly (readonly [Parameters<typeof configured>[1], string])[] = [
     [{ routes: "nats://a:1" }, "solicited routes require cluster capabilities, e.g. --cluster"],
+    [
+      { clusterListen: "nats://:@b:1" },
+      'flag "-cluster" has an empty user, so any server could join: set the user and password, or remove the "@" part to admit every server',
+    ],
     [{ clusterListen: "nats://a@b:1" }, "expected cluster password to be set"],
     [
       { clusterListen: "nats://u:secret" },

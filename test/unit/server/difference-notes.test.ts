@@ -35,6 +35,11 @@ test.each([
     remote("deny_imports: [a, b], deny_exports: a"),
     remote('deny_imports: b, deny_exports: "*"'),
   ],
+  [
+    'add "$SYS.>" to deny_exports',
+    remote('deny_imports: "$SYS.>"'),
+    remote('deny_imports: "$SYS.>", deny_exports: []'),
+  ],
   ["falls back to plaintext", remote("", "tls"), remote("")],
   ["s2_best works like", remote("compression: s2_best"), remote("compression: s2_fast")],
   ["set ws_compression", remote("compression: s2_fast", "ws"), remote("", "ws")],

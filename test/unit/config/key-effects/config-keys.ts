@@ -65,7 +65,7 @@ export const blocks: Readonly<Record<string, string>> = {
   "leafnodes.authorization": "leafnodes { port: 1, authorization { user: u, @ } }",
   "leafnodes.authorization.users":
     "leafnodes { port: 1, authorization { users: [{ user: u, @ }] } }",
-  "leafnodes.remotes": remote("@"),
+  "leafnodes.remotes": remote("deny_exports: [], @"),
   "leafnodes.remotes.jetstream_cluster_migrate": remote("jetstream_cluster_migrate { @ }"),
   "leafnodes.remotes.proxy": remote('proxy { url: "http://p:1", username: u, password: p, @ }'),
   proxies: "proxies { @ }",

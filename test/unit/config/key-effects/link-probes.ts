@@ -380,7 +380,7 @@ export const linkProbes: readonly Probe<Observe>[] = [
   },
   {
     keys: "leafnodes.remotes: deny_imports",
-    config: leaf("«deny_imports: [s]»"),
+    config: leaf("deny_exports: [], «deny_imports: [s]»"),
     observe: answering(7422, hubInfo),
     effect: /"deny_pub":\["s"\]/,
   },

@@ -193,3 +193,22 @@ describe("leafnodes combined with other settings", () => {
     expect(configured(text).leafnodes?.authorization?.user?.account).toBe("X");
   });
 });
+
+describe("deny_imports without deny_exports", () => {
+  const errorWith = (lists: string): string =>
+    errorOf(`leafnodes { remotes: [{ url: a\n${lists} }] }`);
+
+  test.each(['"private.>"', '["$SYS.>", "*.a"]', '"$KV.b.>"', '"$O.b.>"'])(
+    "is refused for %s",
+    (list) => {
+      expect(errorWith(`deny_imports: ${list}`)).toMatch(
+        /^t\.conf:2:1: .*add deny_exports with the same subjects .* deny_exports: \[\] to send them$/,
+      );
+      expect(errorWith(`deny_imports: ${list}, deny_exports: []`)).toBe("");
+    },
+  );
+
+  test.each(['">"', '["_INBOX.>", "$JS.API.>"]', "[]"])("is accepted for %s", (list) => {
+    expect(errorWith(`deny_imports: ${list}`)).toBe("");
+  });
+});

@@ -19,7 +19,7 @@ describe("permissions", () => {
     ["{publish: {allow: a, deny: [b, c]}}", { allow: ["a"], deny: ["b", "c"] }],
     ["{publish: {deny: b}}", { allow: null, deny: ["b"] }],
     ["{publish: {}}", { allow: null, deny: [] }],
-    ["{publish: []}", { allow: null, deny: [] }],
+    ["{publish: {allow: [], deny: b}}", { allow: null, deny: ["b"] }],
     ["{import: a}", { allow: ["a"], deny: [] }],
     ["{}", { allow: null, deny: [] }],
   ];
@@ -92,5 +92,30 @@ describe("permissions", () => {
   ];
   test.each(faults)("%s is refused", (text, reason) => {
     expect(validationError(text)).toBe(reason);
+  });
+});
+
+describe("an empty allow list", () => {
+  test("is refused at its line, with both ways to resolve it", () => {
+    expect(errorOf("authorization { users: [{user: u, permissions: {\n  sub: []}}] }")).toBe(
+      't.conf:2:3: an empty allow list would allow every subject: write sub: { deny: ">" } to allow none, or omit sub to allow all',
+    );
+  });
+
+  test.each([
+    "accounts { A { default_permissions { publish: { allow: [], deny: [] } } } }",
+    "authorization { permissions { subscribe: { allow: [] }, allow_responses: true } }",
+    "authorization { permissions { publish: [], subscribe: { deny: a } } }",
+    "cluster { port: 6222, permissions { import: [] } }",
+    'oidc: [{ issuer: "https://h", audience: a, rules: [{ permissions { publish: [] } }] }]',
+  ])("is refused in %s", (text) => {
+    expect(errorOf(text)).toMatch(/^[^\n]*an empty allow list[^\n]*$/);
+  });
+
+  test.each([
+    "authorization { permissions { publish: { allow: [] }, allow_responses: true } }",
+    'oidc: [{ issuer: "https://h", audience: a, rules: [{ permissions { publish: [] }, streams { S: s } }] }]',
+  ])("restricts as written in %s", (text) => {
+    expect(errorOf(text)).toBe("");
   });
 });

@@ -75,6 +75,7 @@ describe("the tls block", () => {
       `tls { ${files}, ocsp_peer: true }`,
       "1:0: OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled",
     ],
+    ["ocsp { mode: always }", '1:0: "ocsp" is not supported: this runtime has no OCSP stapling'],
     ["ocsp: true", '1:0: "ocsp" is not supported: this runtime has no OCSP stapling'],
     [
       `tls { ${files}, cert_store: WindowsCurrentUser }`,

@@ -14,6 +14,8 @@ describe("keys of unsupported features", () => {
     "proxies {}",
     "https_port: 0",
     "ocsp: false",
+    "ocsp { mode: never }",
+    'ocsp { mode: Never, url: "http://h" }',
     "allow_non_tls: false",
     "trusted_keys: []",
     "authorization { user: a, proxy_required: false }",
