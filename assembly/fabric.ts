@@ -287,6 +287,7 @@ export function openPermissions(
   hasResponses: u32,
   inspected: usize,
   inboxes: usize,
+  readable: usize,
 ): usize {
   const set = newPermissionSet();
   if (set == null) {
@@ -301,6 +302,7 @@ export function openPermissions(
   set.hasResponses = hasResponses;
   set.inspected = changetype<PatternSet | null>(inspected);
   set.inboxes = changetype<PatternSet | null>(inboxes);
+  set.readable = changetype<PatternSet | null>(readable);
   return changetype<usize>(set);
 }
 

@@ -43,6 +43,7 @@ import { isRecording, recordReceiver } from "./receivers";
 import { appendStaged, stage } from "./staging";
 
 /** `$JS.` as a little-endian word. No client may use a reply subject that begins with it. */
+const OWNER_SEPARATOR: u16 = 0x2d3d; // =-
 const STREAMS: u32 = 0x2e534a24;
 
 /** A receiver with more pending bytes than this stalls its publishers. */
@@ -132,6 +133,27 @@ export function isDeniedToSlot(slot: Slot, subject: usize, length: usize): bool 
   return permissions != null && hides(permissions, subject, length);
 }
 
+/**
+ * Whether the message comes from a consumer that the user created under a grant, and its stored
+ * subject is no longer granted. The names of such consumers contain `=-`.
+ */
+function isBeyondGrant(slot: Slot): bool {
+  const permissions = slot.permissions;
+  if (permissions == null || message.displayLength == 0) {
+    return false;
+  }
+  const readable = permissions.readable;
+  if (readable == null || contains(readable, message.displaySubject, message.displayLength)) {
+    return false;
+  }
+  for (let offset: usize = 0; offset + 2 <= message.replyLength; offset++) {
+    if (load<u16>(message.reply + offset) == OWNER_SEPARATOR) {
+      return true;
+    }
+  }
+  return false;
+}
+
 function isDeniedAlone(subscription: Subscription, subject: usize, length: usize): bool {
   const own: usize = primaryOf(subscription).extension;
   const set = changetype<PatternSet>(<usize>changetype<Extension>(own).denied);
@@ -140,7 +162,8 @@ function isDeniedAlone(subscription: Subscription, subject: usize, length: usize
 
 function isDenied(subscription: Subscription, slot: Slot, subject: usize, length: usize): bool {
   return (
-    ((subscription.flags & SUB_FILTERS_DENIED) != 0 && isDeniedToSlot(slot, subject, length)) ||
+    ((subscription.flags & SUB_FILTERS_DENIED) != 0 &&
+      (isDeniedToSlot(slot, subject, length) || isBeyondGrant(slot))) ||
     ((subscription.flags & SUB_OWN_DENIALS) != 0 && isDeniedAlone(subscription, subject, length))
   );
 }

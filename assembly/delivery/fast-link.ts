@@ -10,6 +10,7 @@ import { cursor, OUTCOME_NEXT } from "../protocol/op";
 import { CR } from "../protocol/scan";
 import { Account, countOnLink } from "../subject/account";
 import { findMatch } from "../subject/match";
+import { PermissionSet } from "../subject/permission";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { accountNamed } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
@@ -24,6 +25,7 @@ import {
 } from "./fast-publish";
 import { GATEWAY_REPLY, hasGateways } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_LEAF, KIND_ROUTE } from "./hops";
+import { inspectsLink, isInspectedOnLink } from "./inspection";
 import { mayAcceptFast } from "./link-answers";
 import { deliverMatch } from "./links";
 import { message } from "./message";
@@ -112,7 +114,18 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   if (
     stop - start > <usize>slot.maxControlLine ||
     !isWhole(slot, number, stop, size, end) ||
-    !mayAcceptFast(slot, subject, subjectLength)
+    !mayAcceptFast(slot, subject, subjectLength) ||
+    (inspectsLink(slot.permissions) &&
+      isInspectedOnLink(
+        changetype<PermissionSet>(slot.permissions),
+        account,
+        subject,
+        subjectLength,
+        message.reply,
+        message.replyLength,
+        stop,
+        0,
+      ))
   ) {
     return NOT_TAKEN;
   }

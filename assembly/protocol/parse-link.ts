@@ -12,6 +12,7 @@ import { fastLinkMessage } from "../delivery/fast-link";
 import { NOT_TAKEN } from "../delivery/fast-publish";
 import { rowCount } from "../delivery/handoff";
 import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "../delivery/hops";
+import { inspectsLink, isInspectedOnLink } from "../delivery/inspection";
 import { mayAccept } from "../delivery/link-answers";
 import { deliverFromLink } from "../delivery/links";
 import { message } from "../delivery/message";
@@ -19,7 +20,7 @@ import { beginInternal } from "../delivery/publish";
 import { claimsRequester } from "../delivery/renamed-accounts";
 import { ROW_INGEST_LIMIT } from "../memory/layout";
 import { Account } from "../subject/account";
-import { contains, PatternSet } from "../subject/permission";
+import { contains, PatternSet, PermissionSet } from "../subject/permission";
 import { accountNamed } from "../subject/queue-name";
 import { isEnveloped, isMqttRecord, mayBeEnveloped } from "./envelope";
 import {
@@ -235,6 +236,23 @@ function yieldOp(kind: u32, payload: usize): i32 {
   return OUTCOME_OP;
 }
 
+function isTracedOrInspected(slot: Slot, account: Account, payload: usize): bool {
+  return (
+    (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) ||
+    (inspectsLink(slot.permissions) &&
+      isInspectedOnLink(
+        changetype<PermissionSet>(slot.permissions),
+        account,
+        found.subject,
+        found.subjectStop - found.subject,
+        found.reply,
+        found.replyStop - found.reply,
+        payload,
+        <usize>found.header,
+      ))
+  );
+}
+
 function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: usize): i32 {
   const end = cursor.end;
   if (!isSpokenBy(slot, verb)) {
@@ -279,7 +297,7 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
     // An account that is unknown here has no subscribers, so the message is dropped.
     return OUTCOME_NEXT;
   }
-  if (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) {
+  if (isTracedOrInspected(slot, account, payload)) {
     return yieldOp(OP_TRACED, payload);
   }
   const isRequest = found.header > 0 && found.replyStop > found.reply;

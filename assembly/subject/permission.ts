@@ -238,6 +238,8 @@ export class PermissionSet {
   inspected: PatternSet | null;
   /** The reply subjects that need no inspection. Null unless the user is confined. */
   inboxes: PatternSet | null;
+  /** The stored subjects that the user's own consumers may deliver. Null unless it has grants. */
+  readable: PatternSet | null;
 }
 
 export function newPermissionSet(): PermissionSet | null {
@@ -262,6 +264,7 @@ export function freePermissionSet(set: PermissionSet): void {
   freeIfAny(set.subscribeAllow);
   freeIfAny(set.inspected);
   freeIfAny(set.inboxes);
+  freeIfAny(set.readable);
   free(changetype<usize>(set), offsetof<PermissionSet>());
 }
 

@@ -19,6 +19,13 @@ export const consumerCreations: readonly string[] = ["$JS.API", "$JS.*.API"].fla
   `${prefix}.CONSUMER.DURABLE.CREATE.>`,
 ]);
 
+/** The requests that name a subject to deliver to. They are inspected for the same users. */
+export const deliveryRequests: readonly string[] = [
+  ...consumerCreations,
+  "$JS.API.STREAM.SNAPSHOT.*",
+  "$JS.*.API.STREAM.SNAPSHOT.*",
+];
+
 /** The requests that are inspected for a confined user. */
 export const confinedRequests: readonly string[] = Array.from(
   { length: maxApiPrefixTokens },
@@ -49,7 +56,7 @@ export function redirectedSubjects({
   ];
   return {
     restricted: redirects
-      .filter(({ to }) => consumerCreations.some((request) => collide(request, to)))
+      .filter(({ to }) => deliveryRequests.some((request) => collide(request, to)))
       .map(({ from }) => from),
     confined: redirects.map(({ from }) => from),
   };

@@ -469,6 +469,8 @@ export class LeafnodeService {
       defaultsToOwnDomain: defaultDomain === domain && account.options.jetStream === null,
       domain,
       areHere: jetStream.isEnabled(),
+      storesMqtt:
+        jetStream.isEnabled() && (options().mqtt?.domain ?? defaultDomain ?? domain) === domain,
       maybeShared: jetStream.maybeShared(),
       relayed: jetStream.relayedRequests,
     };

@@ -196,6 +196,11 @@ export abstract class LinkSession implements Link {
     // Routes and gateways drop it silently.
   }
 
+  /** Decides on a message that the fabric has selected for inspection or tracing. */
+  protected permits(_message: LinkMessage, _account: Account): boolean {
+    return true;
+  }
+
   /** Removes any claims about the requester that the peer is not trusted to make. */
   protected sanitized(message: LinkMessage, _account: Account): LinkMessage {
     return message;
@@ -297,6 +302,9 @@ export abstract class LinkSession implements Link {
       return;
     }
     const advertised = messageOf(op, this.connection.slot, account.index, named.cluster);
+    if (isTraced && !this.permits(advertised, account)) {
+      return;
+    }
     const message = this.sanitized(advertised, account);
     const mapped = this.mapped(message, account);
     const { guard } = broker.imports.services;

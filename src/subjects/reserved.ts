@@ -49,6 +49,10 @@ export const mqttRetainedPrefix = "$MQTT.rmsgs.";
  * use it.
  */
 export const mqttAckPrefix = "$MQTT.ack.";
+/** These subjects carry the payloads of MQTT messages, whatever their topics are. */
+export const mqttCarriers: readonly string[] = ["$MQTT.log.>", "$MQTT.reply.>", "$MQTT.share.>"];
+/** A copy of an MQTT message is published under one of these prefixes and its own subject. */
+export const mqttCopyPrefixes: readonly string[] = [mqttRetainedPrefix, "$MQTT.msgs."];
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 /**

@@ -156,7 +156,8 @@ export interface PermissionsSpec {
   readonly responses: { readonly max: number; readonly millis: number } | null;
   /**
    * A client's publishes to these subjects become opKind.traced. Without `inboxes`, that applies
-   * only to subjects under `$JS.`.
+   * only to subjects under `$JS.`. So does a publish whose reply subject or headers could write to
+   * a bucket. A link's messages are selected only if this list has entries.
    */
   readonly inspected?: readonly string[];
   /**
@@ -165,6 +166,11 @@ export interface PermissionsSpec {
    * contains `Nats-`.
    */
   readonly inboxes?: readonly string[] | null;
+  /**
+   * Is set for a user with grants. Subscriptions with `filtersDenied` get no message whose reply
+   * subject contains `=-`, and whose display subject these patterns do not match.
+   */
+  readonly readable?: readonly string[] | null;
 }
 
 export interface SubscribeOptions {

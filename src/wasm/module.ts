@@ -36,6 +36,7 @@ export interface FabricExports {
     hasResponses: number,
     inspected: number,
     inboxes: number,
+    readable: number,
   ): number;
   closePermissions(set: number): void;
   openSlot(): number;

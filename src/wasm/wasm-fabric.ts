@@ -300,6 +300,7 @@ export class WasmFabric implements Fabric {
       responses === null ? 0 : 1,
       spec.inspected?.length ? this.#patternSet(spec.inspected) : 0,
       spec.inboxes ? this.#patternSet(spec.inboxes) : 0,
+      spec.readable ? this.#patternSet(spec.readable) : 0,
     );
     if (handle === 0) {
       throw new FabricFull("fabric-full", "out of memory for a permission set");

@@ -5,7 +5,7 @@ import type { Dice } from "./delivery-dice.ts";
 import { validPattern } from "./delivery-vocabulary.ts";
 
 export function permissionsSpec(dice: Dice): PermissionsSpec {
-  return {
+  const spec = {
     publishAllow: dice.onceIn(3) ? null : dice.many(0, 4, () => validPattern(dice)),
     publishDeny: dice.onceIn(2) ? [] : dice.many(1, 3, () => validPattern(dice)),
     subscribeDeny: dice.onceIn(2) ? [] : dice.many(1, 3, () => validPattern(dice)),
@@ -14,4 +14,5 @@ export function permissionsSpec(dice: Dice): PermissionsSpec {
     inspected: dice.many(0, 2, () => validPattern(dice)),
     inboxes: dice.onceIn(4) ? dice.many(0, 3, () => validPattern(dice)) : null,
   };
+  return { ...spec, readable: spec.inboxes };
 }

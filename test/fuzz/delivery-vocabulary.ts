@@ -28,8 +28,22 @@ const reserved = [
   "_R_.a",
   "$JS.ACK.x",
   "_INBOX.a",
+  "_INBOX.a=-",
+  "$KV.a.b",
+  "$O.a",
   "_GR_",
   ...(["_GR_.", "$GR.", "$NRG.", "_R_.", "$JS.ACK."] as const),
+] as const;
+
+/** Header lines that make the fabric pass a message to TypeScript, and lines that nearly do. */
+const selectedHeaders = [
+  "Nats-Trace-Dest: t",
+  "TraceParent: 1",
+  "Nats-Trace-Des",
+  "Nats-Rollup: all",
+  "Nats-Rollup: sub",
+  "Nats-Rollup: sub\r\nNats-Rollup:all",
+  "Nmqtt-Reply: a",
 ] as const;
 
 /** Generates an acknowledgement subject, sometimes with an extra, missing or empty token. */
@@ -124,7 +138,7 @@ export function headerBlock(dice: Dice): string {
     case 1:
       return dice.pick(["nats/1.0\r\n\r\n", "NATS/1", "hello", "NATS/1.0", "\r\n\r\n"]);
     case 2:
-      return `NATS/1.0\r\n${dice.pick(["Nats-Trace-Dest: t", "TraceParent: 1", "Nats-Trace-Des"])}\r\n\r\n`;
+      return `NATS/1.0\r\n${dice.pick(selectedHeaders)}\r\n\r\n`;
     case 4:
       return `NATS/1.0\r\nNats-Request-Info: {"acc":"${dice.pick(["ACC0", "ACC1", "no"])}"}\r\n\r\n`;
     case 3:

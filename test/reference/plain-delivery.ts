@@ -118,7 +118,10 @@ function offer(
     return false;
   }
   const permissions = state.permissionsOf(slot);
-  if (subscription.filtersDenied && permissions?.deniesDelivery(subject)) {
+  if (
+    subscription.filtersDenied &&
+    (permissions?.deniesDelivery(subject) || permissions?.isBeyondGrant(message))
+  ) {
     return false;
   }
   if (subscription.alsoDenied.some((pattern) => matches(pattern, subject))) {

@@ -25,7 +25,13 @@ import {
   readSubscribeLine,
   readUnsubscribeLine,
 } from "./plain-parser.ts";
-import { asksForTrace, checkPublish, isMapped, needsInspection } from "./plain-publish-gates.ts";
+import {
+  asksForTrace,
+  checkPublish,
+  isInspectedOnLink,
+  isMapped,
+  needsInspection,
+} from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 
@@ -147,7 +153,7 @@ export class PlainIngress {
         if (!mayAccept(this.#state, slot, link, op.message.subject)) {
           return this.#report({ kind: opKind.publishDenied, subject: op.message.subject });
         }
-        if (this.#wantsTrace(slot, link, op.message)) {
+        if (this.#isTraced(slot, link, op.message)) {
           const { queues, cluster, account, ...message } = op.message;
           const sid = [cluster, account].filter((word) => word !== "").join(" ");
           return this.#report({ ...message, kind: opKind.traced, queue: queues.join(" "), sid });
@@ -168,9 +174,13 @@ export class PlainIngress {
     return link.namesAccount ? this.#state.accountNamed(name) : slot.options.account;
   }
 
-  #wantsTrace(slot: PlainSlot, link: LinkOptions, { account, headers }: RoutedMessage): boolean {
-    const found = this.#accountOf(slot, link, account);
-    return found !== undefined && asksForTrace(this.#state, found, headers);
+  #isTraced(slot: PlainSlot, link: LinkOptions, message: RoutedMessage): boolean {
+    const found = this.#accountOf(slot, link, message.account);
+    return (
+      found !== undefined &&
+      (asksForTrace(this.#state, found, message.headers) ||
+        isInspectedOnLink(this.#state, slot, message, found))
+    );
   }
 
   #takeLinkLine(

@@ -26,6 +26,17 @@ export class PlainPermissions {
     return !isAllowed || subscribeDeny.some((pattern) => matches(pattern, subject));
   }
 
+  isBeyondGrant(message: { readonly reply: string; readonly displaySubject?: string }): boolean {
+    const { readable = null } = this.spec;
+    const { reply, displaySubject = "" } = message;
+    return (
+      readable !== null &&
+      displaySubject !== "" &&
+      reply.includes("=-") &&
+      !readable.some((pattern) => matches(pattern, displaySubject))
+    );
+  }
+
   /** Whether the allow list overlaps the pattern, and the deny list does not cover all of it. */
   allowsPartOf(pattern: string): boolean {
     const { publishAllow, publishDeny } = this.spec;

@@ -87,6 +87,7 @@ function inBytes(permissions: Permissions): PermissionsSpec {
     publishAllow: lists.publishAllow,
     publishDeny: lists.publishDeny,
     subscribeDeny: lists.subscribeDeny,
+    readable: lists.readable,
     responses: lists.responses,
     inspected: inspected,
     inboxes: inboxes ?? null,

@@ -17,6 +17,7 @@ import type { Client } from "./client.ts";
 import { announcedSize } from "./protocol-errors.ts";
 import {
   allowed,
+  type HeaderLine,
   type Inspection,
   type Restriction,
   restrictionHeader,
@@ -65,7 +66,10 @@ function publishInspected(deps: SessionDeps, session: Publisher, op: PendingOp):
       return null;
     case "narrowed": {
       const { slot } = session.connection;
-      const headers = result.body && marked(headersOf(op), result.restriction);
+      const extended = withHeader(headersOf(op), result.header);
+      const headers =
+        result.body &&
+        marked(isOversized(session, op, extended) ? headersOf(op) : extended, result.restriction);
       if (deps.fabric.publishTraced(slot, result.subject, true, headers, result.body) < 0) {
         refusePublish(deps, session, subject);
         return null;
@@ -82,17 +86,21 @@ function headersOf(op: PendingOp): Uint8Array {
   return op.bytes.slice(op.headerStart, op.headerStart + op.headerLength);
 }
 
-/** The mark is the first header, so that no malformed line of the client can hide it. */
 function marked(headers: Uint8Array, restriction: Restriction | undefined): Uint8Array {
-  if (restriction === undefined) {
+  return withHeader(headers, restriction && [restrictionHeader, restriction]);
+}
+
+/** The line becomes the first header, so that no malformed line of the client can hide it. */
+function withHeader(headers: Uint8Array, line: HeaderLine | undefined): Uint8Array {
+  if (line === undefined) {
     return headers;
   }
   const block = textOfBytes(headers);
   const firstLineEnd = block.indexOf("\r\n");
   return firstLineEnd < 0
-    ? headerBlock([[restrictionHeader, restriction]])
+    ? headerBlock([line])
     : utf8Bytes(
-        `${block.slice(0, firstLineEnd)}\r\n${restrictionHeader}: ${restriction}${block.slice(firstLineEnd)}`,
+        `${block.slice(0, firstLineEnd)}\r\n${line.join(": ")}${block.slice(firstLineEnd)}`,
       );
 }
 
@@ -121,6 +129,12 @@ function respond(
   return "";
 }
 
+/** A linked server would close the link on a message that these headers make too large. */
+function isOversized(session: Publisher, op: PendingOp, headers: Uint8Array): boolean {
+  const { maxPayload } = session.admission.slotLimitsIn(session.account);
+  return op.bodyLength - op.headerLength + headers.length > maxPayload;
+}
+
 function publishAllowed(
   deps: SessionDeps,
   session: Publisher,
@@ -130,12 +144,7 @@ function publishAllowed(
 ): string | null {
   const scoped = scopedHeaders(deps, session, op);
   const headers = restriction === undefined ? scoped : marked(scoped ?? headersOf(op), restriction);
-  // A linked server would close the link on an oversized message.
-  if (
-    headers !== undefined &&
-    op.bodyLength - op.headerLength + headers.length >
-      session.admission.slotLimitsIn(session.account).maxPayload
-  ) {
+  if (headers !== undefined && isOversized(session, op, headers)) {
     refusePublish(
       deps,
       session,

@@ -12,6 +12,7 @@ import {
   type InspectedPublish,
   type Inspection,
 } from "../../broker/session/publish-inspection.ts";
+import { inspectBucketWrites } from "./bucket-writes.ts";
 import { narrowRequest } from "./granted-requests.ts";
 import {
   envelopeError,
@@ -64,6 +65,14 @@ export function inspectForJetStream(
   const destinations = destinationsFrom(deps.accounts, { account: home, subject: publish.subject });
   if (destinations === null) {
     return denied("imports forward it to too many subjects");
+  }
+  // `confined: false` states that the indirect writes are wanted.
+  const ofBuckets =
+    permissions.options.isConfined === undefined
+      ? inspectBucketWrites(deps, permissions, publish, { home, destinations })
+      : allowed;
+  if (ofBuckets !== allowed || publish.isFromLeafnode) {
+    return ofBuckets;
   }
   const { subject } = publish;
   const grants = permissions.grantsBehind(subject);

@@ -23,6 +23,7 @@ import {
   consumerConfigJson,
   decodeConsumerRequest,
 } from "../consumer/config/consumer-config-json.ts";
+import { grantHeader } from "../consumer/receive/next-handler.ts";
 import { requestShape } from "../stream/read/direct-get-request.ts";
 
 /**
@@ -53,7 +54,7 @@ const outsideGrant: Inspection = denied("it is not limited to the granted subjec
 
 /** The handlers by the part of the subject before the stream's name. */
 const handlers: readonly (readonly [string, (request: GrantedRequest) => Inspection])[] = [
-  ["$JS.API.CONSUMER.MSG.NEXT.", useConsumer],
+  ["$JS.API.CONSUMER.MSG.NEXT.", pull],
   ["$JS.API.DIRECT.GET.", getMessage],
   ["$JS.API.STREAM.MSG.GET.", getMessage],
   ["$JS.API.STREAM.INFO.", showStream],
@@ -150,9 +151,19 @@ function ownName({ consumerPrefix }: GrantedRequest, name: string): string {
   return name === "" || name.startsWith(consumerPrefix) ? name : consumerPrefix + name;
 }
 
-function useConsumer(request: GrantedRequest): Inspection {
+function useConsumer(request: GrantedRequest): Inspection & { readonly kind: "narrowed" } {
   const [name = ""] = request.rest;
   return { kind: "narrowed", subject: `${request.head}.${ownName(request, name)}` };
+}
+
+/**
+ * The grant may have shrunk since the consumer was created. The fabric withholds the messages
+ * beyond it in any case. The header lets the consumer reject the pull, so that the user learns of
+ * it.
+ */
+function pull(request: GrantedRequest): Inspection {
+  const header = [grantHeader, request.readable.join(" ")] as const;
+  return { ...useConsumer(request), body: request.body.slice(), header };
 }
 
 function createConsumer(request: GrantedRequest): Inspection {

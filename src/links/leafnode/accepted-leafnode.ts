@@ -3,12 +3,15 @@
 // the hub, unless its CONNECT says otherwise.
 
 import type { Account } from "../../accounts/account.ts";
+import { Permissions } from "../../accounts/permissions.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { claimOf, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
+import { loggable } from "../../base/loggable.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import { jwtDetailsOf } from "../../broker/connection/connection-record.ts";
+import { allowed } from "../../broker/session/publish-inspection.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
 import type { PermissionOptions } from "../../config/options/user-options.ts";
 import { goQuote } from "../../formats/go-quote.ts";
@@ -16,6 +19,7 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
+import type { LinkMessage } from "../../wasm/fabric-links.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { areRivalGroups } from "../store-conflict.ts";
@@ -36,6 +40,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   readonly #deps: AcceptedDeps;
   /** The permissions that the leaf node was sent. */
   #advertised: PermissionOptions | null = null;
+  /** The same, compiled for the first message that needs inspection. */
+  #user: Permissions | null = null;
   #hasSentInfo = false;
   /** The meta group in the CONNECT of a system account's link. */
   #leafGroup = "";
@@ -167,6 +173,23 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return !sameValue(this.#advertised, this.admission.identity?.permissions);
   }
 
+  /** A violation does not close the link, because any client of the leaf node can cause one. */
+  protected override permits(message: LinkMessage, account: Account): boolean {
+    if (!this.permissions.isInspected || this.#advertised === null) {
+      return true;
+    }
+    this.#user ??= new Permissions(this.#advertised);
+    const publish = { ...message, isFromLeafnode: true };
+    const result = this.deps.broker.clients.inspector?.(this.#user, publish, account) ?? allowed;
+    if (result.kind === "replyDenied") {
+      this.log("error", `Publish Violation - Reply ${goQuote(message.reply)}`);
+    } else if (result.kind === "denied") {
+      const reason = loggable(result.reason);
+      this.log("error", `Publish Violation - Subject ${goQuote(message.subject)} - ${reason}`);
+    }
+    return result === allowed;
+  }
+
   get hasRivalGroup(): boolean {
     return this.#leafGroup !== "" && areRivalGroups(this.#leafGroup, this.#deps.info().streamGroup);
   }
@@ -201,14 +224,15 @@ export class AcceptedLeafnode extends LeafnodeSession {
       user: identity.user,
       identity,
     };
-    const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);
+    const ofUser = permissionsOfUser(identity.permissions);
+    const { outgoing, responses } = ofUser;
     const hashed = { own: connect.remoteAccount, remote: account.name };
     this.account = account;
     const twin = this.#deps.leafnodes.twinOf(this);
     this.#sendAcceptedInfo(account, identity);
     this.join(account, {
       permissions: {
-        incoming,
+        ...ofUser,
         outgoing: denying(outgoing, this.#deps.withHashes(connect.denyPublish, hashed)),
         responses: this.isSpoke ? null : responses,
       },

@@ -43,6 +43,8 @@ export interface StreamsLinked {
   /** This server's domain, which may be set without JetStream; "" if there is none. */
   readonly domain: string;
   readonly areHere: boolean;
+  /** This server's own JetStream stores the account's MQTT sessions. */
+  readonly storesMqtt?: boolean;
   /** The configuration allows both sides to share the streams of one domain. */
   readonly maybeShared: boolean;
   /** The requests that are relayed through the system account. */

@@ -1,8 +1,11 @@
 // Builds the subject lists that control what may cross a leaf node link in each direction, from
 // user permissions, the hub's INFO and fixed denials. The fabric enforces them for messages.
 
+import { deliveryRequests } from "../../accounts/inspected-subjects.ts";
+import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
 import {
   allSubjects,
+  isRestricting,
   type PermissionOptions,
   type SubjectLists,
 } from "../../config/options/user-options.ts";
@@ -22,6 +25,8 @@ export interface LeafnodePermissions {
   readonly outgoing: SubjectLists;
   /** Lets the leaf node reply to requests from the hub regardless of the lists. */
   readonly responses: PermissionOptions["responses"];
+  /** The incoming messages are inspected for writes to buckets that the lists do not permit. */
+  readonly isInspected?: boolean;
 }
 
 export const unrestricted: LeafnodePermissions = {
@@ -36,8 +41,9 @@ export function permissionsOfUser(options: PermissionOptions | null): LeafnodePe
     ? unrestricted
     : {
         incoming: options.publish,
-        outgoing: options.subscribe,
+        outgoing: denyingMqttCopies(options.subscribe),
         responses: options.responses,
+        isInspected: isRestricting(options.publish) && options.isConfined === undefined,
       };
 }
 
@@ -124,6 +130,7 @@ export function fabricPermissions({
   incoming,
   outgoing,
   responses,
+  isInspected,
 }: LeafnodePermissions): PermissionsSpec {
   return {
     publishAllow: incoming.allow && subjectsOfEntries(incoming.allow),
@@ -131,5 +138,6 @@ export function fabricPermissions({
     subscribeAllow: outgoing.allow && subjectsOfEntries(outgoing.allow),
     subscribeDeny: subjectsOfEntries(outgoing.deny),
     responses,
+    inspected: isInspected ? deliveryRequests : [],
   };
 }

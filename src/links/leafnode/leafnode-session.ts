@@ -4,6 +4,7 @@
 
 import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
+import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
 import type { AuthRefusal } from "../../auth/auth-result.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
@@ -18,7 +19,7 @@ import {
 } from "../../broker/connection/publish-detector.ts";
 import { type Requester, requestInfoHeader } from "../../broker/imports/request-info.ts";
 import type { HashedAccounts } from "../../config/account-hashes.ts";
-import type { ConnectionType } from "../../config/options/user-options.ts";
+import type { ConnectionType, SubjectLists } from "../../config/options/user-options.ts";
 import { goJson } from "../../formats/go-json.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import { type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
@@ -425,8 +426,16 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   #compile(account: Account): void {
-    const { incoming, outgoing, responses } = this.permissions;
     const streams = this.own.streamsOf(account);
+    // A spoke with its own MQTT storage exchanges none of it with the hub.
+    const extend = (lists: SubjectLists): SubjectLists =>
+      this.isSpoke && streams.storesMqtt && !areShared(streams, this.#remoteStreams)
+        ? denyingMqttCopies(lists)
+        : lists;
+    const [incoming, outgoing] = [
+      extend(this.permissions.incoming),
+      extend(this.permissions.outgoing),
+    ];
     const remote = this.#remoteStreams;
     const both = deniedBothWays(streams, remote);
     // Denying the server's own loop subject makes the fabric pass interest in it to `onLine`.
@@ -434,7 +443,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     // The peer's stream would otherwise store the retained MQTT messages of denied subjects.
     const retained = streams.areHere ? outgoing.deny.map((one) => mqttRetainedPrefix + one) : [];
     this.#inForce = {
-      responses,
+      ...this.permissions,
       incoming: this.isSpoke ? denying(incoming, both) : incoming,
       outgoing: denying(outgoing, [...both, ...deniedOutgoing(streams, remote), ...retained, loop]),
     };

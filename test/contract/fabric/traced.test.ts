@@ -243,7 +243,7 @@ describeFabrics("inspection", (implementation) => {
     "PUB $JS.listed 0\r\n\r\n",
     "PUB a.listed 0\r\n\r\n",
     "PUB a other 0\r\n\r\n",
-    hpub("a", block("Nats-Rollup: all")),
+    hpub("a", block("Nats-Rollup: sub")),
     ...['{"SUBJects"', ' {"republish"', '{"mirror"', '{"sources"', '{"\\u0073'].map(
       (body) => `PUB a ${body.length}\r\n${body}\r\n`,
     ),
@@ -290,6 +290,25 @@ describeFabrics("inspection", (implementation) => {
       }
     },
   );
+
+  test.each([
+    ["PUB a $KV.b.k 0\r\n\r\n", true],
+    ["PUB a $O.b.M.k 0\r\n\r\n", true],
+    ["PUB a imported.k 0\r\n\r\n", true],
+    ["PUB $KV.b.k $KVM 0\r\n\r\n", false],
+    [hpub("a", block("Nats-Rollup: all"), ""), true],
+    [hpub("a", block("Nats-Rollup: sub\r\nNats-Rollup:ALL"), ""), true],
+    [hpub("a", block("Nmqtt-Reply: r"), ""), true],
+    [hpub("a", block("Nats-Rollup: sub"), "Nats-Rollup: all"), false],
+  ])("selects a possible write to a bucket: %j %p", (publish, isSelected) => {
+    const here = new Stage(implementation.create(1));
+    here.fabric.setInspectedSubjects(here.account, [], ["imported.*"]);
+    const clients = [here.client({ permissions: here.permissions({}) }), here.client()];
+    const selected = clients.map(
+      (client) => client.send(publish)[0]?.startsWith("traced") === true,
+    );
+    expect(selected).toEqual([isSelected, false]);
+  });
 
   test("selects the subjects that the account lists for restricted and for confined users", () => {
     const here = new Stage(implementation.create(1));

@@ -11,7 +11,7 @@ export const sizes = [1, 3] as const;
 const rule = `{
   account: APP
   buckets: { prefs: { read: ["{{sub}}.>", "shared.>"], write: "{{sub}}.>" } }
-  streams: { ORDERS: "orders.{{sub}}.>", JOBS: "jobs.{{sub}}.>" }
+  streams: { ORDERS: ["orders.{{sub}}.>", "orders.team.{{teams}}.>"], JOBS: "jobs.{{sub}}.>" }
   permissions: { subscribe: ["orders.{{sub}}.>", "$KV.prefs.shared.>"], allow_responses: true }
 }`;
 
@@ -86,10 +86,14 @@ export class TenantWorld {
   }
 
   /** Successive users connect to different servers. */
-  async login(name: string, by: "token" | "password"): Promise<SimulatedClient> {
+  async login(
+    name: string,
+    by: "token" | "password",
+    claims: object = {},
+  ): Promise<SimulatedClient> {
     const at = this.#logins++ % this.#size;
     const { network, timers } = this.servers.simulation.machine(`10.0.3.${this.#logins}`).begin();
-    const user = by === "token" ? this.#issuer.token({ sub: name }) : name;
+    const user = by === "token" ? this.#issuer.token({ sub: name, ...claims }) : name;
     const server = { host: ip(at), port: 4222 };
     const client = new SimulatedClient(name, { network, timers, server, user });
     await this.servers.run(50);

@@ -33,7 +33,9 @@ describe("permissions", () => {
     expect(rules.needsDenyFilter("a.*")).toBe(true);
     expect(rules.needsDenyFilter("b.*")).toBe(false);
     expect(rules.needsDenyFilter("a.x")).toBe(false);
-    expect(rules.spec().subscribeDeny).toEqual(["a.secret"]);
+    expect(rules.spec().subscribeDeny).toContain("a.secret");
+    expect(rules.deniesDelivery("$MQTT.rmsgs.a.secret", "")).toBe(true);
+    expect(rules.deniesDelivery("$MQTT.rmsgs.a.open", "")).toBe(false);
   });
 
   test("a user with only allow_responses may publish nothing else", () => {
@@ -43,6 +45,7 @@ describe("permissions", () => {
       publishAllow: [],
       publishDeny: [],
       subscribeDeny: [],
+      readable: null,
       responses,
     });
   });

@@ -4,8 +4,11 @@ import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import { type PassingMessage, replyOf } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
+import { isSubset } from "../../../subjects/overlap.ts";
+import { isValidSubject } from "../../../subjects/subject.ts";
 import { noEntry } from "../../stream/receiver-state.ts";
 import type { StreamName } from "../../stream/stream-name.ts";
+import { filtersOf } from "../config/consumer-config.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { AckFailover } from "../failover-hooks.ts";
 import type { PullReceiver } from "./pull-receiver.ts";
@@ -13,6 +16,8 @@ import { PullRequestReader } from "./pull-spec.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
+/** The user's server adds the subjects that a grant lets the user read, separated by spaces. */
+export const grantHeader = "Midge-Grant";
 /**
  * All consumers share one reader and its cache, because clients tend to send identical requests.
  */
@@ -74,6 +79,10 @@ export class NextHandler implements Subscriber {
       sender.sendStatus(to, status.requiredApiLevel);
       return;
     }
+    if (message.headerLength > 0 && !this.#isWithinGrant(message)) {
+      sender.sendStatus(to, status.beyondGrant);
+      return;
+    }
     const parsed = reader.read(message.bytes, bodyStart, bodyLength);
     if (!parsed.ok) {
       if (isContainedError(parsed.refusal)) {
@@ -83,6 +92,17 @@ export class NextHandler implements Subscriber {
       return;
     }
     pull.take(message, to, parsed.value, entry);
+  }
+
+  #isWithinGrant(message: PassingMessage): boolean {
+    const grant = headerValue(message.headers, grantHeader)?.split(" ");
+    const filters = filtersOf(this.#core.config);
+    return (
+      grant === undefined ||
+      (filters.length === 0 ? [">"] : filters).every((filter) =>
+        grant.some((pattern) => isValidSubject(pattern) && isSubset(filter, pattern)),
+      )
+    );
   }
 
   #isLevelServed(message: PassingMessage): boolean {

@@ -13,6 +13,7 @@ type StatusName =
   | "noMessages"
   | "requestsPending"
   | "pushBased"
+  | "beyondGrant"
   | "exceededMaxWaiting"
   | "requiredApiLevel"
   | "flowControlRequest";
@@ -21,6 +22,7 @@ export const status: Readonly<Record<StatusName, Uint8Array>> = {
   noMessages: block("404 No Messages"),
   requestsPending: block("408 Requests Pending"),
   pushBased: block("409 Consumer is push based"),
+  beyondGrant: block("409 Consumer filter exceeds the grant; update the consumer"),
   exceededMaxWaiting: block("409 Exceeded MaxWaiting"),
   requiredApiLevel: block("412 Required Api Level"),
   flowControlRequest: block("100 FlowControl Request"),
