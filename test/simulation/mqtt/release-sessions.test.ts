@@ -11,6 +11,7 @@ import {
 } from "../../support/raw-mqtt.ts";
 import { store as textStore } from "../../support/release-stores/0d51ce99-mqtt.ts";
 import { store as firstStore } from "../../support/release-stores/8ef10403-mqtt.ts";
+import { store as receiptStore } from "../../support/release-stores/a1602891-mqtt.ts";
 import { ip } from "../cluster/configured-servers.ts";
 import { ack, MqttWorld } from "./mqtt-world.ts";
 
@@ -62,6 +63,25 @@ test("the sessions, wills and retained messages of commit 8ef10403 resume after 
     [publish("orders/3", "c", { qos: 2, id: 3 })],
     [publish("orders/3", "c", { level: 5, qos: 1, id: 3 })],
   ]);
+  expect((await world.say(await world.connect("late"), subscribePacket("#"))).slice(1)).toEqual([
+    publish("orders/1", "a", { retain: true }),
+    publish("state", "gone", { retain: true }),
+  ]);
+});
+
+test("the sessions of commit a1602891 resume after its crash, and repeat no QoS 2 message", async () => {
+  const world = await startOnOldStore("", receiptStore);
+  expect((await world.streamState("$MQTT_log"))["first_seq"]).toBeGreaterThan(1);
+  const modern = await world.connect("modern", { expiry: 60, level: 5 });
+  expect(modern.take()).toEqual([
+    publish("orders/1", "a", { level: 5, qos: 1, id: 1 }),
+    publish("orders/2", "b", { level: 5, qos: 1, id: 2 }),
+    publish("orders/3", "c", { level: 5, qos: 1, id: 3 }),
+  ]);
+  const from = await world.connect("from", { expiry: 60 });
+  const repeated = publish("orders/3", "c", { qos: 2, id: 7 }) + ack(0x62, 7);
+  expect(await world.say(from, repeated)).toEqual([ack(0x50, 7), ack(0x70, 7)]);
+  expect(modern.take()).toEqual([]);
   expect((await world.say(await world.connect("late"), subscribePacket("#"))).slice(1)).toEqual([
     publish("orders/1", "a", { retain: true }),
     publish("state", "gone", { retain: true }),

@@ -7,7 +7,13 @@ import { store as queued } from "../../../support/release-stores/7b1b5277-queues
 import { store as edited } from "../../../support/release-stores/8ef10403.ts";
 import { store as unstamped } from "../../../support/release-stores/13f6a981.ts";
 import { store as sourced } from "../../../support/release-stores/41ff6c01-sources.ts";
+import { store as tracked } from "../../../support/release-stores/551bcc65-queues.ts";
+import { store as recycled } from "../../../support/release-stores/562eb900.ts";
 import { store as checkpointed } from "../../../support/release-stores/635b3c41.ts";
+import { store as withTerms } from "../../../support/release-stores/22491272.ts";
+import { store as single } from "../../../support/release-stores/a1602891.ts";
+import { store as killed } from "../../../support/release-stores/a1602891-queues.ts";
+import { store as withFilters } from "../../../support/release-stores/a1602891-sources.ts";
 import { store as standalone } from "../../../support/release-stores/fae3a15.ts";
 import type { Received } from "../../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "../support/replica-comparison.ts";
@@ -66,7 +72,12 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 }
 
 test.each([
+  ["a killed cluster of commit a1602891", killed, 3],
+  ["a standalone server of commit a1602891", single, 1],
+  ["a cluster of commit 551bcc65", tracked, 3],
   ["a cluster of commit 7b1b5277", queued, 3],
+  ["a cluster of commit 22491272, with term histories,", withTerms, 3],
+  ["a cluster of commit 562eb900, with recycled logs,", recycled, 3],
   ["a cluster of commit 13f6a981", unstamped, 3],
   ["a cluster of commit 635b3c41, with MIX2 checkpoints,", checkpointed, 3],
   ["a cluster of commit 8ef10403", edited, 3],
@@ -95,69 +106,84 @@ test.each([
   });
 });
 
-test("the work queues and backups of commit 7b1b5277 keep exactly their unfinished jobs", async () => {
-  const cluster = new StreamCluster(1, []);
-  const backups = await unpack(cluster, queued);
-  for (const at of [0, 1, 2]) {
-    cluster.start(at);
-  }
-  await cluster.play(async () => {
-    await untilHealthy(cluster);
-    const stored = async (name: string): Promise<readonly number[]> =>
-      (await untilReplicasAgree(cluster, name)).map(({ sequence }) => sequence);
-    const expectJobs = async (): Promise<void> => {
-      for (const name of ["FILTERED1", "FILTERED3", "RESET1", "RESET3"]) {
-        expect([name, await stored(name)]).toEqual([name, [1, 3]]);
-      }
-      expect(await stored("CRASHED")).toEqual([2, 4]);
-      expect(await stored("SKIPPED")).toEqual([1, 2]);
-      const info = await cluster.ask(0, "$JS.API.CONSUMER.INFO.SCALED.C", "", success);
-      expect(JSON.parse(info)).toMatchObject({
-        config: { num_replicas: 1 },
-        delivered: { stream_seq: 2 },
-      });
-    };
-    await expectJobs();
-    expect([...backups.keys()].sort()).toEqual(["FILTERED3", "SCALED", "SKIPPED"]);
-    for (const [name, backup] of backups) {
-      await cluster.ask(0, `$JS.API.STREAM.DELETE.${name}`, "", success);
-      expect(await restore(cluster, 0, JSON.parse(backup), name)).not.toContain('"error"');
-    }
+test.each([
+  ["7b1b5277", queued],
+  ["551bcc65", tracked],
+  ["a1602891", killed],
+])(
+  "the work queues and backups of commit %s keep exactly their unfinished jobs",
+  async (_, store) => {
+    const cluster = new StreamCluster(1, []);
+    const backups = await unpack(cluster, store);
     for (const at of [0, 1, 2]) {
-      await lead(cluster, at, "RESET3");
+      cluster.start(at);
     }
-    await expectJobs();
-  });
-});
+    await cluster.play(async () => {
+      await untilHealthy(cluster);
+      const stored = async (name: string): Promise<readonly number[]> =>
+        (await untilReplicasAgree(cluster, name)).map(({ sequence }) => sequence);
+      const expectJobs = async (): Promise<void> => {
+        for (const name of ["FILTERED1", "FILTERED3", "RESET1", "RESET3"]) {
+          expect([name, await stored(name)]).toEqual([name, [1, 3]]);
+        }
+        expect(await stored("CRASHED")).toEqual([2, 4]);
+        expect(await stored("SKIPPED")).toEqual([1, 2]);
+        const info = await cluster.ask(0, "$JS.API.CONSUMER.INFO.SCALED.C", "", success);
+        expect(JSON.parse(info)).toMatchObject({
+          config: { num_replicas: 1 },
+          delivered: { stream_seq: 2 },
+        });
+      };
+      await expectJobs();
+      expect([...backups.keys()].sort()).toEqual(["FILTERED3", "SCALED", "SKIPPED"]);
+      for (const [name, backup] of backups) {
+        await cluster.ask(0, `$JS.API.STREAM.DELETE.${name}`, "", success);
+        expect(await restore(cluster, 0, JSON.parse(backup), name)).not.toContain('"error"');
+      }
+      for (const at of [0, 1, 2]) {
+        await lead(cluster, at, "RESET3");
+      }
+      await expectJobs();
+    });
+  },
+);
 
-test("the edited sources of commit 41ff6c01 continue, and confirm only what they copied", async () => {
-  const cluster = new StreamCluster(1, []);
-  await unpack(cluster, sourced);
-  cluster.start(0, { cluster: null });
-  await cluster.play(async () => {
-    await untilHealthy(cluster);
-    const api = async (subject: string, body = ""): Promise<Record<string, unknown>> =>
-      JSON.parse(await cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success));
-    const edit = async (name: string, changes: object): Promise<void> => {
-      const { config } = await api(`INFO.${name}`);
-      await api(`UPDATE.${name}`, JSON.stringify({ ...(config as object), ...changes }));
-      await cluster.pause(5000);
-    };
-    const bodies = async (name: string): Promise<string> =>
-      (await untilReplicasAgree(cluster, name)).map(({ body }) => body).join(" ");
-    for (const origin of ["limits", "workqueue", "interest"]) {
-      await cluster.client(0).request(`${origin}.a`, "m5");
-    }
-    await edit("limits_copy", { max_msgs: -1 });
-    expect(await bodies("limits_copy")).toBe("m2 m4 m1 m3 m5");
-    expect(await bodies("interest_copy")).toBe("m1 m2 m3 m4 m5");
-    expect(await api("INFO.interest")).toMatchObject({ state: { messages: 0, consumer_count: 1 } });
-    expect(await bodies("workqueue_copy")).toBe("m3 m4 m5");
-    await edit("workqueue_copy", { sources: [] });
-    await edit("workqueue_copy", { sources: [{ name: "workqueue" }] });
-    expect(await bodies("workqueue_copy")).toBe("m3 m4 m5 m1 m2");
-  });
-});
+test.each([
+  ["41ff6c01", sourced],
+  ["a1602891", withFilters],
+])(
+  "the edited sources of commit %s continue, and confirm only what they copied",
+  async (_, store) => {
+    const cluster = new StreamCluster(1, []);
+    await unpack(cluster, store);
+    cluster.start(0, { cluster: null });
+    await cluster.play(async () => {
+      await untilHealthy(cluster);
+      const api = async (subject: string, body = ""): Promise<Record<string, unknown>> =>
+        JSON.parse(await cluster.ask(0, `$JS.API.STREAM.${subject}`, body, success));
+      const edit = async (name: string, changes: object): Promise<void> => {
+        const { config } = await api(`INFO.${name}`);
+        await api(`UPDATE.${name}`, JSON.stringify({ ...(config as object), ...changes }));
+        await cluster.pause(5000);
+      };
+      const bodies = async (name: string): Promise<string> =>
+        (await untilReplicasAgree(cluster, name)).map(({ body }) => body).join(" ");
+      for (const origin of ["limits", "workqueue", "interest"]) {
+        await cluster.client(0).request(`${origin}.a`, "m5");
+      }
+      await edit("limits_copy", { max_msgs: -1 });
+      expect(await bodies("limits_copy")).toBe("m2 m4 m1 m3 m5");
+      expect(await bodies("interest_copy")).toBe("m1 m2 m3 m4 m5");
+      expect(await api("INFO.interest")).toMatchObject({
+        state: { messages: 0, consumer_count: 1 },
+      });
+      expect(await bodies("workqueue_copy")).toBe("m3 m4 m5");
+      await edit("workqueue_copy", { sources: [] });
+      await edit("workqueue_copy", { sources: [{ name: "workqueue" }] });
+      expect(await bodies("workqueue_copy")).toBe("m3 m4 m5 m1 m2");
+    });
+  },
+);
 
 test.each([1, 2, 3])(
   "replicas of commit 8ef10403 whose log has dropped an update open with the new limit (seed %d)",
