@@ -29,7 +29,7 @@ export class Deployment implements AsyncDisposable {
   readonly issuer: TestIssuer = this.cleanup.use(TestIssuer.serve());
   readonly calloutIssuer: KeyPair = createAccount();
   readonly servers: ServerProcess[] = [];
-  readonly #bucket: MockS3 = this.cleanup.use(new MockS3());
+  readonly bucket: MockS3 = this.cleanup.use(new MockS3());
   readonly #free: number[] = freePorts(32);
   readonly #ports: Map<string, number> = new Map();
 
@@ -117,7 +117,7 @@ export class Deployment implements AsyncDisposable {
 
   #hubConfig(at: number): string {
     const { name, domain, word } = this.words;
-    const tier = `tiered_storage { url: "s3://bucket/midge", endpoint: "${this.#bucket.endpoint}"
+    const tier = `tiered_storage { url: "s3://bucket/midge", endpoint: "${this.bucket.endpoint}"
       region: us-east-1, access_key_id: test-id, secret_access_key: test-secret, max_upload_delay: "1s" }`;
     const rule = `{ match: { groups: "${name}" }, account: "A${name}"
       permissions: { publish: { allow: "open.{{sub}}.>", deny: "open.${word}.no" }, subscribe: { deny: "open.{{sub}}.no" } } }`;

@@ -6,6 +6,9 @@ import { connectAsync, connect as connectMqtt, type IClientOptions } from "mqtt"
 import type { Deployment } from "./deployment.ts";
 import { eventually, field, type Probe } from "./probe.ts";
 
+/** The state is also kept as a fixture, whose message IDs must not expire. */
+const centuryNanos = 100 * 365 * 86_400e9;
+
 export function mqttLogin(deployment: Deployment, at: number, id: string): IClientOptions {
   const { name, word } = deployment.words;
   const login = { username: `a${name}`, password: `a${name}`, clientId: id + word };
@@ -21,7 +24,7 @@ export async function createState(deployment: Deployment): Promise<void> {
       name: word,
       subjects: [`s.${word}.>`],
       allow_direct: true,
-      duplicate_window: 3600e9,
+      duplicate_window: centuryNanos,
       placement: { cluster: `hub${name}`, tags: [name] },
       metadata: deployment.hasExtensions ? { "midge.tier.local_age": "1s" } : {},
     },
