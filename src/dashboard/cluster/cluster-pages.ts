@@ -13,7 +13,6 @@ import {
   mergedConnections,
 } from "./connection-reports.ts";
 import {
-  detailFor,
   type IndexQuery,
   isSortedByName,
   maxRows,
@@ -78,7 +77,6 @@ export class ClusterPages implements Disposable {
     const missing = new Map<string, string>();
     let total = 0;
     for (const [name, reply] of replies) {
-      // An earlier release without JetStream responds to an unknown query with an empty object.
       if (reply.ok && typeof reply.value["total"] === "number") {
         indexes.set(name, reply.value);
         total += reply.value["total"];
@@ -129,9 +127,7 @@ export class ClusterPages implements Disposable {
     if (local.ok && rankOf(local.value) === rank.leader) {
       return local.value;
     }
-    const best = bestInformed(successful(await this.#queries.queryAll("stream", query)));
-    // Servers of earlier releases send the ordering keys to every viewer.
-    return best && detailFor(query, best);
+    return bestInformed(successful(await this.#queries.queryAll("stream", query)));
   }
 
   [Symbol.dispose](): void {

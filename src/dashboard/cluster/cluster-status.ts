@@ -210,21 +210,9 @@ function* mergedFindings(
     const findings = report.filter((finding) => !seen.has(keyOf(finding)));
     for (const finding of findings) {
       seen.add(keyOf(finding));
-      yield withoutQuotedKeys(finding);
+      yield finding;
     }
   }
-}
-
-/**
- * Servers of earlier releases quote ordering keys, which are user data, before the totals of these
- * findings.
- */
-function withoutQuotedKeys(finding: Finding): Finding {
-  const { check, problem } = finding;
-  const start = check === "keys_blocked" || check === "key_stuck" ? problem.indexOf(': "') : -1;
-  return start < 0
-    ? finding
-    : { ...finding, problem: problem.slice(0, start) + problem.slice(problem.lastIndexOf(";")) };
 }
 
 /**

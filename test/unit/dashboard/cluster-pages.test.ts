@@ -1,11 +1,11 @@
-// Tests how the dashboard merges the replies of several servers, including those of earlier
-// releases.
+// Tests how the dashboard merges the replies of several servers, and what a server omits from them.
 
 import { expect, test } from "bun:test";
 import { atOnce } from "../../../src/base/gradual.ts";
 import { accepted } from "../../../src/base/result.ts";
 import { ClusterPages } from "../../../src/dashboard/cluster/cluster-pages.ts";
 import { noReport } from "../../../src/dashboard/cluster/cluster-queries.ts";
+import { detailFor } from "../../../src/dashboard/cluster/stream-reports.ts";
 import type { JsonObject } from "../../../src/formats/json-fields.ts";
 
 type Deps = ConstructorParameters<typeof ClusterPages>;
@@ -31,34 +31,19 @@ function pagesOf(servers: Readonly<Record<string, Server>>): ClusterPages {
   return new ClusterPages(view as object as Deps[0], queries as object as Deps[1], {} as Deps[2]);
 }
 
-test("ordering keys in the details from an earlier release are shown only to viewers who may see them", async () => {
+test("ordering keys are shown only to viewers who may see them", () => {
   const metadata = { "midge.order.longest_blocked": '[{"key":"alice","seq":7}]' };
-  const pages = pagesOf({ b: () => ({ rank: 3, consumers: [{ config: { metadata } }] }) });
+  const status = { held: 1, longest_blocked: [{ key: "alice", seq: 7 }] };
+  const detail = { consumers: [{ config: { metadata }, key_order: status }] };
   const query = { account: "A", stream: "S", consumer: "", offset: 0, limit: 1 };
-  expect(await pages.stream({ ...query, showsOrderingKeys: true })).toMatchObject({
-    consumers: [{ config: { metadata } }],
-  });
-  expect(await pages.stream({ ...query, showsOrderingKeys: false })).toMatchObject({
-    consumers: [{ config: { metadata: { "midge.order.longest_blocked": '[{"seq":7}]' } } }],
-  });
-});
-
-test("ordering keys in key_order are hidden from other viewers", async () => {
-  const consumers = [{ key_order: { held: 1, longest_blocked: [{ key: "alice", seq: 7 }] } }];
-  const query = { account: "A", stream: "S", consumer: "", offset: 0, limit: 1 };
-  const page = await pagesOf({ b: () => ({ rank: 3, consumers }) }).stream({
-    ...query,
-    showsOrderingKeys: false,
-  });
-  expect(JSON.stringify(page)).toContain('{"held":1,"longest_blocked":[{"seq":7}]}');
-});
-
-test("ordering keys in the findings of an earlier release are removed", async () => {
-  const problem =
-    '1 keys are blocked: "al;ice" (sequence 7, 1s, 0 held back); 0 keys are in flight';
-  const pages = pagesOf({ b: () => ({ findings: [{ check: "keys_blocked", problem }] }) });
-  expect(await pages.status("")).toMatchObject({
-    findings: [{ problem: "1 keys are blocked; 0 keys are in flight" }],
+  expect(detailFor({ ...query, showsOrderingKeys: true }, detail)).toEqual(detail);
+  expect(detailFor({ ...query, showsOrderingKeys: false }, detail)).toEqual({
+    consumers: [
+      {
+        config: { metadata: { "midge.order.longest_blocked": '[{"seq":7}]' } },
+        key_order: { held: 1, longest_blocked: [{ seq: 7 }] },
+      },
+    ],
   });
 });
 
