@@ -14,13 +14,7 @@ import {
 import type { Sides } from "./copy-check.ts";
 import type { Side, StreamInfo } from "./side.ts";
 import { countRereads, keepsPositions, type NewestSourced } from "./source-move.ts";
-import {
-  copyMarkerOf,
-  isMirror,
-  localInputNames,
-  originalConfig,
-  sourcesOf,
-} from "./stream-configs.ts";
+import { isMirror, localInputNames, originalConfig, sourcesOf } from "./stream-configs.ts";
 
 /** A longer inactive threshold leaves enough time to switch the applications. */
 const switchSeconds = 300;
@@ -67,7 +61,6 @@ export function keepsFirstSequence(target: Side, { config, first }: StreamInfo):
 export async function streamDifferences(
   sides: Sides,
   stream: StreamInfo,
-  copy: StreamInfo | null,
   newest: NewestSourced,
 ): Promise<readonly Difference[]> {
   const { origin, target } = sides;
@@ -81,14 +74,7 @@ export async function streamDifferences(
       found.push({ kind: "reader_rereads", count: messages, text });
     }
   }
-  // A command before 1.5 created its copies without it, and no update can add it.
-  const isDropped =
-    copy !== null && copyMarkerOf(copy.config) !== null && !copy.config["first_seq"];
-  if (
-    config["first_seq"] &&
-    !target.isNatsServer &&
-    (isDropped || !keepsFirstSequence(target, stream))
-  ) {
+  if (config["first_seq"] && !target.isNatsServer && !keepsFirstSequence(target, stream)) {
     found.push(settingDifference("first_seq", "is no longer reported"));
   }
   // nats-server clears it whenever it loads a mirror's configuration: at a restart, and in a

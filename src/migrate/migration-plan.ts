@@ -1,12 +1,10 @@
 // Examines both sides, and leaves them unchanged: how far each stream has moved, what prevents its
 // move, and what will differ afterwards.
 
-import { plural } from "../base/plural.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { parseGoTime } from "../formats/go-time.ts";
 import { Fields, type JsonObject } from "../formats/json-fields.ts";
-import { migrationSourcesKey } from "../protocol/migration-copy.ts";
 import { type Consumer, canPause, consumersWithState, movingConsumers } from "./consumer-move.ts";
 import type { Sides } from "./copy-check.ts";
 import {
@@ -27,7 +25,6 @@ import {
   countRereads,
   externalRetention,
   harmlessSources,
-  keepsPositions,
   type NewestSourced,
 } from "./source-move.ts";
 import {
@@ -259,7 +256,7 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
       account.has("tiers") && !fieldsIn(account, "tiers").has("R1") ? replicasOf(config) : 1,
   };
   if (isDecided) {
-    return { ...planned, errors: [...planned.errors, ...(await positionErrors(context, pair))] };
+    return planned;
   }
   const errors = [
     ...planned.errors,
@@ -273,7 +270,7 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
   }
   const sorted = consumers.toSorted((one, other) => one.name.localeCompare(other.name));
   const differences = [
-    ...(await streamDifferences(context, stream, pair.copy, planned.newestSourced)),
+    ...(await streamDifferences(context, stream, planned.newestSourced)),
     ...sorted.flatMap((consumer) => consumerDifferences(target, stream, consumer)),
   ];
   const external = sourcesOf(config).filter((source) => source["external"]);
@@ -296,28 +293,6 @@ async function planStream(context: PlanContext, pair: StreamPair): Promise<Plann
     differences,
     harmlessSources: harmless,
   };
-}
-
-/** A command before 1.5 committed its copies without their positions in sources. */
-async function positionErrors(
-  context: PlanContext,
-  { stream, copy, stage }: StreamPair,
-): Promise<readonly string[]> {
-  const lacksPositions =
-    stage === "committed" &&
-    keepsPositions(context) &&
-    sourcesOf(originalConfig(stream.config)).length > 0 &&
-    !fieldsIn(new Fields(copy?.config ?? {}), "metadata").has(migrationSourcesKey);
-  if (!lacksPositions || context.selection.allowsDuplicates) {
-    return [];
-  }
-  const count = await countRereads(context.origin, stream.name, new Map());
-  return those([
-    [
-      count > 0,
-      `its copy lacks the positions in its sources, and would store up to ${plural(count, "message")} again: run undo --partial and then cutover, or add --allow-duplicates`,
-    ],
-  ]);
 }
 
 export function isStandalone({ client, prefix }: Side): boolean {

@@ -93,44 +93,6 @@ test("a target that cannot take source positions needs a flag, and the plan coun
   expect(await consume(to, "S", "worker", "++++++")).toEqual([2, 3, 4, 5, 6]);
 });
 
-/** Renames a key in the command's requests, as if an older command had not sent it. */
-function hideKey(payload: Uint8Array, key: string, other: string): void {
-  const at = Buffer.from(payload).indexOf(key);
-  if (at >= 0) {
-    payload.set(Buffer.from(other.padEnd(key.length)), at);
-  }
-}
-
-test("a copy that an older command committed without source positions does not open", async () => {
-  await addOverride();
-  {
-    let hasOpenedBase = false;
-    using _older = intercept(({ subject, payload }) => {
-      hideKey(payload, "midge.migrate.sources", "unused");
-      const opens = subject.includes(".UPDATE.") && !Buffer.from(payload).includes("migrate");
-      hasOpenedBase ||= opens && subject.endsWith(".BASE");
-      return hasOpenedBase && opens && subject.endsWith(".SITE");
-    });
-    expect(await migrate(from, to, "cutover")).toContain("killed");
-  }
-  expect(await migrate(from, to, "cutover")).toContain(
-    "SITE cannot move: its copy lacks the positions",
-  );
-  await requireMigrate(from, to, "undo --partial");
-  await requireMigrate(from, to, "cutover");
-  expect(await limitAtTarget()).toBe("500");
-});
-
-test("the plan names a first_seq that an older command's copy lacks", async () => {
-  await addStream(from, "S", { first_seq: 101 });
-  await publishMany(from, 2, () => "S.a");
-  {
-    using _older = withOlderTarget();
-    await requireMigrate(from, to, "copy");
-  }
-  expect(await differences()).toMatchObject([{ kind: "setting", setting: "first_seq" }]);
-});
-
 test("the plan counts the guard's byte beside reservations that fill the target", async () => {
   await using full = await startDeployment(1, undefined, "enabled", "max_file_store: 10MB");
   await addStream(from, "S", { max_bytes: 10 * 2 ** 20 });
