@@ -4,7 +4,6 @@
 import { alternativeNames } from "../formats/alternative-names.ts";
 import {
   domainText,
-  formerText,
   keysOfName,
   keysOfSubject,
   parseName,
@@ -57,9 +56,7 @@ function userOfSubject<User extends Named>(
     return users.get(indexed) ?? null;
   }
   const text = standardText(subject);
-  const named = (name: string): User | undefined =>
-    users.get(`${name},${domainText(subject)}`) ?? users.get(name);
-  return named(text) ?? named(formerText(text)) ?? null;
+  return users.get(`${text},${domainText(subject)}`) ?? users.get(text) ?? null;
 }
 
 function indexOf(users: ReadonlyMap<string, Named>): SubjectIndex {

@@ -53,16 +53,6 @@ export function standardText(subject: readonly string[]): string {
 }
 
 /**
- * Reorders a `standardText` as earlier releases wrote it, so that user names in that order keep
- * working.
- */
-export function formerText(text: string): string {
-  const order = ["SERIALNUMBER", "CN", "POSTALCODE", "STREET", "ST", "L", "OU", "O", "C"];
-  const parts = split(text, ",");
-  return order.flatMap((type) => parts.filter((part) => part.startsWith(`${type}=`))).join(",");
-}
-
-/**
  * Formats the domain components, "DC=example,DC=com", which some user names append to the subject.
  * "" if there are none.
  */

@@ -29,15 +29,15 @@ test("a subject name in RFC 2253 order is preferred to another order", () => {
   expect(userAmong("O=Midge,CN=ann", "CN=ann,O=Midge")).toBe("CN=ann,O=Midge");
 });
 
-test("a name without the non-standard attributes matches in nats-server's order, or else in that of earlier releases", () => {
+test("a name without the non-standard attributes matches only in nats-server's order", () => {
   const subject = ["C=CH", "ST=BE", "L=Bern", "O=Shop", "OU=Sales", "CN=ann", "UID=7"];
   const usual = "CN=ann,OU=Sales,O=Shop,L=Bern,ST=BE,C=CH";
-  const former = "CN=ann,ST=BE,L=Bern,OU=Sales,O=Shop,C=CH";
+  const other = "CN=ann,ST=BE,L=Bern,OU=Sales,O=Shop,C=CH";
   const among = (...names: string[]): string | undefined =>
     userOfCertificate({ ...certificate, subject }, new Map(names.map((name) => [name, { name }])))
       ?.name;
-  expect(among(former, usual)).toBe(usual);
-  expect(among(former)).toBe(former);
+  expect(among(other, usual)).toBe(usual);
+  expect(among(other)).toBeUndefined();
   expect(among("C=CH,ST=BE,L=Bern,O=Shop,OU=Sales,CN=ann")).toBeUndefined();
 });
 
