@@ -137,11 +137,8 @@ export class SessionStore implements StateListener, Disposable {
 
   /** Loads the sessions, and begins to capture their messages. */
   load(onLoaded: () => void): void {
-    const { client, isShared } = this.#deps;
+    const { client } = this.#deps;
     this.reader.catchUp(0, () => {
-      // A snapshot keeps the recovered messages after a rollback. A shared log gets none yet,
-      // because its entries show how the servers of release 1.7 number their deliveries.
-      this.reader.needsSnapshot ||= !isShared && this.state.recovery.count > 0;
       this.#adoptState();
       this.#api = serveSessionApi({ client, reader: this.reader, writer: this.writer });
       onLoaded();
