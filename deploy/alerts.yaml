@@ -126,6 +126,18 @@ groups:
           summary: "{{ $labels.server_id }}: consumers are so far behind that stream limits may soon remove their messages"
           description: Run midge doctor to find the consumers and the limit. Add workers, or raise the limit.
 
+      # The second factor has the value 1, and adds the label of the kind of work that takes the most time.
+      - alert: MidgeServerSaturated
+        expr: |
+          sum by (job, server_id) (midge_diagnostics{check="server_saturated"} > 0)
+          * on (job, server_id) group_left (kind)
+          group by (job, server_id, kind) (topk by (job, server_id) (1, rate(midge_busy_seconds_total[5m])))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server_id }}: the event loop is saturated, mostly by {{ $labels.kind }}"
+          description: All clients are delayed. Run midge top to find the account, connection and stream.
+
       - alert: MidgeCertificateExpiring
         expr: sum by (job, server_id) (midge_diagnostics{check="certificate"}) > 0
         for: 0s
@@ -144,7 +156,7 @@ groups:
 
       # Covers every other check, except two that are common on healthy servers.
       - alert: MidgeOtherFinding
-        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
+        expr: sum by (job, server_id, check) (midge_diagnostics{check!~"server_down|server_saturated|missing_link|stream_no_quorum|replica_damaged|replica_lagging|replica_down|consumer_stalled|consumer_idle|consumer_offline|consumer_missed|consumer_near_limit|keys_blocked|key_stuck|key_order_limit|tier_.+|certificate|health|hub_disconnected|.+_rejected|file_descriptors|access_denied|slow_consumers|consumer_redelivering"}) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

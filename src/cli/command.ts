@@ -13,7 +13,14 @@ export interface CommandOutput {
   fail(message: string): void;
 }
 
+export interface Terminal {
+  /** Its current height. */
+  readonly rows: number;
+}
+
 export interface CommandDeps extends CommandOutput {
+  /** Set if standard output is a terminal. */
+  readonly terminal?: Terminal | undefined;
   readonly host: Host;
   readonly ports: ConfigPorts;
   /** Reads standard input. */

@@ -22,6 +22,7 @@ import { migrateCommand } from "./migrate-command.ts";
 import { oidcCommand } from "./oidc-command.ts";
 import { rebalanceCommand } from "./rebalance-command.ts";
 import { tierCommand } from "./tier-command.ts";
+import { topCommand } from "./top-command.ts";
 import { commandHelp, synopsis } from "./usage.ts";
 import { verifyCommand } from "./verify-command.ts";
 
@@ -32,6 +33,7 @@ export const commands: readonly Command[] = [
   definitionsCommand,
   configCommand,
   doctorCommand,
+  topCommand,
   importCommand,
   migrateCommand,
   verifyCommand,

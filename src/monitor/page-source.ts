@@ -18,6 +18,7 @@ import { healthz, healthzOptions } from "./pages/healthz.ts";
 import { ipqueuesz } from "./pages/ipqueuesz.ts";
 import { isMetaLeader, type JszOptions, jsz, jszOfAccount, raftz } from "./pages/jsz.ts";
 import { leafz } from "./pages/leafz.ts";
+import { loadz } from "./pages/loadz.ts";
 import type { PageResult } from "./pages/page-result.ts";
 import { routez } from "./pages/routez.ts";
 import { subsz } from "./pages/subsz.ts";
@@ -48,6 +49,10 @@ export class MonitorPages implements PageSource {
       IPQUEUESZ: () => pageReply(ipqueuesz()),
       RAFTZ: (options) =>
         pageReply(raftz(view, options.text("account"), options.text("group")) ?? {}),
+      LOADZ: (options, account) => {
+        const wanted = { account: options.text("account"), limit: options.integer("limit") };
+        return pageReply(loadz(view, account === null ? wanted : { ...wanted, account }));
+      },
       INFO: (_options, account) => of(accountInfo(view, account ?? "")),
       STATZ: (options, account) => renderStatz(view, options, account),
     };

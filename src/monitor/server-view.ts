@@ -5,6 +5,7 @@ import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { AccountJwtStatus, AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
 import type { HistogramView } from "../base/histogram.ts";
+import type { LoadWindow } from "../base/load-history.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { SchedulerStatus } from "../base/scheduler.ts";
@@ -170,6 +171,7 @@ export interface ServerView extends SystemView {
   readonly software: BuildInfo;
   nowNanos(): bigint;
   jobs(): SchedulerStatus;
+  load(): LoadWindow;
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
   /** When the listener's certificate expires; null without TLS. */

@@ -7,6 +7,7 @@ import { loadEntryInspection, loadRedirectedRequests } from "../jetstream/public
 /** Loads the code that a client's request can need in any configuration. */
 export function loadRequestCode(): void {
   loadMonitorPages();
+  loadLoadChecks();
   loadEntryInspection();
   loadRedirectedRequests();
 }
@@ -65,6 +66,14 @@ export function loadMonitorServer(): typeof import("../monitor/monitor-server.ts
 
 export function loadMonitorPages(): typeof import("../monitor/page-source.ts") {
   return require("../monitor/page-source.ts");
+}
+
+export function loadLoadChecks(): typeof import("../monitor/diagnosis/load-checks.ts") {
+  return require("../monitor/diagnosis/load-checks.ts");
+}
+
+export function loadLoadMetrics(): typeof import("../monitor/metrics/load-metrics.ts") {
+  return require("../monitor/metrics/load-metrics.ts");
 }
 
 export function loadLocalDiagnosis(): typeof import("../monitor/diagnosis/local-diagnosis.ts") {

@@ -5,6 +5,7 @@ import type { Account } from "../accounts/account.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import type { AccountLoadFailure } from "../auth/jwt/account-resolver.ts";
 import type { IssuerStatus } from "../auth/oidc/issuer-keys.ts";
+import type { LoadWindow } from "../base/load-history.ts";
 import type { MemoryStatus } from "../base/memory-budget.ts";
 import type { RejectionSeries } from "../base/recent-rejections.ts";
 import type { SchedulerStatus } from "../base/scheduler.ts";
@@ -134,6 +135,10 @@ export class ServerStatus implements ServerView {
 
   options(): Options {
     return this.#from.options;
+  }
+
+  load(): LoadWindow {
+    return this.#from.host.timers.scheduler.load.window();
   }
 
   jobs(): SchedulerStatus {

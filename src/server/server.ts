@@ -49,6 +49,7 @@ import { MqttService } from "./mqtt-service.ts";
 import { loadDefinitionsService } from "./on-demand.ts";
 import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
+import { SaturationLog } from "./saturation-log.ts";
 import { type RunningState, ServerStatus } from "./server-status.ts";
 import { backgroundTask, optionalService, type Pending, Services } from "./service.ts";
 import { finishInput, writeBacklogs } from "./shutdown-waits.ts";
@@ -149,14 +150,14 @@ export class Server implements RunningState {
     this.accountSource.join(this);
     this.definitions =
       definitions && new (loadDefinitionsService().DefinitionsService)(this, definitions);
-    this.services = this.#listServices();
+    this.services = this.#listServices(view);
   }
 
   /**
    * Lists the services in the order in which they start, each with the stage of the shutdown in
    * which it stops.
    */
-  #listServices(): Services {
+  #listServices(view: ServerStatus): Services {
     const { host, broker, tls } = this;
     return new Services([
       [this.reloads, "background"],
@@ -166,6 +167,7 @@ export class Server implements RunningState {
       ],
       [backgroundTask(() => new MemoryWatch(host, broker.memory)), "background"],
       [backgroundTask(() => watchDescriptors(host, broker)), "background"],
+      [backgroundTask(() => new SaturationLog(host, view)), "background"],
       [this.monitor, "monitoring"],
       [this.system ?? {}, "system"],
       [this.accountSource, "system"],

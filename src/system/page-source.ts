@@ -18,6 +18,7 @@ export const serverPages = [
   "EXPVARZ",
   "IPQUEUESZ",
   "RAFTZ",
+  "LOADZ",
 ] as const;
 
 /** INFO and STATZ are specific to accounts. */

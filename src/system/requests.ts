@@ -18,7 +18,7 @@ const accountToken = 3;
 /** In $SYS.REQ.ACCOUNT.PING.STATZ, PING is not an account name: it selects all accounts. */
 const everyAccount = "PING";
 const filterType = "EventFilterOptions";
-const accountPages: readonly PageName[] = ["SUBSZ", "CONNZ", "LEAFZ", "JSZ", "INFO"];
+const accountPages: readonly PageName[] = ["SUBSZ", "CONNZ", "LEAFZ", "JSZ", "INFO", "LOADZ"];
 const irregularTypes: Partial<Record<PageName, string>> = {
   INFO: "AccInfo",
   STATZ: "AccountStatz",

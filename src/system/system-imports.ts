@@ -24,6 +24,7 @@ const userInfo = "$SYS.REQ.USER.INFO";
 export const systemExports: readonly SystemExport[] = [
   { subject: "$SYS.REQ.ACCOUNT.*.CONNZ", responseType: "stream", accountTokenPosition: 4 },
   { subject: "$SYS.REQ.ACCOUNT.*.STATZ", responseType: "stream", accountTokenPosition: 4 },
+  { subject: "$SYS.REQ.ACCOUNT.*.LOADZ", responseType: "stream", accountTokenPosition: 4 },
   { subject: "$SYS.DEBUG.SUBSCRIBERS", responseType: "single", accountTokenPosition: 0 },
   { subject: "$SYS.REQ.USER.*.INFO", responseType: "single", accountTokenPosition: 0 },
 ];
@@ -40,10 +41,12 @@ export function systemImportsOf(account: string, isSystem: boolean): readonly Sy
   }
   const connections = `$SYS.REQ.ACCOUNT.${accountField(account)}.CONNZ`;
   const statistics = `$SYS.REQ.ACCOUNT.${accountField(account)}.STATZ`;
+  const load = `$SYS.REQ.ACCOUNT.${accountField(account)}.LOADZ`;
   return [
     { local: "$SYS.REQ.ACCOUNT.PING.CONNZ", remote: connections, sharesRequester: false },
     { local: "$SYS.REQ.SERVER.PING.CONNZ", remote: connections, sharesRequester: false },
     { local: "$SYS.REQ.ACCOUNT.PING.STATZ", remote: statistics, sharesRequester: false },
+    { local: "$SYS.REQ.SERVER.PING.LOADZ", remote: load, sharesRequester: false },
     user,
   ];
 }

@@ -3,6 +3,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { containedError } from "../../base/input-guard.ts";
+import { loadKind } from "../../base/load-cause.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { JobQueue } from "../../base/scheduler.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -14,6 +15,7 @@ import { Fields, type JsonObject, parseJsonObject } from "../../formats/json-fie
 import type { ClusterRoster } from "../../monitor/diagnosis/cluster-roster.ts";
 import type { Finding } from "../../monitor/diagnosis/diagnostic.ts";
 import type { LocalDiagnosis } from "../../monitor/diagnosis/local-diagnosis.ts";
+import { loadz } from "../../monitor/pages/loadz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Host } from "../../ports/host.ts";
 import { AssetHistory } from "./asset-history.ts";
@@ -44,7 +46,14 @@ export interface ClusterQueriesDeps {
   readonly client: InternalClient | null;
 }
 
-export type QueryKind = "report" | "index" | "rows" | "stream" | "connections" | "connection-rows";
+export type QueryKind =
+  | "report"
+  | "index"
+  | "rows"
+  | "stream"
+  | "connections"
+  | "connection-rows"
+  | "load";
 export type Reply = Result<JsonObject, string>;
 
 /**
@@ -186,8 +195,10 @@ export class ClusterQueries implements Disposable {
     this.#running += 1;
     try {
       // Start in a later turn, so that the work never runs inside the delivery of a message.
+      const { load } = this.#deps.host.timers.scheduler;
+      const cause = { kind: loadKind.monitoring, client: load.cause.client, stream: null };
       await new Promise<void>((resolve) => this.#work.add("dashboard", resolve));
-      return goJson(await this.#work.resultOf("dashboard", work));
+      return goJson(await load.charge(cause, () => this.#work.resultOf("dashboard", work)));
     } catch (error) {
       this.#deps.host.log.error(`Dashboard query: ${containedError(error)}`);
       return errorBody("it had an internal error");
@@ -203,9 +214,16 @@ function listReport(view: ServerView, history: AssetHistory, query: Fields): Gra
       return connectionIndex(view, query);
     case "connection-rows":
       return connectionRows(view, query);
+    case "load":
+      return loadReport(view, query);
     default:
       return streamReport(view, history, query);
   }
+}
+
+function* loadReport(view: ServerView, query: Fields): Gradual<object> {
+  yield;
+  return loadz(view, { account: query.string("account", ""), limit: query.integer("limit", 0) });
 }
 
 function* streamReport(view: ServerView, history: AssetHistory, query: Fields): Gradual<object> {

@@ -76,6 +76,7 @@ export const checkNames = [
   "disk_slow",
   "set_aside",
   "definitions_pending",
+  "server_saturated",
 ] as const;
 
 export type CheckName = (typeof checkNames)[number];
@@ -83,6 +84,8 @@ export type CheckName = (typeof checkNames)[number];
 /** A diagnostic about a running server. */
 export interface Finding extends Diagnostic {
   readonly check: CheckName;
+  /** The account whose users or streams the finding names, if it has no `asset`. */
+  readonly account?: string;
   /** The account, the stream and perhaps the consumer that the finding is about. */
   readonly asset?: readonly string[];
 }
@@ -106,6 +109,7 @@ export function readFindings(response: Fields): readonly Finding[] {
       subject: fields.string("subject", ""),
       problem: fields.string("problem", ""),
       advice: fields.string("advice", ""),
+      ...(fields.has("account") ? { account: fields.string("account", "") } : {}),
       ...(fields.has("asset") ? { asset: fields.strings("asset") } : {}),
     };
   });

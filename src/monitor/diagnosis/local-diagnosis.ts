@@ -38,6 +38,7 @@ import { stalledCopy, withStalledCopy } from "./copy-checks.ts";
 import type { Finding } from "./diagnostic.ts";
 import { checkAsideData, checkDiskSpace, checkDiskSpeed } from "./disk-checks.ts";
 import { unconfirmedClock, unreachedBucket, wrongClock } from "./fitness-checks.ts";
+import { checkSaturation } from "./load-checks.ts";
 import { checkMemory } from "./memory-checks.ts";
 import { checkMetadata } from "./metadata-checks.ts";
 import {
@@ -261,6 +262,7 @@ export class LocalDiagnosis {
     yield* view.accountLoadFailures().map(unloadableAccount);
     yield* checkRoutes(general);
     yield* checkStorage(general);
+    yield* [checkSaturation(view)].filter((finding) => finding !== null);
     yield* checkMemory(view.memory());
     yield* checkClientRejections(view.rejections());
     for (const remote of view.missedHubs()) {

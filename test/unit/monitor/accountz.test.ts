@@ -77,6 +77,7 @@ describe("accountz", () => {
         exports: [
           { subject: "$SYS.REQ.ACCOUNT.*.CONNZ", type: "service", response_type: "Streamed" },
           { subject: "$SYS.REQ.ACCOUNT.*.STATZ", type: "service", response_type: "Streamed" },
+          { subject: "$SYS.REQ.ACCOUNT.*.LOADZ", response_type: "Streamed" },
           { subject: "$SYS.DEBUG.SUBSCRIBERS", type: "service", response_type: "Singleton" },
           { subject: "$SYS.REQ.USER.*.INFO", type: "service", response_type: "Singleton" },
         ],
@@ -93,6 +94,7 @@ describe("accountz", () => {
           { subject: "$SYS.REQ.ACCOUNT.A.CONNZ", to: "$SYS.REQ.ACCOUNT.PING.CONNZ", share: false },
           { subject: "$SYS.REQ.ACCOUNT.A.CONNZ", to: "$SYS.REQ.SERVER.PING.CONNZ", share: false },
           { subject: "$SYS.REQ.ACCOUNT.A.STATZ", to: "$SYS.REQ.ACCOUNT.PING.STATZ", share: false },
+          { subject: "$SYS.REQ.ACCOUNT.A.LOADZ", to: "$SYS.REQ.SERVER.PING.LOADZ", share: false },
           { subject: "$SYS.REQ.USER.A.INFO", to: "$SYS.REQ.USER.INFO", share: true },
         ],
       },

@@ -1,5 +1,7 @@
 // Implements a fake server view for the monitoring endpoints, with plain fields that a test sets.
 
+import type { LoadWindow } from "../../../src/base/load-history.ts";
+import { LoadMeter } from "../../../src/base/load-meter.ts";
 import { MemoryBudget, type MemoryStatus } from "../../../src/base/memory-budget.ts";
 import type { SchedulerStatus } from "../../../src/base/scheduler.ts";
 import type {
@@ -195,6 +197,12 @@ export class FakeView implements ServerView {
 
   traffic(): TrafficStats {
     return this.numbers;
+  }
+
+  readonly meter: LoadMeter = new LoadMeter();
+
+  load(): LoadWindow {
+    return this.meter.window();
   }
 
   jobs(): SchedulerStatus {

@@ -161,6 +161,7 @@ test("every ordinary account may ask about itself", () => {
     ["A", "$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.ACCOUNT.A.CONNZ", false],
     ["A", "$SYS.REQ.SERVER.PING.CONNZ", "$SYS.REQ.ACCOUNT.A.CONNZ", false],
     ["A", "$SYS.REQ.ACCOUNT.PING.STATZ", "$SYS.REQ.ACCOUNT.A.STATZ", false],
+    ["A", "$SYS.REQ.SERVER.PING.LOADZ", "$SYS.REQ.ACCOUNT.A.LOADZ", false],
     ["A", "$SYS.REQ.USER.INFO", "$SYS.REQ.USER.A.INFO", true],
   ]);
 });
