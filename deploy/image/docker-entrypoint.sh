@@ -15,6 +15,14 @@ is_supplied() {
   fi
 }
 
+# Streams go to the volume /data, unless a setting names a directory or the temporary directory may
+# be a volume itself. A later --default_store_dir replaces this one.
+store=(--default_store_dir /data)
+if [ ! -w /data ] || [ "${TMPDIR:-/tmp}" != /tmp ] || [ -d /tmp/nats ] ||
+  { [ -n "${KUBERNETES_SERVICE_HOST:-}" ] && mountpoint -q /tmp; }; then
+  store=()
+fi
+
 if [ "$#" -eq 0 ]; then
   config=
   for file in /nats-server.conf /etc/nats/nats-server.conf; do
@@ -26,14 +34,19 @@ if [ "$#" -eq 0 ]; then
     config=$file
   done
   if [ -n "$config" ]; then
-    exec "$program" --config "$config"
+    exec "$program" "${store[@]}" --config "$config"
   fi
   exec "$program" -js -sd /data -m 8222
 fi
 
 # A program such as nats-server or sh runs as given. Anything else is a flag or command of Midge.
 case $1 in
-  -* | help) ;;
+  -*) exec "$program" "${store[@]}" "$@" ;;
+  help) ;;
+  midge | nats-server | /nats-server | /usr/local/bin/midge | /usr/local/bin/nats-server)
+    if [[ ${2:--} == -* ]]; then exec "$1" "${store[@]}" "${@:2}"; fi
+    exec "$@"
+    ;;
   *) if command -v "$1" >/dev/null; then exec "$@"; fi ;;
 esac
 exec "$program" "$@"

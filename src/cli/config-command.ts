@@ -20,6 +20,7 @@ import { differenceNotes } from "../server/difference-notes.ts";
 import { jetStreamObstacles } from "../server/jetstream-obstacles.ts";
 import { openListeners } from "../server/open-listeners.ts";
 import { Server } from "../server/server.ts";
+import { storeLocationOf } from "../server/store-location.ts";
 import { serverFlags } from "./arguments.ts";
 import { type Command, type CommandDeps, type CommandLine, jsonFlag, operands } from "./command.ts";
 
@@ -90,6 +91,9 @@ function check(
   return { text: [...lines, sum, ""].join("\n"), code };
 }
 
+const temporaryStore =
+  "streams are stored in the temporary directory of this machine, which the system may clear: set store_dir";
+
 /** Constructs a server without starting it, which reveals further errors and who may connect. */
 function checkServer(
   { options, accountsLocation, entries }: CheckedConfig,
@@ -102,7 +106,11 @@ function checkServer(
   try {
     const server = new Server(options, host, null);
     const open = openListeners(options, server.broker.authenticator, host.crypto);
+    const isTemporary = options.jetStream.isEnabled && storeLocationOf(options, host).isTemporary;
     return [
+      ...(isTemporary
+        ? [diagnosticAt("warning", nodeOf(entries, "jetstream"), temporaryStore)]
+        : []),
       ...Array.from(open, ({ keys, reason }) =>
         diagnosticAt("warning", nodeOf(entries, keys), reason),
       ),

@@ -12,7 +12,7 @@ import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import { maxClusterSize } from "../embedded/local-cluster.ts";
 import type { Diagnostic } from "../monitor/diagnosis/diagnostic.ts";
 import type { Host } from "../ports/host.ts";
-import { storeDirectoryOf } from "../server/jetstream-settings.ts";
+import { storeIn } from "../server/store-location.ts";
 import {
   type Command,
   type CommandDeps,
@@ -112,18 +112,18 @@ async function* examine(
     return;
   }
   const path = host.disk.absolute(target);
-  const storeIn = (storeDir: string): string | null => {
-    const inner = storeDirectoryOf({ ...defaultJetStreamOptions, storeDir }, host).path;
+  const existingStore = (storeDir: string): string | null => {
+    const inner = storeIn(host.disk, storeDir).path;
     return host.disk.isDirectory(inner) ? inner : null;
   };
   // The directory of `midge cluster` has a store_dir for each member.
   const members = Array.from({ length: maxClusterSize }, (_, at) => `n${at + 1}`).flatMap(
     (name) => {
-      const directory = storeIn(`${path}/${name}`);
+      const directory = existingStore(`${path}/${name}`);
       return directory === null ? [] : [{ prefix: `${name}: `, directory }];
     },
   );
-  const own = storeIn(path);
+  const own = existingStore(path);
   const stores =
     own === null && members.length > 0 ? members : [{ prefix: "", directory: own ?? path }];
   const options =

@@ -19,6 +19,7 @@ import { BunHost } from "../host/bun-host.ts";
 import { jitWarning } from "../host/bun-process.ts";
 import { maxLockWaitMillis } from "../host/disk/file-lock.ts";
 import { loneClient } from "../host/disk/lone-client.ts";
+import { stateDirectory } from "../host/disk/state-directory.ts";
 import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
 import { system } from "../host/system/system.ts";
@@ -37,7 +38,7 @@ import {
 } from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
 
-const host: BunHost = new BunHost("midge");
+const host: BunHost = Object.assign(new BunHost("midge"), { stateDirectory });
 const program: string = host.process.executableName;
 /** The exit code for an internal error. Most other failures exit with 1. */
 const errorExitCode = 2;

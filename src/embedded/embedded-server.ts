@@ -31,9 +31,10 @@ import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { SilentLog } from "../host/logging/silent-log.ts";
 import { connectInProcess } from "../host/network/in-process-connection.ts";
 import type { Host } from "../ports/host.ts";
-import { mayBeClustered, storeDirectoryOf } from "../server/jetstream-settings.ts";
+import { mayBeClustered } from "../server/jetstream-settings.ts";
 import { loadDefinitionsReader, loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
+import { storeLocationOf } from "../server/store-location.ts";
 import { temporaryStore } from "./temporary-store.ts";
 
 export interface StartedServer {
@@ -212,9 +213,10 @@ const jetStreamKeys: Record<keyof JetStreamSettings, true> = {
 /** Finds the mistakes that would otherwise go unnoticed in a program without type checks. */
 function* warningsAbout(
   wanted: CreateServerOptions,
-  { authorization, jetStream }: Options,
+  options: Options,
   host: Host,
 ): Iterable<string> {
+  const { authorization, jetStream } = options;
   for (const [prefix, given, keys] of [
     ["", wanted, serverKeys],
     ["tls.", wanted.tls, tlsKeys],
@@ -232,7 +234,7 @@ function* warningsAbout(
     yield 'The option "password" is ignored without "user", so clients do not have to send it: set "user" too, or use "token"';
   }
   if (jetStream.isEnabled && !jetStream.isInMemory && jetStream.storeDir === null) {
-    yield `JetStream has no store directory, so this server shares its data with earlier and later ones in ${storeDirectoryOf(jetStream, host).path}: pass "jetStream: true" to start empty, or set a store directory`;
+    yield `JetStream has no store directory, so this server shares its data with earlier and later ones in ${storeLocationOf(options, host).path}: pass "jetStream: true" to start empty, or set a store directory`;
   }
 }
 

@@ -22,6 +22,12 @@ export interface Hasher {
   digest(): Uint8Array;
 }
 
+/** The program's durable directory in the user's home. It may not exist yet. */
+export interface StateDirectory {
+  readonly path: string;
+  readonly isWritable: boolean;
+}
+
 export interface Host {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -47,6 +53,8 @@ export interface Host {
   readonly log: AdjustableLog;
   readonly memory: Memory;
   readonly process: ProcessInfo;
+  /** Only the command has it, so that an embedded server leaves the user's store alone. */
+  readonly stateDirectory?: () => StateDirectory | null;
   /** The fabric module, compiled. */
   readonly fabricModule: WebAssembly.Module;
   /** The checksum module, compiled. */

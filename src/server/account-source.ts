@@ -35,9 +35,9 @@ import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
 import type { ClaimsStore } from "../system/claims-requests.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import { storeDirectoryOf } from "./jetstream-settings.ts";
 import { loadOperatorMode } from "./on-demand.ts";
 import type { Pending, Service } from "./service.ts";
+import { storeIn, storeLocationOf } from "./store-location.ts";
 import type { SystemService } from "./system-service.ts";
 
 /** After a failed fetch, an account is not fetched again for this long. */
@@ -175,10 +175,9 @@ export class AccountSource implements Service {
    */
   loadOidcKeys(): void {
     const options = this.#modules?.options;
-    const store = options && storeDirectoryOf(options.jetStream, this.#host);
-    // Other users of the machine can write to the temporary directory, and could add a key of their
-    // own there.
-    const cacheDirectory = store?.isTemporary === false ? `${store.parent}/oidc-keys` : null;
+    const storeDir = options?.jetStream.storeDir ?? null;
+    // Servers share the default directory. If it is temporary, other users could also add a key.
+    const cacheDirectory = storeDir && `${storeIn(this.#host.disk, storeDir).parent}/oidc-keys`;
     this.#oidcTokens.load(options?.oidc ?? [], cacheDirectory);
   }
 
@@ -277,13 +276,14 @@ export class AccountSource implements Service {
    * Loads the accounts that have streams in the store, so that those streams are available from
    * startup.
    */
-  async #loadAccounts(operators: OperatorMode, { jetStream }: Options): Promise<void> {
+  async #loadAccounts(operators: OperatorMode, options: Options): Promise<void> {
     const error = await operators.start();
     if (error !== null) {
       throw new OperatorError("operator", error);
     }
     const { disk } = this.#host;
-    const directory = storeDirectoryOf(jetStream, this.#host).path;
+    const { jetStream } = options;
+    const directory = storeLocationOf(options, this.#host).path;
     if (jetStream.isEnabled && !jetStream.isInMemory && disk.isDirectory(directory)) {
       await operators.loadAll(disk.list(directory));
     }

@@ -14,10 +14,10 @@ import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { readLinkInfo } from "../protocol/server-info.ts";
 import { meshDialler } from "../tls/mesh-security.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
-import { storeDirectoryOf } from "./jetstream-settings.ts";
 import { loadGatewayMesh, loadStoreImport } from "./on-demand.ts";
 import type { Pending, ServerParts, Service, ServiceStatus } from "./service.ts";
 import type { ImportListener, StoreImport } from "./store-import.ts";
+import { storeLocationOf } from "./store-location.ts";
 
 const timeoutMillis = 3000;
 const maxInfoBytes = 1024 * 1024;
@@ -38,7 +38,7 @@ export class ImportService implements Service {
     if (!jetStream.isEnabled || jetStream.isInMemory) {
       return null;
     }
-    const { parent: directory } = storeDirectoryOf(jetStream, host);
+    const { parent: directory } = storeLocationOf(options, host);
     if (!isNatsServerStore(host.disk, `${directory}/jetstream`)) {
       return null;
     }

@@ -8,10 +8,10 @@ import {
   defaultMaxStore,
   engineSettingsOf,
   maxStoreOf,
-  storeDirectoryOf,
   systemAccountProblem,
 } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
+import { storeLocationOf } from "./store-location.ts";
 
 export interface JetStreamObstacle {
   /** A warning depends on this machine, which may not be the one that runs the server. */
@@ -66,10 +66,11 @@ function* excessiveLimits(server: Server): Iterable<JetStreamObstacle> {
  * A store that does not exist yet will be on the volume of its nearest parent. Returns Infinity if
  * that cannot be read.
  */
-function expectedMaxStore({ options: { jetStream }, host }: Server): number {
+function expectedMaxStore({ options, host }: Server): number {
+  const { jetStream } = options;
   let bytes = Infinity;
   failureOf(() => {
-    const { path } = storeDirectoryOf(jetStream, host);
+    const { path } = storeLocationOf(options, host);
     let nearest = path;
     while (nearest.includes("/") && !host.disk.exists(nearest)) {
       nearest = nearest.slice(0, nearest.lastIndexOf("/"));

@@ -10,10 +10,10 @@ import type { CapturingStream } from "../mqtt/store/capturing-streams.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Listener } from "../ports/network.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import { isImported, storeDirectoryOf } from "./jetstream-settings.ts";
 import type { Links } from "./link-services.ts";
 import { loadMqttBroker } from "./on-demand.ts";
 import type { ServerParts, Service } from "./service.ts";
+import { isImported, storeLocationOf } from "./store-location.ts";
 
 const defaultReplicas = 3;
 /** SUBACK waits no longer than this for the other servers of the cluster. */
@@ -95,7 +95,7 @@ export class MqttService implements Service {
       broker: deps.broker,
       serverName: deps.name,
       isLinked: cluster !== null || gateway !== null || leafnodes !== null,
-      hasImportedStore: isImported(storeDirectoryOf(deps.options.jetStream, deps.host)),
+      hasImportedStore: isImported(storeLocationOf(deps.options, deps.host)),
       options,
       domainOf,
       localStreamOn: (account: Account, subject: string) => this.#localStreamOn(account, subject),

@@ -38,8 +38,9 @@ import {
   serverNameHints,
   writeFingerprint,
 } from "./import-directory.ts";
-import { defaultMaxStore, importedName, mayBeClustered } from "./jetstream-settings.ts";
+import { defaultMaxStore, mayBeClustered } from "./jetstream-settings.ts";
 import { natsHashes, openStores } from "./jetstream-stores.ts";
+import { importedName } from "./store-location.ts";
 
 /** The import warns if the streams take more than this share of the default storage limit. */
 const warnedShareOfLimit = 0.75;

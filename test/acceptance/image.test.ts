@@ -56,6 +56,22 @@ describe.skipIf(!canRunContainers)("the image", () => {
     expect([await container.exited, container.log()]).toEqual([0, expect.stringContaining(output)]);
   });
 
+  const plain = ["-js", "-m", "8222"];
+  test.each([
+    [plain, "true", "/data"],
+    [["nats-server", ...plain], "true", "/data"],
+    [[], write("/nats-server.conf", "http: 8222, jetstream {}"), "/data"],
+    [[], write("/nats-server.conf", "http: 8222, jetstream { store_dir: /tmp/a }"), "/tmp/a"],
+    [[...plain, "--default_store_dir", "/tmp/b"], "true", "/tmp/b"],
+    [plain, "mkdir -p /tmp/nats/jetstream; chown -R 4222 /tmp/nats", "/tmp/nats"],
+    [plain, "chown 0 /data", "/tmp/nats"],
+  ])("with the command %j after `%s` stores streams in %s", async (command, setup, directory) => {
+    await using container = new Container("nonroot", command, setup);
+    expect(await varz(container)).toMatchObject({
+      jetstream: { config: { store_dir: `${directory}/jetstream` } },
+    });
+  });
+
   const mounted = write("/etc/nats/nats-server.conf", secured);
   test.each([
     ["is private", `${mounted} chmod 600 /etc/nats/*`, "chown -R 4222"],

@@ -120,7 +120,7 @@ test("a store directory is used by one server at a time", async () => {
   });
 });
 
-test("a second server without store_dir uses its own temporary directory, which is removed on exit", async () => {
+test("a second server without store_dir or a fixed port uses its own directory, which is removed on exit", async () => {
   const temporary = mkdtempSync(join(tmpdir(), "midge-default-"));
   const command = ["env", `TMPDIR=${temporary}`, ...serverCommand()];
   try {

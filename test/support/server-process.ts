@@ -219,8 +219,13 @@ function spawn(options: StartOptions, directory: string): Bun.Subprocess {
   return Bun.spawn(limited, {
     stdio: ["ignore", log, log],
     cwd: directory,
-    // The executable and the commands that run the sources set these too.
-    env: { ...Object.fromEntries(runtimeSettings), ...usersEnvironment() },
+    env: {
+      // The executable and the commands that run the sources set these too.
+      ...Object.fromEntries(runtimeSettings),
+      ...usersEnvironment(),
+      // A server without a store directory must not use that of the user.
+      TMPDIR: directory,
+    },
   });
 }
 

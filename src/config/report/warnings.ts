@@ -327,13 +327,7 @@ function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Ite
   }
 }
 
-function* ofSizes(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
-  const { jetStream, maxPayload } = options;
-  if (jetStream.isEnabled && jetStream.storeDir === null) {
-    const reason =
-      "streams are stored in the temporary directory, which the system may clear: set store_dir";
-    yield [nodeOf(entries, "jetstream"), reason];
-  }
+function* ofSizes({ maxPayload }: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   if (maxPayload > advisedPayload) {
     yield [
       nodeOf(entries, "max_payload"),

@@ -59,7 +59,6 @@ describe("warnings about likely mistakes", () => {
     ],
     [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" is defined twice'],
     [`${quiet}accounts { A {} }`, 'account "A" cannot be used'],
-    [`${quiet}jetstream: enabled`, "set store_dir"],
     ...["ACK", "FC", "SNAPSHOT", "EVENT"].map(
       (name) =>
         [
