@@ -27,7 +27,7 @@ import {
   slotAt,
   takeSlot,
 } from "./connection/slot";
-import { setSeed, setStallBytes as setStallBytesTo } from "./delivery/deliver";
+import { setSeed, setStallBytes as setStallBytesTo } from "./delivery/deliver-one";
 import { forgetPeer, forgetRepliesOf } from "./delivery/gateway-replies";
 import { forgetRows, rowCount as rowsWaiting } from "./delivery/handoff";
 import {
@@ -75,9 +75,8 @@ import {
   freePatternSet as freeSet,
   newPermissionSet,
   newPatternSet as newSet,
-  PatternSet,
-  PermissionSet,
 } from "./subject/permission";
+import { PatternSet, PermissionSet } from "./subject/permission-set";
 import { dropCachedOf } from "./subject/subject-table";
 import { Subscription } from "./subject/subscription";
 import { freeTrie, newTrie } from "./subject/trie";

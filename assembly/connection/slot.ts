@@ -3,7 +3,7 @@
 
 import { SLOT_BYTES, SLOT_CAPACITY, slotsBase } from "../memory/layout";
 import { Account } from "../subject/account";
-import { PermissionSet } from "../subject/permission";
+import { PermissionSet } from "../subject/permission-set";
 import { QueueName } from "../subject/queue-name";
 
 /**

@@ -35,7 +35,7 @@ import {
   isDeniedToSlot,
   nextRandom,
   stallLimit,
-} from "./deliver";
+} from "./deliver-one";
 import {
   endHeld,
   held,
@@ -53,38 +53,10 @@ import { displayPrefix, message } from "./message";
 import { reportForwarded } from "./observers";
 import { isRecording, recordReceiver } from "./receivers";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
+import { source } from "./source";
 import { isForStandby, isStandby } from "./standby";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 import { isForStreams } from "./traffic-log";
-
-/**
- * The source of the current message. The queue groups that a link named are marked in
- * `QueueName.namedBy`.
- */
-@unmanaged
-export class Source {
-  kind: u32;
-  /** The cluster of the leaf node where the message originated. It is never sent back there. */
-  cluster: QueueName | null;
-  /** A route reported that the message came from a leaf node, whose cluster may be unknown here. */
-  isOfFarLeaf: u32;
-  /** The hub that it came from, if an import or a mapping of this server has changed it since. */
-  hub: Slot | null;
-  /** The message's match if it was rerouted (see `rerouted`), otherwise null. */
-  reroutedTo: Match | null;
-  /** The message has the origin `returnedResponse`. */
-  isReturned: u32;
-  /** Another server of the cluster sends it to the hub: see `returnToHub`. */
-  skipsHub: u32;
-  /** A sequence number, incremented for each message from a link. */
-  count: u32;
-  // The link subscriptions chosen to receive the message.
-  chosen: usize;
-  capacity: u32;
-  chosenCount: u32;
-}
-
-export const source: Source = changetype<Source>(memory.data(offsetof<Source>()));
 
 /** `$IMPORT.` as a little-endian word: the prefix of import groups. */
 const IMPORT_GROUP: u64 = 0x2e54524f504d4924;
@@ -128,37 +100,6 @@ export const returnedResponse: QueueName = changetype<QueueName>(
 );
 returnedResponse.length = 4;
 store<u32>(queueBytes(returnedResponse), 0x504f5424);
-
-/**
- * Whether service imports apply to the current message. They apply once per cluster, on the server
- * where the message enters it. A hub sends to every server of a leaf cluster, and names the import
- * group to one of them.
- */
-export function appliesImports(): bool {
-  if (source.kind == KIND_HUB) {
-    const origin = message.origin;
-    const group: QueueName | null = origin == null ? null : origin.importGroup;
-    return group == null || group.namedBy == source.count;
-  }
-  return source.kind != KIND_ROUTE && source.kind != KIND_GATEWAY;
-}
-
-/**
- * Until `endSource`, the message is one from this hub that an import or a mapping has changed. It
- * is delivered like a local publish, except that it does not return to the hub, nor go to servers
- * that have their own copy.
- */
-export function beginChangedFromHub(hub: Slot): void {
-  source.kind = KIND_CLIENT;
-  source.cluster = hub.cluster;
-  source.hub = hub;
-}
-
-export function endSource(): void {
-  source.kind = KIND_CLIENT;
-  source.cluster = null;
-  source.hub = null;
-}
 
 /** Whether the server behind this route gets its own copy from the hub, and changes that itself. */
 function hasOwnCopy(slot: Slot): bool {
@@ -518,10 +459,6 @@ export function isNamed(items: usize, start: u32): bool {
   }
   const name = memberAt(items, start).queue;
   return name != null && name.namedBy == source.count;
-}
-
-export function isFromLink(): bool {
-  return source.kind != KIND_CLIENT;
 }
 
 function isForGroup(match: Match, items: usize, start: u32, count: u32): bool {

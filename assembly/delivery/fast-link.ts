@@ -8,11 +8,10 @@
 import { LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { cursor, OUTCOME_NEXT } from "../protocol/op";
 import { CR } from "../protocol/scan";
-import { Account, countOnLink } from "../subject/account";
+import { Account, accountNamed, countOnLink } from "../subject/account";
 import { findMatch } from "../subject/match";
-import { PermissionSet } from "../subject/permission";
+import { PermissionSet } from "../subject/permission-set";
 import { isAcknowledgement } from "../subject/prefix-match";
-import { accountNamed } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import {
   countIn,

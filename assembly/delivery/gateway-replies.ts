@@ -23,8 +23,8 @@ import { isAcknowledgement } from "../subject/prefix-match";
 import { QueueName } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { nextOrder, SUB_GATE, SUB_SHADOW, Subscription } from "../subject/subscription";
-import { isDeniedToSlot } from "./deliver";
 import { isOfHub, returnedResponse } from "./deliver-links";
+import { isDeniedToSlot } from "./deliver-one";
 import {
   CLUSTER,
   HASH_BYTES,

@@ -9,7 +9,6 @@ import { insertCount, removeCount } from "../subject/interest";
 import { hitCount, matchCount } from "../subject/match";
 import { cachedSubjects } from "../subject/subject-table";
 import { maxFanoutSeen, averageFanout as meanFanout } from "./deliver";
-import { beginChangedFromHub, endSource } from "./deliver-links";
 import { rowAt } from "./handoff";
 import { KIND_HUB, KIND_ROUTE } from "./hops";
 import { compose, message } from "./message";
@@ -20,6 +19,7 @@ import {
   route,
   sendNoResponders as writeStatus,
 } from "./publish";
+import { beginChangedFromHub, endSource } from "./source";
 
 // Sends the no-responders status if needed, and records the first receiver that caused a stall.
 function finish(receivers: u32): u32 {

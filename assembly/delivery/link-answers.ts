@@ -5,15 +5,8 @@
 import { Slot } from "../connection/slot";
 import { cursor } from "../protocol/op";
 import { mayPeerPublish } from "../subject/link-advertising";
-import {
-  contains,
-  hides,
-  isAwaited,
-  keepReply,
-  mayPublish,
-  PermissionSet,
-  useReply,
-} from "../subject/permission";
+import { contains, hides, isAwaited, keepReply, mayPublish, useReply } from "../subject/permission";
+import { PermissionSet } from "../subject/permission-set";
 import { WRAP_BYTES, wrapLength } from "./gateway-wrap";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";

@@ -21,17 +21,14 @@ import {
 import { Match } from "../subject/subject-table";
 import { deliver } from "./deliver";
 import {
-  beginChangedFromHub,
   chosenAt,
   deliverWithLinks,
-  endSource,
   isOfMesh,
   mappedRequest,
   NO_LEAF,
   rerouted,
   returnedResponse,
   sendsKeys,
-  source,
 } from "./deliver-links";
 import { countIn } from "./fast-publish";
 import { isForged } from "./forged-replies";
@@ -55,6 +52,7 @@ import { KIND_CLIENT, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { noteAsked } from "./link-answers";
 import { compose, message } from "./message";
 import { beginInternal, route } from "./publish";
+import { beginChangedFromHub, endSource, source } from "./source";
 import { hasStandby } from "./standby";
 import { isMuted, mutingCount } from "./tallies";
 import { follow, unfollow } from "./traced-links";
@@ -175,12 +173,12 @@ export function leaveMessage(): u32 {
 export function nameAccount(account: Account, name: usize, length: u32): void {
   const before = account.name;
   if (before != null) {
-    before.account = null;
+    before.account = 0;
     releaseQueueName(before);
   }
   const named = nameOf(name, length);
   if (named != null) {
-    named.account = account;
+    named.account = changetype<usize>(account);
   }
   account.name = named;
   // The servers of a cluster use this hash to assign accounts to pooled routes.

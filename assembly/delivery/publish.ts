@@ -23,16 +23,18 @@ import {
 } from "../protocol/op";
 import { Account } from "../subject/account";
 import { findListeners, findMatch, matchItems, releaseMatch } from "../subject/match";
-import { contains, mayPublish, PatternSet } from "../subject/permission";
+import { contains, mayPublish } from "../subject/permission";
+import { PatternSet } from "../subject/permission-set";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
-import { deliverWithLinks, source } from "./deliver-links";
+import { deliverWithLinks } from "./deliver-links";
 import { checkReplyInterest, respondByGateway, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { held } from "./holds";
 import { compose, displayPrefix, message } from "./message";
+import { source } from "./source";
 
 // Reserved subject prefixes as little-endian words.
 const R_REPLY: u32 = 0x2e5f525f; // _R_.

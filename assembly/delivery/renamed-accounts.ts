@@ -8,14 +8,8 @@ import { FLAG_SYSTEM, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { equalBytes } from "../memory/copy";
 import { maskOfByte } from "../memory/vector";
-import { Account } from "../subject/account";
-import {
-  accountNamed,
-  QueueName,
-  queueBytes,
-  releaseQueueName,
-  takeQueueName,
-} from "../subject/queue-name";
+import { Account, accountNamed } from "../subject/account";
+import { QueueName, queueBytes, releaseQueueName, takeQueueName } from "../subject/queue-name";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";
 

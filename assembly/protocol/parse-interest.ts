@@ -11,11 +11,10 @@
 // limit, or the account is unknown.
 
 import { FLAG_DECIDES_SUBSCRIPTIONS, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
-import { isDeniedToSlot } from "../delivery/deliver";
+import { isDeniedToSlot } from "../delivery/deliver-one";
 import { KIND_GATEWAY, KIND_ROUTE } from "../delivery/hops";
-import { Account } from "../subject/account";
+import { Account, accountNamed } from "../subject/account";
 import { subscribeLink, unsubscribeLink } from "../subject/link-interest";
-import { accountNamed } from "../subject/queue-name";
 import { isValidPattern } from "../subject/trie";
 import {
   ERROR_ARGUMENTS,

@@ -19,9 +19,9 @@ import { message } from "../delivery/message";
 import { beginInternal } from "../delivery/publish";
 import { claimsRequester } from "../delivery/renamed-accounts";
 import { ROW_INGEST_LIMIT } from "../memory/layout";
-import { Account } from "../subject/account";
-import { contains, PatternSet, PermissionSet } from "../subject/permission";
-import { accountNamed } from "../subject/queue-name";
+import { Account, accountNamed } from "../subject/account";
+import { contains } from "../subject/permission";
+import { PatternSet, PermissionSet } from "../subject/permission-set";
 import { isEnveloped, isMqttRecord, mayBeEnveloped } from "./envelope";
 import {
   cursor,

@@ -2,7 +2,7 @@
 // matches, and its counters.
 
 import { alloc, free } from "../memory/arena";
-import { QueueName } from "./queue-name";
+import { findQueueName, QueueName } from "./queue-name";
 
 /**
  * Wildcard patterns change the generation of the bucket of their first token, so that unrelated
@@ -166,4 +166,10 @@ export function bumpGeneration(account: Account, start: usize, length: usize): v
   const counter =
     changetype<usize>(account) + offsetof<Account>() + (generationBucket(start, length) << 2);
   store<u32>(counter, load<u32>(counter) + 1);
+}
+
+/** Returns the account that has this name on links, or null. */
+export function accountNamed(start: usize, length: usize): Account | null {
+  const name = findQueueName(start, length);
+  return name == null ? null : changetype<Account | null>(name.account);
 }

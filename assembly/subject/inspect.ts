@@ -35,7 +35,7 @@ import {
   matchItems,
   releaseMatch,
 } from "./match";
-import { PatternSet } from "./permission";
+import { PatternSet } from "./permission-set";
 import { queueBytes } from "./queue-name";
 import { compileShow, freeExtension, newExtension } from "./shadow";
 import { allEntries, Match, SubjectEntry } from "./subject-table";

@@ -32,7 +32,8 @@ import {
   SOURCE_SERVICE_IMPORT,
 } from "./interest-weight";
 import { introduce, numberGateway } from "./introduced-accounts";
-import { contains, hasPattern, listsAllow, overlaps, PatternSet } from "./permission";
+import { contains, hasPattern, listsAllow, overlaps } from "./permission";
+import { PatternSet } from "./permission-set";
 import { isStandbyName, QueueName, queueBytes, STANDBY_LENGTH } from "./queue-name";
 import { hasWildcard, isValidPattern } from "./trie";
 

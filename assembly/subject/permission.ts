@@ -12,6 +12,7 @@ import {
   permissionCacheBase,
 } from "../memory/layout";
 import { anyPattern } from "./match";
+import { PatternSet, PermissionSet } from "./permission-set";
 import {
   DOT,
   findPattern,
@@ -26,19 +27,6 @@ import {
   tokenBytes,
   tokenEnd,
 } from "./trie";
-
-/**
- * A set of patterns, stored as a trie. A list head marks the end of a pattern, and links to the
- * next marked list.
- */
-@unmanaged
-export class PatternSet {
-  /** A unique id that is never reused, because cached results refer to it. */
-  id: u32;
-  root: u32;
-  firstList: u32;
-  count: u32;
-}
 
 let nextSetId: u32 = 1;
 
@@ -217,29 +205,6 @@ export function overlaps(set: PatternSet, start: usize, length: usize): bool {
     list = load<u32>(list);
   }
   return false;
-}
-
-/**
- * Permissions, shared between slots. A `responseMillis` or `responseMax` of 0 or less means no
- * limit.
- */
-@unmanaged
-export class PermissionSet {
-  /** Null allows everything. */
-  publishAllow: PatternSet | null;
-  publishDeny: PatternSet | null;
-  subscribeDeny: PatternSet | null;
-  /** Null allows everything. */
-  subscribeAllow: PatternSet | null;
-  hasResponses: u32;
-  responseMillis: f64;
-  responseMax: i32;
-  /** The subjects whose publishes TypeScript inspects. */
-  inspected: PatternSet | null;
-  /** The reply subjects that need no inspection. Null unless the user is confined. */
-  inboxes: PatternSet | null;
-  /** The stored subjects that the user's own consumers may deliver. Null unless it has grants. */
-  readable: PatternSet | null;
 }
 
 export function newPermissionSet(): PermissionSet | null {

@@ -4,7 +4,6 @@
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { Account } from "./account";
 
 @unmanaged
 export class QueueName {
@@ -24,8 +23,8 @@ export class QueueName {
    * (initial-interest.ts).
    */
   advertisedIn: u32;
-  /** The account that has this name on links, or null. */
-  account: Account | null;
+  /** The address of the account that has this name on links, or 0. */
+  account: usize;
   length: u32;
   // then the bytes
 }
@@ -73,7 +72,7 @@ export function takeQueueName(start: usize, length: usize): QueueName | null {
   name.compilation = 0;
   name.namedBy = 0;
   name.advertisedIn = 0;
-  name.account = null;
+  name.account = 0;
   name.length = <u32>length;
   memory.copy(queueBytes(name), start, length);
   link(names, hash, record, offsetof<QueueName>("next"));
@@ -81,12 +80,6 @@ export function takeQueueName(start: usize, length: usize): QueueName | null {
     grow(names, offsetof<QueueName>("next"), offsetof<QueueName>("hash"));
   }
   return name;
-}
-
-/** Returns the account that has this name on links, or null. */
-export function accountNamed(start: usize, length: usize): Account | null {
-  const name = findQueueName(start, length);
-  return name == null ? null : name.account;
 }
 
 export function releaseQueueName(name: QueueName): void {

@@ -44,13 +44,13 @@ function fault(layer: Layer, file: SourceFile, specifier: string): string | null
 }
 
 /** Returns the groups of files that import each other (Tarjan's strongly connected components). */
-function importCycles(): readonly (readonly string[])[] {
+function importCycles(files: readonly SourceFile[]): readonly (readonly string[])[] {
   const imports = new Map(
-    sources.map((file) => [
-      file.path,
+    files.map((file) => [
+      file.path.replace(/\.ts$/, ""),
       importsOf(file)
         .filter((specifier) => specifier.startsWith("."))
-        .map((specifier) => resolveImport(file, specifier)),
+        .map((specifier) => resolveImport(file, specifier).replace(/\.ts$/, "")),
     ]),
   );
   const visited = new Set<string>();
@@ -66,7 +66,7 @@ function importCycles(): readonly (readonly string[])[] {
     const lowest = Math.min(position, ...(imports.get(path) ?? []).map(visit));
     const group = lowest === position ? stack.splice(position) : [];
     if (group.length > 1) {
-      cycles.push(group.map((member) => member.slice("src/".length)).sort());
+      cycles.push(group.sort());
     }
     return lowest;
   };
@@ -105,7 +105,11 @@ describe("the modules of src", () => {
   }
 
   test("there are no import cycles, even of types", () => {
-    expect(importCycles()).toEqual([]);
+    expect(importCycles(sources)).toEqual([]);
+  });
+
+  test("the assembly directory has no import cycles", () => {
+    expect(importCycles(filesBelow("assembly", ".ts"))).toEqual([]);
   });
 
   test("the assembly directory imports nothing outside itself", () => {
