@@ -2,6 +2,7 @@
 
 import { messageOrRethrow } from "../base/server-error.ts";
 import { applyCommand } from "./apply-command.ts";
+import { backupCommand } from "./backup-command.ts";
 import { clusterCommand } from "./cluster-command.ts";
 import {
   allFlagsOf,
@@ -35,6 +36,7 @@ export const commands: readonly Command[] = [
   doctorCommand,
   topCommand,
   importCommand,
+  backupCommand,
   migrateCommand,
   verifyCommand,
   tierCommand,

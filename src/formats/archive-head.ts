@@ -5,6 +5,7 @@
 //          body
 
 import { utf8Bytes } from "../base/text.ts";
+import { bigNanosPerMicro } from "../base/time-units.ts";
 import { VarintWriter } from "./varint-writer.ts";
 import { toZigzag, writeVarint } from "./wide-varint.ts";
 
@@ -15,6 +16,13 @@ export interface ArchiveHead {
   readonly sequence: number;
   readonly headerLength: number;
   readonly bodyLength: number;
+}
+
+export interface WholeEntry extends ArchiveHead {
+  /** Raw bytes, because a subject need not be UTF-8. */
+  readonly name: Uint8Array;
+  /** The headers followed by the body. */
+  readonly content: Uint8Array;
 }
 
 /**
@@ -46,6 +54,16 @@ export function writeArchiveHead(out: VarintWriter, nameLength: number, head: Me
   out.number(head.sequence);
   out.number(head.headerLength);
   out.number(head.bodyLength);
+}
+
+export function writeArchiveEntry(out: VarintWriter, entry: WholeEntry): void {
+  const { timeNanos, sequence, headerLength, bodyLength, name, content } = entry;
+  const timeMicros = Number(timeNanos / bigNanosPerMicro);
+  const restNanos = Number(timeNanos % bigNanosPerMicro);
+  const head = { timeNanos, timeMicros, restNanos, sequence, headerLength, bodyLength };
+  writeArchiveHead(out, name.length, head);
+  out.append(name);
+  out.append(content);
 }
 
 function writeTime(out: VarintWriter, head: MessageHead): void {

@@ -85,7 +85,7 @@ function websocketsOnDemand(): Websockets {
 const sharedS2: S2Codec = new WasmS2(compressionModule);
 
 /**
- * Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM
+ * Implements the compression port: gzip and zstd with Bun, and S2, which Bun lacks, with Midge's own WASM
  * module.
  */
 export class BunCompression implements Compression {
@@ -93,5 +93,15 @@ export class BunCompression implements Compression {
 
   gzip(bytes: Uint8Array): Uint8Array {
     return Bun.gzipSync(new Uint8Array(bytes));
+  }
+
+  zstd(bytes: Uint8Array): Uint8Array {
+    return Bun.zstdCompressSync(bytes);
+  }
+
+  unzstd(frame: Uint8Array): Uint8Array {
+    const { buffer, byteOffset, length } = Bun.zstdDecompressSync(frame);
+    // The `slice` of a Buffer would not copy.
+    return new Uint8Array(buffer, byteOffset, length);
   }
 }

@@ -3,15 +3,13 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { archiveHead, archiveMagic } from "../formats/archive-head.ts";
+import { ArchiveUpload } from "../client/archive-upload.ts";
+import type { WholeEntry } from "../formats/archive-head.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { S2StreamWriter } from "../formats/s2-stream.ts";
 import { headerValue, withOnlyHeader } from "../protocol/headers.ts";
 import { migrationError, type Side } from "./side.ts";
 import type { Message, MessagePages } from "./stream-reader.ts";
 
-const maxChunkBytes: number = 256 * 1024;
-const timeoutMillis = 30_000;
 export const sourceHeader = "Nats-Stream-Source";
 const sourceFields = 5;
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -35,38 +33,18 @@ export async function restoreStream(
   const request = `STREAM.RESTORE.${config["name"]}`;
   const state = { first_seq: Math.max(1, range.first), last_seq: range.last };
   const subject = (await target.api(request, { config, state })).string("deliver_subject", "");
-  const send = async (payload: Uint8Array): Promise<void> => {
-    const reply = await target.send({ subject, payload, timeoutMillis });
-    if (!reply.ok) {
-      throw target.failure(request, reply.refusal);
-    }
-  };
-  const compressed: Uint8Array[] = [];
-  const { s2 } = target.deps.compression;
-  const archive = new S2StreamWriter((bytes) => compressed.push(bytes.slice()), s2);
-  const sendCompressed = async (): Promise<void> => {
-    archive.flush();
-    const bytes = concatBytes(compressed.splice(0));
-    const size = Math.min(maxChunkBytes, target.client.maxPayload);
-    for (let at = 0; at < bytes.length; at += size) {
-      await send(bytes.subarray(at, at + size));
-    }
-  };
-  archive.write(archiveMagic);
-  write(archive, {
-    ...blankMessage,
-    subject: "state.json",
-    payload: utf8Bytes(JSON.stringify({ ...state, midge_origins: origins })),
+  const upload = new ArchiveUpload({
+    maxPayload: target.client.maxPayload,
+    s2: target.deps.compression.s2,
+    subject,
+    state: { ...state, midge_origins: origins },
+    errorOf: (failure) => target.failure(request, failure),
+    send: (chunk) => target.send(chunk),
   });
   for await (const page of pages) {
-    for (const message of page) {
-      write(archive, message);
-    }
-    await sendCompressed();
+    await upload.send(page.map(entryOf));
   }
-  write(archive, blankMessage);
-  await sendCompressed();
-  await send(noBytes);
+  await upload.finish();
 }
 
 /** Throws ServerError for a message that the target would reject or store differently. */
@@ -104,18 +82,13 @@ export function withoutSourceIdentity(message: Message): Message {
     : message;
 }
 
-function write(
-  archive: S2StreamWriter,
-  { subject, sequence, timeNanos, headers, payload }: Message,
-): void {
-  archive.write(
-    archiveHead(utf8Bytes(subject), {
-      sequence,
-      timeNanos,
-      headerLength: headers.length,
-      bodyLength: payload.length,
-    }),
-  );
-  archive.write(headers);
-  archive.write(payload);
+function entryOf({ subject, sequence, timeNanos, headers, payload }: Message): WholeEntry {
+  return {
+    name: utf8Bytes(subject),
+    content: headers.length === 0 ? payload : concatBytes([headers, payload]),
+    sequence,
+    timeNanos,
+    headerLength: headers.length,
+    bodyLength: payload.length,
+  };
 }

@@ -1,10 +1,13 @@
-// Defines the interfaces for compression: gzip for whole buffers, and S2 for blocks and for the
-// chunks of S2 streams.
+// Defines the interfaces for compression: gzip and zstd for whole buffers, and S2 for blocks and
+// for the chunks of S2 streams.
 
 import type { Allocate } from "../base/bytes.ts";
 
 export interface Compression {
   gzip(bytes: Uint8Array): Uint8Array;
+  zstd(bytes: Uint8Array): Uint8Array;
+  /** The input must be a valid frame, so check its integrity first. */
+  unzstd(frame: Uint8Array): Uint8Array;
   readonly s2: S2Codec;
 }
 

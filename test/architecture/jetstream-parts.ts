@@ -324,6 +324,7 @@ export const parts: readonly Part[] = [
     publicFiles: [
       "backup-error.ts",
       "backup-reader.ts",
+      "backup-trailer.ts",
       "backup-writer.ts",
       "consumer-record.ts",
       "field-reader.ts",

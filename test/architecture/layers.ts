@@ -75,6 +75,11 @@ export const layers: readonly Layer[] = [
     responsibility: "moves streams and consumers between running deployments, as a client of both",
   },
   {
+    name: "backup",
+    mayImport: ["base", "ports", "formats", "protocol", "client"],
+    responsibility: "saves an account's streams in a directory and restores them, as a client",
+  },
+  {
     name: "storage",
     mayImport: ["base", "ports", "formats", "wasm"],
     responsibility: "append-only, checksummed segment files",
@@ -298,6 +303,7 @@ export const layers: readonly Layer[] = [
       "protocol",
       "client",
       "migrate",
+      "backup",
       "config",
       "definitions",
       "auth",

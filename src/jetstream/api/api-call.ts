@@ -21,6 +21,7 @@ import type {
   ApiStream,
   ChangeResult,
   CreationAttempt,
+  RelayedRequest,
 } from "./api-context.ts";
 import type { ApiOperation, ExecutionResult, HeaderLines } from "./request-dispatch.ts";
 
@@ -111,6 +112,10 @@ export class ApiCall {
   // --- the request
 
   get attempt(): CreationAttempt {
+    return this.#operation;
+  }
+
+  get request(): RelayedRequest {
     return this.#operation;
   }
 
@@ -280,6 +285,14 @@ export class ApiCall {
       yield;
     }
     this.#send(json, false);
+  }
+
+  /** Passes on the reply of another server, which has counted and audited it. */
+  relay(json: string): void {
+    if (this.#markEnded()) {
+      this.onAnswered();
+      this.#publish(json);
+    }
   }
 
   /** Sends a reply that is neither counted in the API statistics nor audited. */

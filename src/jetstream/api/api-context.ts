@@ -14,6 +14,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { S2Codec } from "../../ports/compression.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
 import type { ApiError } from "../api-error.ts";
 import type { RestoredConsumer, RestoreTarget } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -289,6 +290,36 @@ export interface StreamRestore extends RestoreTarget {
   abandon(): void;
 }
 
+/** Where the meta leader has placed a restore. */
+export interface RestorePlacement {
+  /** The server that receives the backup. */
+  readonly peer: PeerId;
+  readonly metaLeader: PeerId;
+  readonly cluster: string;
+  /** The validated configuration, as JSON. */
+  readonly config: string;
+}
+
+/** A client's request, as the servers pass it to each other. */
+export interface RelayedRequest {
+  readonly subject: string;
+  /** The number of subject tokens up to and including "API". */
+  readonly skipped: number;
+  readonly text: string;
+  /** The header block; "" is none. */
+  readonly headers: string;
+  readonly client: ClientInfo | null;
+  /** Set once the meta leader has passed a restore on. */
+  readonly placed?: RestorePlacement;
+}
+
+/** Lets another server than the meta leader execute a restore. */
+export interface RestoreRelay {
+  readonly request: RelayedRequest;
+  /** Called instead of `onReady`, with the other server's reply. */
+  readonly onReply: (json: string) => void;
+}
+
 export interface StreamChange {
   readonly account: ApiAccount;
   /** As requested: zeros and "" where the request says nothing. */
@@ -335,7 +366,7 @@ export interface StreamCatalog {
   create(change: StreamChange, onDone: OnChange<string>): void;
   update(change: StreamChange, onDone: OnChange<string>): void;
   delete(account: string, stream: string, onDone: OnChange<null>): void;
-  restore(change: StreamChange, onReady: OnChange<StreamRestore>): void;
+  restore(change: StreamChange, onReady: OnChange<StreamRestore>, relay?: RestoreRelay): void;
   /** The copy of the stream on this server. */
   find(account: ApiAccount, stream: string): ApiStream | null;
   configs(account: string): readonly StreamConfig[];

@@ -2,9 +2,8 @@
 // standalone server these are the same; the implementation for clusters is
 // jetstream/control/cluster-dispatch.ts.
 
-import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
-import type { CreationAttempt } from "./api-context.ts";
+import type { CreationAttempt, RelayedRequest } from "./api-context.ts";
 
 /**
  * Which server executes a request. "meta": the meta leader. "change": the same, for a request that
@@ -16,15 +15,8 @@ export type ApiScope = "meta" | "change" | "stream" | "show" | "each";
 export type HeaderLines = readonly (readonly [string, string])[];
 
 /** A client's request. */
-export interface ApiOperation extends CreationAttempt {
+export interface ApiOperation extends CreationAttempt, RelayedRequest {
   readonly kind: "api";
-  readonly subject: string;
-  /** The number of subject tokens up to and including "API". */
-  readonly skipped: number;
-  readonly text: string;
-  /** The header block; "" is none. */
-  readonly headers: string;
-  readonly client: ClientInfo | null;
   /**
    * The request came through the system account, where tools that watch the API have already seen
    * it.
@@ -80,6 +72,14 @@ export interface RoutedRequest<Operation = ApiOperation | CatalogOperation | Lis
    */
   readonly isReadOnly: boolean;
   readonly operation: Operation;
+}
+
+/** The server that must execute the operation, if any. It is then attempted only once. */
+export function fixedPeerOf(operation: RoutedRequest["operation"]): PeerId | undefined {
+  if (operation.kind === "api") {
+    return operation.placed?.peer;
+  }
+  return operation.kind === "list" ? operation.peer : undefined;
 }
 
 export interface Reply {

@@ -17,8 +17,10 @@ import {
   shape,
   timeNanos,
 } from "../../formats/json-kinds.ts";
+import { snapshotExtensionField, snapshotHeaders } from "../../protocol/snapshot-extension.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { IncrementRequest } from "../backup/backup-trailer.ts";
 import { BackupWriter } from "../backup/backup-writer.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
@@ -96,17 +98,60 @@ function within(bounds: typeof chunkBounds, wanted: number): number {
   return Math.min(Math.max(bounds.min, wanted === 0 ? bounds.usual : wanted), bounds.max);
 }
 
+/** Returns null if the request is for a backup in the standard format. */
+function incrementOf(call: ApiCall, stream: ApiStream): IncrementRequest | null {
+  const after = call.header(snapshotHeaders.after) ?? "";
+  const resumed = call.header(snapshotHeaders.resume);
+  const isPausing = call.header(snapshotHeaders.pause) !== null;
+  if (!(isPausing || /^\d{1,16}$/.test(after))) {
+    return null;
+  }
+  const { access } = stream;
+  return {
+    after: isPausing ? null : Math.min(Number(after), access.store.state.lastSequence),
+    describe: () => ({
+      config: streamConfigJson(access.config),
+      state: stateJson(stream),
+      created: goTime(access.createdNanos),
+    }),
+    resumeRetention: () => resumed !== null && access.retentionPauses?.end(resumed) === true,
+  };
+}
+
+/** The subscription of a client on another server may arrive after its request. */
+function pauseRetention({ account }: ApiCall, { access }: ApiStream, subject: string): void {
+  let wasSubscribed = account.accountClient.hasListener(subject);
+  access.retentionPauses?.begin(subject, () => {
+    const isSubscribed = account.accountClient.hasListener(subject);
+    wasSubscribed ||= isSubscribed;
+    return isSubscribed || !wasSubscribed;
+  });
+}
+
 function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotKind.zero): void {
   const { context, account } = call;
-  const { log, clock, timers } = context;
-  const { name, config } = stream.access;
+  const { log, clock, timers, s2 } = context;
+  const { name, config, store } = stream.access;
   const where = `'${account.name} > ${name}'`;
-  log.notice(`Starting snapshot for stream ${where}`);
+  const increment = incrementOf(call, stream);
+  // Increments are frequent and cover every stream, so only full copies are announced.
+  const isAnnounced = increment === null || (increment.after === 0 && store.state.messages > 0);
+  const level = isAnnounced ? "notice" : "debug";
+  log[level](`Starting snapshot for stream ${where}`);
+  if (increment?.after === null) {
+    pauseRetention(call, stream, wanted.deliver_subject);
+  }
   const began = clock.wallNanos();
   const state = stateJson(stream);
-  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began, context.s2);
-  call.answer({ config: streamConfigJson(config), state });
-  advise(call, "snapshot_create", { stream: name, state });
+  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began, s2, increment);
+  const extension = omitEmpty(increment !== null);
+  const reply = { config: streamConfigJson(config), state, [snapshotExtensionField]: extension };
+  if (isAnnounced) {
+    call.answer(reply);
+    advise(call, "snapshot_create", { stream: name, state });
+  } else {
+    call.answerUncounted(reply);
+  }
   const chunkBytes = within(chunkBounds, wanted.chunk_size);
   new SnapshotSender({
     accountClient: account.accountClient,
@@ -117,10 +162,12 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotK
     chunkBytes,
     windowBytes: Math.max(chunkBytes, within(windowBounds, wanted.window_size)),
     onEnd: (failure) => {
-      const span = { start: goTime(began), end: goTime(clock.wallNanos()) };
-      advise(call, "snapshot_complete", { stream: name, ...span }, failure);
+      if (isAnnounced) {
+        const span = { start: goTime(began), end: goTime(clock.wallNanos()) };
+        advise(call, "snapshot_complete", { stream: name, ...span }, failure);
+      }
       if (failure === null) {
-        log.notice(`Completed snapshot for stream ${where}`);
+        log[level](`Completed snapshot for stream ${where}`);
       } else {
         log.warn(`Snapshot for stream ${where} failed: ${failure}`);
       }
@@ -152,7 +199,8 @@ export function restoreStream(call: ApiCall): void {
         call.refuse(refusal);
       }
     });
-    call.context.catalog.restore(changeOf(call, config, false), onReady);
+    const relay = { request: call.request, onReply: (json: string): void => call.relay(json) };
+    call.context.catalog.restore(changeOf(call, config, false), onReady, relay);
   }
 }
 

@@ -80,9 +80,12 @@ export class AccountRestore implements StreamRestore {
     const { server } = resources;
     const bytes = localBytesOf(store);
     const max = resources.maxOf(storage, this.#options.tierReplicas);
+    // In a cluster, another server can take the restore, but only before the transfer has begun.
+    const isForeseen = this.#options.complete !== undefined && config.compression === "none";
+    const finalBytes = Math.max(bytes, isForeseen ? this.expectedBytes : 0);
     const isTooMuch =
       (max >= 0 && resources.used[storage] + bytes > max) ||
-      server.used[storage] + bytes > server.max[storage];
+      server.used[storage] + finalBytes > server.max[storage];
     if (store.failure !== null) {
       return apiErrors.streamStoreFailed(store.failure);
     }

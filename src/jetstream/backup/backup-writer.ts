@@ -1,6 +1,5 @@
 // Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages
-// and an end entry. Messages stored after the backup began are left out; messages removed meanwhile
-// may be missing.
+// and an end entry. An incremental backup has only the newer messages, and ends with a trailer.
 
 import { ByteQueue } from "../../base/byte-queue.ts";
 import { utf8Bytes } from "../../base/text.ts";
@@ -14,14 +13,19 @@ import { goJson } from "../../formats/go-json.ts";
 import { S2StreamWriter } from "../../formats/s2-stream.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { S2Codec } from "../../ports/compression.ts";
+import { archiveEntryNames } from "../../protocol/snapshot-extension.ts";
 import { unreadableNow } from "../api-error.ts";
 import { withStreamReplicas } from "../consumer/config/consumer-defaults.ts";
 import type { SavableConsumer } from "../consumer/state/consumer-backup.ts";
 import { readNext } from "../store/message-reads.ts";
+import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { UnreadableError } from "../store/unreadable.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
+import { BackupError } from "./backup-error.ts";
+import { BackupRounds, isFullLog, replacesMessages } from "./backup-rounds.ts";
+import { BackupTrailer, type IncrementRequest } from "./backup-trailer.ts";
 import { consumerRecordJson } from "./consumer-record.ts";
 
 interface BackedUpStream {
@@ -34,17 +38,24 @@ const ending: ArchiveHead = { timeNanos: 0n, sequence: 0, headerLength: 0, bodyL
 
 /** Bounds one step, because any number of similar messages may compress into one chunk. */
 const maxPreparedRecords = 2048;
+const maxPreparedTrailerEntries = 4;
 
 export class BackupWriter {
   readonly #stream: BackedUpStream;
-  readonly #lastSequence: number;
+  readonly #store: MessageStore;
+  readonly #rounds: BackupRounds;
+  /** Null for a backup in the standard format. */
+  readonly #trailer: BackupTrailer | null;
+  /** Set once the end entry is written. */
+  #trailerEntries: Iterator<readonly [string, Uint8Array]> | null = null;
   readonly #nowNanos: bigint;
   readonly #ready: ByteQueue = new ByteQueue();
   readonly #out: S2StreamWriter;
   readonly #head: VarintWriter = new VarintWriter();
   readonly #view: MessageView = new MessageView("ahead");
   readonly #consumers: SavableConsumer[];
-  #next = 0;
+  #next: number;
+  #hasAllMessages: boolean;
   #hasEnded = false;
 
   /**
@@ -57,11 +68,17 @@ export class BackupWriter {
     hasConsumers: boolean,
     nowNanos: bigint,
     s2: S2Codec,
+    increment: IncrementRequest | null = null,
   ) {
     this.#out = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()), s2);
     this.#stream = stream;
     this.#nowNanos = nowNanos;
-    this.#lastSequence = stream.access.store.state.lastSequence;
+    this.#store = stream.access.store;
+    this.#rounds = new BackupRounds(this.#store);
+    this.#trailer = increment && new BackupTrailer(stream.access, increment);
+    this.#next = (increment?.after ?? 0) + 1;
+    this.#hasAllMessages = increment?.after === null;
+    this.#beginRound();
     this.#consumers = hasConsumers
       ? [...stream.consumers()].filter(({ offlineReason }) => offlineReason === "")
       : [];
@@ -71,12 +88,12 @@ export class BackupWriter {
       consumer_count: this.#consumers.length,
       midge_origins: stream.access.origins?.backedUp(true),
     };
-    this.#writeText("state.json", utf8Bytes(goJson(counted)));
+    this.#writeText(archiveEntryNames.state, utf8Bytes(goJson(counted)));
   }
 
   /**
    * Produces part of the next `length` bytes. Returns true if `take` has no more to produce. Throws
-   * UnreadableError.
+   * UnreadableError or BackupError.
    */
   prepare(length: number): boolean {
     for (let left = maxPreparedRecords; this.#ready.length < length && !this.#hasEnded; left--) {
@@ -84,6 +101,9 @@ export class BackupWriter {
         return false;
       }
       this.#makeMore();
+      if (this.#trailerEntries !== null && !this.#hasEnded) {
+        left = Math.min(left, maxPreparedTrailerEntries);
+      }
     }
     return true;
   }
@@ -101,17 +121,58 @@ export class BackupWriter {
 
   /** Call it directly after `take` has thrown; see `MessageStore.whenReadable`. */
   whenReadable(onReadable: () => void): Disposable | null {
-    return this.#stream.access.store.whenReadable(onReadable);
+    return this.#trailer?.whenDurable(onReadable) ?? this.#store.whenReadable(onReadable);
   }
 
   #makeMore(): void {
+    this.#trailer?.readAnchor();
     const consumer = this.#consumers.shift();
     if (consumer !== undefined) {
       this.#writeConsumer(consumer);
+    } else if (this.#hasAllMessages) {
+      this.#writeEnd();
     } else if (!this.#writeMessage()) {
+      this.#endRound();
+    }
+  }
+
+  #beginRound(): void {
+    this.#rounds.begin(this.#next);
+    this.#trailer?.capture();
+  }
+
+  /** A trailer can say that the backup is inexact, but the standard format cannot. */
+  #endRound(): void {
+    const { config, store } = this.#stream.access;
+    const rounds = this.#rounds;
+    const isStandard = this.#trailer === null;
+    if (store !== this.#store) {
+      throw new BackupError("the stream was closed during the backup");
+    }
+    if (rounds.isExact || (isStandard && isFullLog(config, store))) {
+      this.#hasAllMessages = true;
+    } else if (!rounds.isStalled) {
+      this.#next = rounds.lastSequence + 1;
+      this.#beginRound();
+    } else if (isStandard && replacesMessages(config)) {
+      throw new BackupError("messages are replaced faster than the backup can be transferred");
+    } else {
+      this.#hasAllMessages = true;
+    }
+  }
+
+  #writeEnd(): void {
+    if (this.#trailerEntries === null) {
+      this.#trailer?.requireDurable();
       this.#out.write(archiveHead(noName, ending));
+      this.#trailerEntries = this.#trailer?.entries(this.#rounds.isExact) ?? [].values();
+    }
+    const entry = this.#trailerEntries.next();
+    if (entry.done === true) {
       this.#out.flush();
       this.#hasEnded = true;
+    } else {
+      this.#writeText(entry.value[0], entry.value[1]);
     }
   }
 
@@ -119,12 +180,15 @@ export class BackupWriter {
     const { name } = consumer;
     const stream = this.#stream.access.config;
     const config = withStreamReplicas(consumer.config, stream);
-    const state = consumer.backup(this.#lastSequence);
+    const state = consumer.backup(this.#rounds.lastSequence);
     // The configuration of an ephemeral consumer may have no name.
     const named = config.name === "" ? { ...config, name } : config;
     // A job may be backed up between its acknowledgement and its removal.
     const isOfQueue = stream.retention === "workqueue";
-    this.#writeText(`consumers/${name}`, consumerRecordJson({ config: named, state }, isOfQueue));
+    this.#writeText(
+      archiveEntryNames.consumerPrefix + name,
+      consumerRecordJson({ config: named, state }, isOfQueue),
+    );
   }
 
   #writeText(name: string, content: Uint8Array): void {
@@ -134,13 +198,13 @@ export class BackupWriter {
   }
 
   /**
-   * Returns false if there are no more messages. Throws UnreadableError if the next one cannot be
-   * read.
+   * Returns false if the round has no more messages. Throws UnreadableError if the next one cannot
+   * be read.
    */
   #writeMessage(): boolean {
     const view = this.#view;
-    const { store } = this.#stream.access;
-    const result = readNext(store, SubjectFilter.all, this.#next, view, this.#lastSequence);
+    const upTo = this.#rounds.lastSequence;
+    const result = readNext(this.#store, SubjectFilter.all, this.#next, view, upTo);
     if (result === "unavailable") {
       throw new UnreadableError(unreadableNow);
     }
@@ -148,6 +212,7 @@ export class BackupWriter {
       return false;
     }
     this.#next = view.sequence + 1;
+    this.#rounds.onRead();
     this.#head.clear();
     writeArchiveHead(this.#head, view.subjectLength, view);
     this.#out.write(this.#head.bytes);

@@ -11,12 +11,13 @@ import { Timer } from "../../base/timer.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../formats/json-fields.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
-import type {
-  DispatchResult,
-  Execution,
-  Remainder,
-  RequestDispatch,
-  RoutedRequest,
+import {
+  type DispatchResult,
+  type Execution,
+  fixedPeerOf,
+  type Remainder,
+  type RequestDispatch,
+  type RoutedRequest,
 } from "../api/request-dispatch.ts";
 import {
   apiElectionWaitMillis,
@@ -268,7 +269,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const waited = clock.monotonicMillis() - owned.sinceMillis;
     if (response.kind !== "retry") {
       this.#finish(owned, response);
-    } else if (owned.request.operation.kind === "list") {
+    } else if (fixedPeerOf(owned.request.operation) !== undefined) {
       this.#finish(owned, { kind: "unavailable" });
     } else if (this.#isDisposed || waited > this.#timeoutOf(owned.request) + 4 * maxRetryMillis) {
       // The margin leaves time for attempts that are marked as late.
@@ -546,7 +547,8 @@ function isRequest(value: unknown): value is RoutedRequest {
       /^\w{1,32}$/.test(defaultName) &&
       [subject, text, headers].every(isText) &&
       [skipped, operation["purged"] ?? 0].every(Number.isFinite) &&
-      hasClient
+      hasClient &&
+      (operation["placed"] === undefined || isPlacement(operation["placed"]))
     );
   }
   if (kind === "list") {
@@ -561,6 +563,11 @@ function isRequest(value: unknown): value is RoutedRequest {
     return hasThreshold && typeof operation["maxAckPending"] === "number";
   }
   return kind === "confirm" && typeof index === "number";
+}
+
+function isPlacement(value: unknown): boolean {
+  const { peer, metaLeader, cluster, config }: JsonObject = isJsonObject(value) ? value : {};
+  return [peer, metaLeader].every(isPeerId) && [cluster, config].every(isText);
 }
 
 function isResponse(value: unknown): value is Response {

@@ -16,6 +16,7 @@ import {
   type ApiStream,
   type ChangeResult,
   type OnChange,
+  type RestoreRelay,
   resultOf,
   type StreamAlternate,
   type StreamCatalog,
@@ -254,9 +255,13 @@ export class MetaCatalog implements StreamCatalog {
     });
   }
 
-  restore(change: StreamChange, onReady: OnChange<StreamRestore>): void {
+  restore(change: StreamChange, onReady: OnChange<StreamRestore>, relay?: RestoreRelay): void {
     const { restores, local } = this.#deps;
     const [account, stream] = [change.account.name, change.config.name];
+    if (relay?.request.placed !== undefined) {
+      restores.receive(account, relay.request.placed, onReady);
+      return;
+    }
     this.#inOrder(account, stream, onReady, (done) => {
       const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
       const checked =
@@ -264,7 +269,7 @@ export class MetaCatalog implements StreamCatalog {
           ? refused(apiErrors.streamNameExistRestoreFailed)
           : this.#validate(change, null, null, true);
       if (checked.ok) {
-        restores.begin(account, checked.value, change.near, done);
+        restores.begin({ account, config: checked.value, near: change.near, relay }, done);
       } else {
         done({ kind: "refused", error: checked.refusal });
       }

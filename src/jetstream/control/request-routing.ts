@@ -5,7 +5,7 @@
 import { haltReason } from "../../base/input-guard.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import type { RoutedRequest } from "../api/request-dispatch.ts";
+import { fixedPeerOf, type RoutedRequest } from "../api/request-dispatch.ts";
 import { apiGiveUpTicks, slowElectionTicks } from "../failover/timing.ts";
 import type { PlacedStream } from "../meta-group/meta-state.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
@@ -48,10 +48,11 @@ export class RequestRouting {
   destinationOf(request: RoutedRequest, isLate: boolean): Destination {
     const { meta, replicator } = this.#deps;
     const { operation } = request;
-    if (operation.kind === "list") {
-      return operation.peer === replicator.peer
+    const fixed = fixedPeerOf(operation);
+    if (fixed !== undefined) {
+      return fixed === replicator.peer
         ? { kind: "here", epoch: "" }
-        : { kind: "peers", peers: [operation.peer], isProbe: true };
+        : { kind: "peers", peers: [fixed], isProbe: true };
     }
     if (operation.kind === "confirm" && (meta.group?.applied ?? 0) < operation.index) {
       return { kind: "wait" };

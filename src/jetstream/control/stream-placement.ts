@@ -1,6 +1,7 @@
 // Creates, updates and moves streams on the meta leader: it chooses the servers and proposes the
 // assignments to the meta group.
 
+import { required } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { inheritedCreationNanos } from "../../protocol/migration-copy.ts";
@@ -62,9 +63,16 @@ export interface ProposedStream {
   readonly term: number;
 }
 
+export interface Reservation extends Disposable {
+  /** The server of the first replica. */
+  readonly peer: PeerId;
+  readonly cluster: string;
+}
+
 export class StreamPlacement {
   readonly #deps: ControlDeps;
   #proposed: ProposedStream[] = [];
+  readonly #reserved: Set<Pick<ProposedStream, "stream" | "replicas">> = new Set();
 
   constructor(deps: ControlDeps) {
     this.#deps = deps;
@@ -93,12 +101,40 @@ export class StreamPlacement {
     return null;
   }
 
-  /** Returns the cluster in which a stream with this configuration would be placed. */
-  clusterFor(config: StreamConfig, near: NearClusters): Result<string, ApiError> {
-    const chosen = this.#choose("", config, { staying: [], excluded: [] }, near);
-    return chosen.ok
-      ? accepted(this.#clusterOf({ replicas: chosen.value, leaving: [] }))
-      : refused(apiErrors.clusterNoPeers(chosen.refusal));
+  /**
+   * Chooses the servers for a stream that is about to be restored, and counts it towards their load
+   * until it exists or the result is disposed. With `excluded`, only one server is chosen.
+   */
+  reserve(
+    account: string,
+    config: StreamConfig,
+    near: NearClusters,
+    excluded: readonly PeerId[],
+  ): Result<Reservation, ApiError> {
+    const wanted = excluded.length === 0 ? config : { ...config, replicas: 1 };
+    const chosen = this.#choose("", wanted, { staying: [], excluded }, near);
+    if (!chosen.ok) {
+      return refused(apiErrors.clusterNoPeers(chosen.refusal));
+    }
+    const replicas = chosen.value;
+    const identity = { group: "", account, initialMembers: replicas };
+    const reserved = { stream: metaStreamOf(identity, { config, createdNanos: 1n }), replicas };
+    this.#reserved.add(reserved);
+    return accepted({
+      peer: peerOf(required(replicas[0], "a stream has a replica")),
+      cluster: this.#clusterOf({ replicas, leaving: [] }),
+      [Symbol.dispose]: (): void => void this.#reserved.delete(reserved),
+    });
+  }
+
+  #loads(state: MetaState): ServerLoads {
+    const loads = loadsIn(state, this.proposed);
+    for (const reserved of this.#reserved) {
+      if (state.find(reserved.stream.account, reserved.stream.name) === undefined) {
+        loads.replace(undefined, reserved);
+      }
+    }
+    return loads;
   }
 
   /**
@@ -355,7 +391,7 @@ export class StreamPlacement {
       return refused("no servers are known");
     }
     const { replicas, placement, storage: kind } = config;
-    const loads = assumed ?? loadsIn(state, this.proposed);
+    const loads = assumed ?? this.#loads(state);
     const linked = this.#deps.linked();
     const candidates = [...state.servers.values()].map((server) => {
       const { peer, cluster, tags: ownTags } = server;

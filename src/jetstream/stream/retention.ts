@@ -5,6 +5,7 @@
 import { unreachable } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { TextBytes } from "../../base/text-bytes.ts";
+import type { Timers } from "../../ports/timers.ts";
 import { maxStepCost } from "../store/index/search-costs.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -13,6 +14,7 @@ import { attemptRead, unavailableOrRethrow } from "../store/unreadable.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
+import { RetentionPauses } from "./retention-pauses.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 import { WaitingRemovals } from "./waiting-removals.ts";
@@ -46,6 +48,7 @@ export interface RetentionDeps {
   readonly store: MessageStore;
   readonly groups: FilterGroups;
   readonly changes: GradualChanges;
+  readonly timers: Timers;
   readonly stored: { readonly config: StreamConfig };
   readonly propose: (entry: StreamEntry) => void;
   /** Includes the messages in flight. */
@@ -59,6 +62,7 @@ export interface RetentionDeps {
 
 export class Retention {
   readonly loading: WaitingRemovals;
+  readonly pauses: RetentionPauses;
   readonly #deps: RetentionDeps;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
@@ -85,6 +89,10 @@ export class Retention {
     this.#deps = deps;
     this.#store = deps.store;
     this.#groups = deps.groups;
+    this.pauses = new RetentionPauses({
+      ...deps,
+      remove: (sequence) => this.#removeLoaded(sequence),
+    });
     this.loading = new WaitingRemovals(
       deps.store,
       deps.guarded((sequence) => this.#removeLoaded(sequence)),
@@ -140,6 +148,9 @@ export class Retention {
   #removeLoaded(sequence: number): void {
     const { retention } = this.#config;
     if (!this.#deps.isAlive() || this.#store.nextPresent(sequence) !== sequence) {
+      return;
+    }
+    if (this.pauses.keeps(sequence)) {
       return;
     }
     const mayCheck = retention === "interest" && !this.#isSuspended;
@@ -248,6 +259,7 @@ export class Retention {
    */
   cancelRemovals(): void {
     this.#cancellations++;
+    this.pauses.cancel();
     this.#sweeping = [];
     this.#waiting = [];
   }
@@ -257,8 +269,10 @@ export class Retention {
     const found: number[] = [];
     const next = attemptRead(() => this.#unneeded(range, leaving, found));
     for (const sequence of found) {
-      this.#removed.sequence = sequence;
-      this.#deps.propose(this.#removed);
+      if (!this.pauses.keeps(sequence)) {
+        this.#removed.sequence = sequence;
+        this.#deps.propose(this.#removed);
+      }
     }
     if (next === "unavailable") {
       this.#deps.onUnreadable(range.from);

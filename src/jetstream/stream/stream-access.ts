@@ -15,6 +15,7 @@ import type { ProtectedMessages } from "./protected-messages.ts";
 import type { ReadGate } from "./read/read-gate.ts";
 import type { WaitingGets } from "./read/waiting-gets.ts";
 import type { PullCluster } from "./receiver-state.ts";
+import type { RetentionPauses } from "./retention-pauses.ts";
 import type { Scans } from "./scans.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
@@ -52,6 +53,8 @@ export interface StreamAccess {
   readonly readGate?: ReadGate;
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly protectedMessages?: ProtectedMessages;
+  /** Absent if the stream is offline. */
+  readonly retentionPauses?: Pick<RetentionPauses, "begin" | "end">;
   /** Absent if the stream is offline. */
   readonly limitRemovals?: Pick<LimitRemovals, "limitOf">;
   /** Absent if the stream is offline. */

@@ -172,6 +172,7 @@ export class Stream implements StreamCore {
     this.#retention = new Retention({
       ...removing,
       groups: this.#groups,
+      timers: this.timers,
       propose: this.propose.bind(this),
       lastSequence: () => this.view.lastSequence,
       onUnreadable: (from) => this.#later.retryUnneeded(from),
@@ -451,6 +452,10 @@ export class Stream implements StreamCore {
     this.#queue.setDomain(settings.domain);
   }
 
+  get retentionPauses(): Retention["pauses"] {
+    return this.#retention.pauses;
+  }
+
   /** See `Retention.suspend`. */
   suspendRetention(): void {
     this.#retention.suspend();
@@ -514,6 +519,7 @@ export class Stream implements StreamCore {
     if (
       this.config.retention !== "limits" &&
       this.#retention.isDone(sequence, listener) &&
+      !this.#retention.pauses.keeps(sequence) &&
       (this.isReplicated || !this.#retention.loading.take(sequence))
     ) {
       const isShared =

@@ -259,3 +259,123 @@ test.each([0, 1, 3])(
   },
   60_000,
 );
+
+test("a restore goes to the server that has the stream's tag, whichever server is the meta leader", async () => {
+  const cluster = new StreamCluster(4, []);
+  for (const at of [0, 1, 2]) {
+    const { jetStream } = cluster.options(at);
+    const isLarge = at === 2;
+    cluster.start(at, {
+      serverTags: isLarge ? ["large"] : [],
+      jetStream: { ...jetStream, maxStore: isLarge ? 1_000_000 : 2000 },
+    });
+  }
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    const tagged = { ...stream, num_replicas: 1, placement: { tags: ["large"] } };
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", tagged, success);
+    await cluster.ask(0, "s.a", "x".repeat(5000), success);
+    const backup = await backUp(cluster, 0);
+    for (let round = 0; round < 3; round++) {
+      await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+      await cluster.ask(cluster.administrator(0), "$JS.API.META.LEADER.STEPDOWN", "", success);
+      expect(JSON.parse(await restore(cluster, 0, backup))).toMatchObject({
+        state: { messages: 1 },
+        cluster: { leader: "three" },
+      });
+    }
+  });
+}, 60_000);
+
+test("restored streams are spread over the servers, and keep their names until they exist", async () => {
+  const cluster = new StreamCluster(5);
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S" }, success);
+    const { chunks } = await backUp(cluster, 0);
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+    const subjects: string[] = [];
+    for (const name of ["A", "B", "C"]) {
+      const request = { config: { name }, state: {} };
+      const reply = await cluster.ask(0, `$JS.API.STREAM.RESTORE.${name}`, request, success);
+      subjects.push(JSON.parse(reply).deliver_subject);
+    }
+    const bytes = chunks.join("");
+    for (const part of [bytes.slice(0, 5), bytes.slice(5, 10), bytes.slice(10)]) {
+      await cluster.pause(3000);
+      await Promise.all(subjects.map((to) => cluster.client(0).request(to, part)));
+    }
+    for (const name of ["A", "B", "C"]) {
+      const reply = await cluster.client(1).request(`$JS.API.STREAM.CREATE.${name}`, `{"name":"${name}"}`);
+      expect(reply?.body).toContain("10058");
+    }
+    const replies = await Promise.all(subjects.map((to) => cluster.client(0).request(to, "")));
+    const leaders = replies.map((reply) => JSON.parse(reply?.body ?? "").cluster.leader);
+    expect(leaders.sort()).toEqual(["one", "three", "two"]);
+  });
+}, 60_000);
+
+/** Backs up S, and calls `change` before it acknowledges each chunk. Resolves to the status. */
+async function backUpWhile(
+  cluster: StreamCluster,
+  change: () => Promise<unknown>,
+): Promise<Backup & { readonly status: string }> {
+  const client = cluster.client(0);
+  const chunks: string[] = [];
+  const ended = Promise.withResolvers<string>();
+  using _chunks = client.subscribe("backup", ({ body, reply, headers }) => {
+    if (body === "") {
+      ended.resolve(headers);
+    } else {
+      chunks.push(body);
+      void (reply === "" ? null : change().then(() => client.publish(reply, "")));
+    }
+  });
+  const request = { deliver_subject: "backup", chunk_size: 65_536, window_size: 65_536 };
+  const { config, state } = JSON.parse(
+    await cluster.ask(0, "$JS.API.STREAM.SNAPSHOT.S", request, success),
+  );
+  return { request: { config, state }, chunks, status: await ended.promise };
+}
+
+test.each([
+  ["a bucket has every key", { max_msgs_per_subject: 1 }, 1, "204"],
+  ["a bucket that changes too fast fails", { max_msgs_per_subject: 1 }, 12, "replaced faster"],
+  [
+    "a full log lacks only its oldest messages",
+    { max_msgs: 40, allow_rollup_hdrs: true },
+    12,
+    "204",
+  ],
+])(
+  "during a backup, %s",
+  async (_, limits, writesPerChunk, expected) => {
+    const cluster = StreamCluster.standalone(6);
+    await cluster.play(async () => {
+      const { random } = cluster.simulation;
+      const put = (key: number): Promise<string> =>
+        cluster.ask(0, `s.${key}`, random.bytes(8000).toBase64(), success);
+      await cluster.ask(
+        0,
+        "$JS.API.STREAM.CREATE.S",
+        { name: "S", subjects: ["s.*"], ...limits },
+        success,
+      );
+      for (let key = 0; key < 40; key++) {
+        await put(key);
+      }
+      let writes = 0;
+      const backup = await backUpWhile(cluster, () =>
+        Promise.all(Array.from({ length: writesPerChunk }, () => put(39 - (writes++ % 40)))),
+      );
+      expect(backup.status).toContain(expected);
+      if (writesPerChunk === 1) {
+        await cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", success);
+        await restore(cluster, 0, backup);
+        const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", success));
+        expect(info.state).toMatchObject({ messages: 40, num_subjects: 40 });
+      }
+    });
+  },
+  60_000,
+);
