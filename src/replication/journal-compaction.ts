@@ -7,12 +7,19 @@ import type { RaftLog } from "../raft/log.ts";
 import { fragmentBuffers } from "./fragments.ts";
 import type { Journal } from "./journal/journal.ts";
 import type { LogMemory } from "./log-memory.ts";
+import { dataEntriesOf } from "./recovered-log.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
 /** How often logs are checked for compaction. */
 export const trimTicks = 10;
 /** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
 export const purgeTicks = 20;
+/**
+ * The entries of purged and deleted streams share one rewrite in this period, however many there
+ * are. The purges advance in its first `slowPurgeTicks`, and the rewrite follows their last step.
+ */
+const slowRewriteTicks = 160;
+const slowPurgeTicks = 4 * purgeTicks;
 /** How often idle groups, whose state is not durable yet, are trimmed. */
 const rareTicks = 600;
 /** Limits the log bytes that one batch copies out of old segments. */
@@ -34,6 +41,7 @@ export interface JournalCompactionDeps {
 export class JournalCompaction {
   readonly #deps: JournalCompactionDeps;
   #isRewriteDue = false;
+  #isSlowRewriteDue = false;
 
   constructor(deps: JournalCompactionDeps) {
     this.#deps = deps;
@@ -60,14 +68,38 @@ export class JournalCompaction {
     }
   }
 
-  /** Must be called every `purgeTicks`. */
-  purge(): void {
+  /** Must be called every `purgeTicks`, with the number of ticks since the start. */
+  purge(ticks: number): void {
+    const phase = ticks % slowRewriteTicks;
+    const isSlowStep = phase > 0 && phase <= slowPurgeTicks;
     for (const group of this.#deps.untrimmed) {
       if (group.purge.advance(purgeTicks)) {
         this.#isRewriteDue = true;
       }
+      if (isSlowStep && group.slowPurge.advance(purgeTicks) && group.state.isVolatile !== true) {
+        this.#isSlowRewriteDue = true;
+      }
     }
+    this.#isRewriteDue ||= this.#isSlowRewriteDue && phase === slowPurgeTicks;
     this.rewriteIfDue();
+  }
+
+  /**
+   * Continues what an earlier process may have left unfinished. The entry that erases others may be
+   * applied already, or even compacted.
+   */
+  resumed({ log, state, slowPurge }: ReplicaGroup): void {
+    if (state.erasesEarlier !== undefined) {
+      const last = dataEntriesOf(log).findLast(({ bytes }) => state.erasesEarlier?.(bytes));
+      if (last !== undefined) {
+        slowPurge.upTo(last.index);
+      }
+      this.#isSlowRewriteDue ||= log.snapshotPoint.index > 0;
+    }
+  }
+
+  requestSlowRewrite(): void {
+    this.#isSlowRewriteDue = true;
   }
 
   requestRewrite(): void {
@@ -77,6 +109,7 @@ export class JournalCompaction {
   rewriteIfDue(): void {
     if (this.#isRewriteDue) {
       this.#isRewriteDue = false;
+      this.#isSlowRewriteDue = false;
       this.#deps.journal().rewrite();
     }
   }

@@ -73,6 +73,8 @@ export class ReplicaGroup {
   readonly space: GroupSpace;
   readonly retention: LogRetention;
   readonly purge: LogPurge = new LogPurge(this, (index) => this.#compact(index));
+  /** Like `purge`, for entries that may stay for half a minute. */
+  readonly slowPurge: LogPurge = new LogPurge(this, (index) => this.#compact(index));
   /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
   /** The term in which the state acts as the leader, or 0. */
@@ -735,7 +737,8 @@ export class ReplicaGroup {
   }
 
   get needsTrimming(): boolean {
-    return this.log.snapshotPoint.index < this.log.lastIndex || this.purge.isPending;
+    const { log, purge, slowPurge } = this;
+    return log.snapshotPoint.index < log.lastIndex || purge.isPending || slowPurge.isPending;
   }
 
   /**

@@ -153,6 +153,8 @@ export interface ReplicatedState {
   readonly space?: DiskBudget | undefined;
   /** Whether the entry needs room in that budget. Any other entry may use the reserve. */
   addsData?(entry: Uint8Array): boolean;
+  /** Whether the earlier entries must leave the journal's files once this one is applied. */
+  erasesEarlier?(entry: Uint8Array): boolean;
   /** See `EntryCosts.sliceShare`. */
   sliceShare?(entry: Uint8Array): number;
   /** See `EntryCosts.load`. The entry may be applied before the load has ended. */

@@ -316,7 +316,10 @@ export class Replicator {
     if (this.group(name)?.purge.isPending) {
       this.#compaction.requestRewrite();
     }
-    this.#replicas.remove(name, onGone);
+    this.#replicas.remove(name, () => {
+      this.#compaction.requestSlowRewrite();
+      onGone();
+    });
     this.#flushLater();
   }
 
@@ -500,6 +503,7 @@ export class Replicator {
 
   #resume(group: ReplicaGroup): ReplicaGroup {
     this.#replicas.resume(group);
+    this.#compaction.resumed(group);
     this.touch(group);
     return group;
   }
@@ -611,7 +615,7 @@ export class Replicator {
       this.#comparison.requestDue();
     }
     if (this.#ticks % purgeTicks === 0) {
-      this.#compaction.purge();
+      this.#compaction.purge(this.#ticks);
     }
     if (this.#journal.failure !== null) {
       this.#reopen();
@@ -742,6 +746,7 @@ export class Replicator {
    */
   #onFailed(reason: string): void {
     this.#unstored.clear();
+    this.#compaction.requestSlowRewrite();
     this.#failedTicks = 0;
     this.#options.storage.log.error(`Replication: ${reason}`);
     for (const { group } of this.#replicas.open.values()) {

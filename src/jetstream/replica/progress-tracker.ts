@@ -12,7 +12,7 @@ import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { ErasedMessages } from "./erased-messages.ts";
 import { type Definitions, progressWithOnly } from "./kept-definitions.ts";
-import { isConfiguration, isErasure } from "./log/entry-layout.ts";
+import { isConfiguration, isErasingPurge, isErasure } from "./log/entry-layout.ts";
 import { originEntries } from "./log/entry-writer.ts";
 import {
   noTier,
@@ -29,12 +29,14 @@ import type { WriteCaching } from "./write-caching.ts";
  * saved whenever the log asks.
  */
 const savedBytesPerSecond = 512 * 1024;
+/** After a complete purge, even a large progress file is saved within this time. */
+const maxPurgedSaveSeconds = 4;
 
 export interface ProgressTrackerDeps {
   readonly stream: Stream;
   readonly replica: Pick<StreamReplica, "writeConsumers">;
   readonly caching: Pick<WriteCaching, "whenStored" | "writeWhenStored">;
-  readonly group: () => Pick<ReplicaGroup, "error" | "purge"> | null;
+  readonly group: () => Pick<ReplicaGroup, "error" | "purge" | "slowPurge"> | null;
   /** If null, the store is still synced, but no progress is written. */
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
   /** Whether damage was found, and the replica has not been compared with its peers since. */
@@ -116,9 +118,17 @@ export class ProgressTracker {
       // The entry that stored the erased message must not stay readable in the journal.
       this.#deps.group()?.purge.upTo(index);
       this.#bytesUntilSave = 0;
+    } else if (isErasingPurge(entry)) {
+      this.#purgeSlowly(index);
     } else if (isConfiguration(entry)) {
       this.configuration = { entry: entry.slice(), index };
     }
+  }
+
+  #purgeSlowly(index: number): void {
+    this.#deps.group()?.slowPurge.upTo(index);
+    const maxBytes = maxPurgedSaveSeconds * savedBytesPerSecond;
+    this.#bytesUntilSave = Math.min(this.#bytesUntilSave, maxBytes);
   }
 
   snapshotInstalled(index: number, terms: TermHistory, consumersIndex: number): void {
@@ -126,6 +136,8 @@ export class ProgressTracker {
     this.terms = terms;
     this.recoveredIndex = consumersIndex;
     this.hasLostIds = false;
+    // The snapshot may replace a complete purge.
+    this.#purgeSlowly(index);
   }
 
   // --- saving

@@ -35,7 +35,7 @@ import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
 import { hasMessages, isChanges, isChangesAt } from "./log/changes-reader.ts";
-import { isConfiguration, isOfTier } from "./log/entry-layout.ts";
+import { isConfiguration, isErasingPurge, isErasure, isOfTier } from "./log/entry-layout.ts";
 import { loadForEntry, sliceShareOf } from "./log/entry-loads.ts";
 import { LogCommitter, type ReplicatedLog } from "./log/log-committer.ts";
 import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./log/stored-effects.ts";
@@ -298,6 +298,10 @@ export class ReplicatedStream implements ReplicatedState {
 
   addsData(entry: Uint8Array): boolean {
     return !this.isVolatile && hasMessages(entry);
+  }
+
+  erasesEarlier(entry: Uint8Array): boolean {
+    return isErasure(entry) || isErasingPurge(entry);
   }
 
   sliceShare(entry: Uint8Array): number {

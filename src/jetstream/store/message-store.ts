@@ -278,6 +278,11 @@ export interface MessageStore {
    */
   eraseRemoved?(sequence: number): void;
   /**
+   * Has the removed messages below this sequence leave the store's files within half a minute. It
+   * must directly follow their removal.
+   */
+  erasePurged?(below: number): void;
+  /**
    * Calls `onDone` when the erasure of a message has ended, with true if its bytes are durably
    * gone. Absent if erasing is immediate.
    */

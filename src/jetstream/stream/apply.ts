@@ -12,7 +12,7 @@ import type { Removal } from "./removal.ts";
 import type { Origins } from "./source/source-origins.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StorageBudget } from "./stream-deps.ts";
-import type { AdoptEntry, Removed, StreamEntry } from "./stream-entry.ts";
+import type { AdoptEntry, PurgeEntry, Removed, StreamEntry } from "./stream-entry.ts";
 import type { Visibility } from "./visibility.ts";
 
 export interface ApplyDeps {
@@ -69,7 +69,7 @@ export class Apply {
       case "remove":
         return removal.one(entry);
       case "purge":
-        return removal.purge(entry.filter, entry.below, entry.isFew, entry.isEviction);
+        return this.#purge(entry);
       case "clear":
         return removal.clear(entry);
       case "purged":
@@ -173,6 +173,15 @@ export class Apply {
     for (let index = 0; index < group.count && this.#store.lost !== null; index++) {
       this.#store.restore?.({ ...group.select(index), subject: group.subject.text });
     }
+  }
+
+  #purge({ filter, below, isFew, isEviction, erases }: PurgeEntry): Removed {
+    const wasUsed = this.#store.state.lastSequence > 0;
+    const removed = this.#deps.removal.purge(filter, below, isFew, isEviction);
+    if (erases === true && wasUsed) {
+      this.#store.erasePurged?.(below);
+    }
+    return removed;
   }
 
   #skipTo(next: number): void {

@@ -28,7 +28,7 @@ export function purgeEntryOf(
   }
   if (all && (sequence > 1 || keep === 0)) {
     const below = sequence > 1 ? Math.min(sequence, largestJump) : lastSequence + 1;
-    return { kind: "purge", filter: "", below, isFew: false };
+    return { kind: "purge", filter: "", below, isFew: false, erases: below > lastSequence };
   }
   const wanted = new SubjectFilter(all ? [] : [filter]);
   const found = all ? messages : store.count(wanted, 1);

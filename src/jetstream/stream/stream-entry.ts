@@ -60,6 +60,8 @@ export interface PurgeEntry {
    * ignore this.
    */
   readonly isEviction?: boolean;
+  /** A request has purged the whole stream, so the payloads must also leave all files. */
+  readonly erases?: boolean;
 }
 
 /**

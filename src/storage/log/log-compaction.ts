@@ -116,6 +116,8 @@ export interface CheckpointKeeper {
 interface Work {
   /** The messages that this checkpoint lists are copied even if they have been removed. */
   readonly checkpointed: Checkpointed | null;
+  /** No message below this sequence is copied. */
+  readonly below: number;
   /** Finished segments that are adjacent in the list. There is at least one. */
   readonly sources: readonly Segment[];
   /** The expected size of the new file, which counts towards the disk budget. */
@@ -213,6 +215,12 @@ export class LogCompaction {
     this.#wanted.add(segment);
     this.expediteErasure();
     this.#schedule(delayMillis);
+  }
+
+  /** The segment has left the log. */
+  forget(segment: Segment): void {
+    this.#wanted.delete(segment);
+    this.#refused.delete(segment);
   }
 
   /** Ends the delay before the next compaction if a caller waits for an erasure. */
@@ -521,6 +529,7 @@ export class LogCompaction {
     this.#deps.space.compactionBytes += bytes;
     return {
       checkpointed,
+      below: checkpointed === null ? this.#log.firstSequence : first.compactedBelow,
       bytes,
       sources,
       rewriter,
@@ -774,9 +783,6 @@ export class LogCompaction {
     if (work.sources.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }
-    for (const old of work.sources) {
-      this.#wanted.delete(old);
-    }
     const onSynced = (failure: Error | null): void => {
       const kept = failure ?? failureOf(() => this.#removeOthers(work.sources.slice(1)));
       this.#unremoved--;
@@ -803,6 +809,7 @@ export class LogCompaction {
     });
     segment.lastSequence = maxOf(sources.map(({ lastSequence }) => lastSequence));
     segment.isCompacted = true;
+    segment.compactedBelow = work.below;
     segment.keptBytes = Math.max(0, rewriter.end - rewriter.messageBytes);
     segment.end = rewriter.end;
     segment.live = sources.reduce((sum, { live }) => sum + live, 0);

@@ -25,6 +25,11 @@ export interface LogOwner {
    * message that is being erased.
    */
   onErasing(): void;
+  /**
+   * Syncs the changes so far, and calls `onDone` when the files of the dropped segments are
+   * deleted. It is not called if the log fails first.
+   */
+  whenSynced(onDone: () => void): void;
   /** Called before a batch is written. Throws DiskError. */
   beforeWrite(): void;
   /** Called when `synced` has advanced. */

@@ -26,6 +26,7 @@ import {
   auditWrite,
 } from "./log-invariants.ts";
 import type { LogOwner, SegmentedLogContext } from "./log-owner.ts";
+import { LogPurging, type PurgingLog } from "./log-purging.ts";
 import type { LogCheckpoint } from "./log-recovery.ts";
 import { LogSync } from "./log-sync.ts";
 import { type LogEnd, LogWriter } from "./log-writer.ts";
@@ -38,7 +39,7 @@ import { WriteSchedule } from "./write-schedule.ts";
 /** The approximate memory use of a log's objects. */
 const logBytes = 1500;
 
-export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
+export class SegmentedLog implements Committed, CompactedLog, ErasingLog, PurgingLog {
   readonly directory: string;
   readonly sealer: Sealer | null;
   readonly #deps: LogDeps;
@@ -51,6 +52,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   readonly #preference: RedoPreference;
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #erasing: LogErasing;
+  readonly #purging: LogPurging;
   readonly compaction: LogCompaction;
   readonly #active: ActiveSegment;
   /**
@@ -110,6 +112,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.segmentLimits = deps.segmentLimits;
     this.compaction = new LogCompaction(deps, this);
     this.#erasing = new LogErasing(deps, this, this.compaction);
+    this.#purging = new LogPurging(deps, this, owner);
     deps.assets.opened();
     this.liveBytes = list.liveBytes;
     this.#active = new ActiveSegment(context);
@@ -124,6 +127,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     this.#preference = new RedoPreference(deps, this.#sync);
     this.#sync.setEnd(this.active.number, this.active.end, context.tail);
     this.compaction.start();
+    this.#purging.resume(this.#firstNeeded);
   }
 
   get commitsInParts(): boolean {
@@ -140,6 +144,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.#sync.canShare(this.active.path) &&
       !this.#sync.isBehind &&
       !this.active.isCompacted &&
+      !this.#purging.needsMarker &&
       !this.isErasing
     );
   }
@@ -267,6 +272,19 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   uncountAll(): void {
     this.liveBytes = 0;
     this.list.uncountAll();
+  }
+
+  /** Has the records of the removed messages below `below` leave all files within half a minute. */
+  erasePurged(below: number): void {
+    this.#purging.want(Math.min(below, this.#firstNeeded));
+    if (!this.#isRelaxed) {
+      this.#deps.group.redo?.expireCopies();
+    }
+  }
+
+  /** No live message and no future record has a lower sequence. */
+  get #firstNeeded(): number {
+    return Math.min(this.firstSequence, this.#writer.nextSequence);
   }
 
   /** Overwrites a removed message on disk once its removal is durable. */
@@ -408,6 +426,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
       this.failure = reason;
       this.#sync.abandon();
       this.#erasing.interrupt();
+      this.#purging.close();
       this.compaction.close();
       this.#writer.leaveBudget();
       this.#deps.group.forget(this);
@@ -423,6 +442,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
   /** Resolves when all changes are durable or the log has failed. */
   async settle(): Promise<void> {
     this.#erasing.interrupt();
+    this.#purging.close();
     // Yield first, so that no callback runs inside the owner's call.
     await Promise.resolve();
     while (
@@ -617,6 +637,10 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
     } else {
       this.#ahead.write(files.file(path), parts, start, clock.monotonicMillis());
     }
+    if (this.#purging.needsMarker && batch === undefined) {
+      this.#purging.writeMarker();
+      this.#sync.madeFile();
+    }
     this.#flushed = closed.ticket;
     this.#sync.wrote(path, number, end, isMarked);
     this.#preference.onWritten(number, start, end);
@@ -752,6 +776,7 @@ export class SegmentedLog implements Committed, CompactedLog, ErasingLog {
 
   #forget(segment: Segment): void {
     const { cache, files } = this.#deps;
+    this.compaction.forget(segment);
     this.list.reader.forgetBlocks(segment);
     if (segment.table !== null) {
       cache.remove(segment.table);

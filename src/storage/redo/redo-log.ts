@@ -45,6 +45,11 @@ const spareMillis = 500;
  * the first one.
  */
 const maxUses = 32;
+/**
+ * After a purge or the deletion of a stream, a file is not used again once its first use began this
+ * long ago. Its last use ends `maxRedoAgeMillis` later at most.
+ */
+const maxReuseMillis = 12_000;
 
 type CoveredFile = Pick<SharedFile, "path" | "directory" | "isSuspect" | "secure">;
 
@@ -61,6 +66,8 @@ interface RedoFile {
   readonly wal: WalFile | null;
   /** How often the file may still be recycled. */
   usesLeft: number;
+  /** The monotonic time at which its first use began. */
+  readonly createdMillis: number;
 }
 
 interface Waiting {
@@ -78,7 +85,9 @@ export class RedoLog implements Redo {
   /** The last file, unless that is waiting to be retired. */
   #target: RedoTarget | null = null;
   #generation = 0;
-  #spare: (Spare & Pick<RedoFile, "directories" | "usesLeft">) | null = null;
+  #spare: (Spare & Pick<RedoFile, "directories" | "usesLeft" | "createdMillis">) | null = null;
+  /** `maxReuseMillis` applies until this time. */
+  #expiringUntilMillis = Number.NEGATIVE_INFINITY;
   #isIdle = false;
   /** Ends the target at its maximum age or, if there is no file, sets `#isIdle`. */
   readonly #ageTimer = new Timer();
@@ -138,6 +147,11 @@ export class RedoLog implements Redo {
       }
       this.#retireNext();
     });
+  }
+
+  expireCopies(): void {
+    const now = this.#deps.clock.monotonicMillis();
+    this.#expiringUntilMillis = now + maxReuseMillis + 2 * maxRedoAgeMillis;
   }
 
   repair(directory: string): void {
@@ -208,7 +222,7 @@ export class RedoLog implements Redo {
       secure: (onDone: () => void) => onDone(),
     }));
     const directories = new Set(records.map((record) => directoryOf(record.path)));
-    this.#files.push({ path, covered: new Set(covered), directories, wal: null, usesLeft: 0 });
+    this.#files.push(fileToRetire(path, new Set(covered), directories));
     this.#pauseAfterError();
   }
 
@@ -247,9 +261,8 @@ export class RedoLog implements Redo {
   }
 
   #beginFile(path: string): void {
-    const { timers, random, checksum } = this.#deps;
-    // An erasure that waits for the spare's deletion must not have to wait for the new file too.
-    const spare = this.#waiting.length === 0 ? this.#spare : null;
+    const { timers, random, checksum, clock } = this.#deps;
+    const spare = this.#spare !== null && this.#mayReuse(this.#spare) ? this.#spare : null;
     this.#spare = spare === null ? this.#spare : null;
     const salt = newSalt(random);
     const head = encodeJournalHead(salt, ++this.#generation, checksum, redoMagic);
@@ -262,6 +275,7 @@ export class RedoLog implements Redo {
       directories,
       wal,
       usesLeft: (spare?.usesLeft ?? maxUses) - 1,
+      createdMillis: spare?.createdMillis ?? clock.monotonicMillis(),
     });
     const onRecord = (shared: SharedFile): void => {
       if (!covered.has(shared)) {
@@ -272,6 +286,13 @@ export class RedoLog implements Redo {
     this.#target = { wal, salt, onRecord };
     this.#isIdle = false;
     this.#ageTimer.start(timers, maxRedoAgeMillis, () => this.#endWriter());
+  }
+
+  /** An erasure that waits for a file's deletion must not have to wait for its next use too. */
+  #mayReuse({ createdMillis }: Pick<RedoFile, "createdMillis">): boolean {
+    const now = this.#deps.clock.monotonicMillis();
+    const isExpired = now < this.#expiringUntilMillis && now - createdMillis > maxReuseMillis;
+    return this.#waiting.length === 0 && !isExpired;
   }
 
   get #isFull(): boolean {
@@ -290,7 +311,7 @@ export class RedoLog implements Redo {
       this.#endWriter();
     } else if (this.#isFull) {
       this.#endWriter();
-      if (this.#spare !== null && this.#target === null && this.#waiting.length === 0) {
+      if (this.#spare !== null && this.#target === null && this.#mayReuse(this.#spare)) {
         // Only one spare is kept, and the full file is about to become the next.
         this.#create();
       }
@@ -318,10 +339,14 @@ export class RedoLog implements Redo {
   // --- retiring
 
   #retireNext(): void {
-    if (this.#spare !== null && !this.#isRetiring && (this.#isIdle || this.#waiting.length > 0)) {
+    if (
+      this.#spare !== null &&
+      !this.#isRetiring &&
+      (this.#isIdle || !this.#mayReuse(this.#spare))
+    ) {
       const { path, directories } = this.#spare;
       this.#spare = null;
-      this.#files.unshift({ path, covered: new Set(), directories, wal: null, usesLeft: 0 });
+      this.#files.unshift(fileToRetire(path, new Set(), directories));
     }
     this.#notify(({ directory }) =>
       directory === null ? this.#files.length === 0 : !this.hasRecordsOf(directory),
@@ -365,8 +390,8 @@ export class RedoLog implements Redo {
       for (const unrepaired of this.#repairSuspects(file).values()) {
         throw unrepaired;
       }
-      const { wal, usesLeft } = file;
-      const isWanted = usesLeft > 0 && this.#spare === null && this.#waiting.length === 0;
+      const { wal, usesLeft, createdMillis } = file;
+      const isWanted = usesLeft > 0 && this.#spare === null && this.#mayReuse(file);
       // If this attempt fails, the next one deletes the file.
       file.usesLeft = 0;
       const spare = isWanted && wal?.isListed ? wal.retire(this.#deps) : null;
@@ -378,7 +403,7 @@ export class RedoLog implements Redo {
       file.covered.clear();
       directories.sync(this.#directory, (failed) => {
         if (spare !== null && failed === null) {
-          this.#spare = { ...spare, directories: file.directories, usesLeft };
+          this.#spare = { ...spare, directories: file.directories, usesLeft, createdMillis };
         }
         this.#onRetired(file, failed?.message ?? null);
       });
@@ -448,6 +473,10 @@ export class RedoLog implements Redo {
       onDone();
     }
   }
+}
+
+function fileToRetire(path: string, covered: Set<CoveredFile>, directories: Set<string>): RedoFile {
+  return { path, covered, directories, wal: null, usesLeft: 0, createdMillis: 0 };
 }
 
 /** Secures the queued files one after another, and adds each to `secured` afterwards. */

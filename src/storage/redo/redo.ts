@@ -67,6 +67,8 @@ export interface Redo {
    * at that has failed.
    */
   release(directory: string, onDone: () => void): void;
+  /** Has the records written so far leave the disk within half a minute. No writer waits for it. */
+  expireCopies(): void;
   /**
    * Rewrites the suspect files of a directory from their records. Call it before recovering them.
    * Throws DiskError.

@@ -53,6 +53,8 @@ export class Segment {
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
   /** True if a compaction wrote the file. */
   isCompacted = false;
+  /** A compaction since startup has left out all messages below this sequence. */
+  compactedBelow = 0;
   /**
    * What a compaction since startup had to keep besides messages, mostly tombstones for earlier
    * segments.

@@ -77,6 +77,24 @@ test("durable entries survive every power failure", () => {
   });
 }, 600_000);
 
+test("a power failure during a rewrite loses no durable entry", () => {
+  runAll((stage) => {
+    for (let life = 0; life < 4; life++) {
+      live(stage);
+      stage.compact("group 1");
+      stage.journal.rewrite();
+      for (let turns = stage.random.below(12); turns > 0; turns--) {
+        stage.change();
+        stage.endTurn();
+        stage.time.advance(stage.random.below(10));
+      }
+      stage.restart(false);
+      stage.checkWhole();
+      stage.resumeFromRecovered();
+    }
+  });
+}, 600_000);
+
 test("a crash between the steps of a large batch loses nothing durable, and counts as no damage", () => {
   runAll((stage) => {
     for (let life = 0; life < 4; life++) {

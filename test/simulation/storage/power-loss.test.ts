@@ -52,6 +52,17 @@ async function churn(stage: StoreStage): Promise<void> {
   await stage.advance(stage.random.below(120));
 }
 
+/** Returns around the time at which the purged records are removed from the files. */
+async function purge(stage: StoreStage): Promise<void> {
+  const { random } = stage;
+  stage.purge();
+  for (let left = random.below(20); left > 0; left--) {
+    await live(stage, false);
+  }
+  stage.stores.commitTurn();
+  await stage.advance(9500 + random.below(random.isOne(2) ? 600 : 3000));
+}
+
 async function restart(stage: StoreStage): Promise<void> {
   const kind = stage.random.below(10);
   if (kind < 7) {
@@ -84,6 +95,7 @@ interface Manner {
   readonly syncIntervalMillis: number;
   /** Replaces messages for a long time, in a log whose compactions wait for checkpoints. */
   readonly isChurning?: boolean;
+  readonly isPurging?: boolean;
   readonly hasRuns?: boolean;
   readonly hasLongMessages?: boolean;
   readonly secondSyncBytes?: number;
@@ -109,6 +121,9 @@ async function run(seed: number, manner: Manner): Promise<void> {
   for (let life = 0; life < 4; life++) {
     for (let steps = random.below(60); steps >= 0; steps--) {
       await (manner.isChurning ? churn(stage) : live(stage, hasRuns));
+      if (manner.isPurging && random.isOne(15)) {
+        await purge(stage);
+      }
     }
     expect(stage.store.failure).toBeNull();
     stage.checkState();
@@ -171,4 +186,11 @@ test("a sync of the redo log is as safe as a sync of the stream's own file", asy
 test("messages that are longer than a block survive removals, compactions and power failures", async () => {
   await runAll(seeds(20), { ...strict, hasLongMessages: true });
   await runAll(seeds(10), { ...relaxed, hasLongMessages: true });
+}, 600_000);
+
+test("erasing purged records loses no later message in a power failure", async () => {
+  await runAll(seeds(150), { ...strict, isPurging: true });
+  await runAll(seeds(50), { ...strict, isPurging: true, redoFileBytes: 3000 });
+  await runAll(seeds(10), { ...strict, isPurging: true, isChurning: true });
+  await runAll(seeds(50), { ...relaxed, isPurging: true });
 }, 600_000);

@@ -63,6 +63,7 @@ export class StagedStream {
   purge(): void {
     if (this.store.failure === null) {
       this.store.removeBelow(this.store.state.lastSequence + 1);
+      this.store.erasePurged?.(this.store.state.firstSequence);
       for (const known of this.#messages.values()) {
         known.removed = Math.min(known.removed, this.store.written);
       }

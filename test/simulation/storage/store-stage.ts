@@ -269,6 +269,12 @@ export class StoreStage {
     }
   }
 
+  /** Like a request to purge the whole stream. */
+  purge(): void {
+    this.removeAll();
+    this.store.erasePurged?.(this.store.state.firstSequence);
+  }
+
   skip(): void {
     this.store.skipTo(this.store.state.lastSequence + 1 + this.random.below(5));
   }

@@ -73,6 +73,14 @@ export function isErasure(entry: Uint8Array): boolean {
   );
 }
 
+export function isErasingPurge(entry: Uint8Array): boolean {
+  return (
+    entry[1] === entryKind.purge &&
+    entry[0] === entryVersion &&
+    ((entry[2] ?? 0) & purgeFlag.erases) !== 0
+  );
+}
+
 export function isOfTier(entry: Uint8Array): boolean {
   const kind = entry[1] ?? 0;
   return kind >= entryKind.epoch && kind <= entryKind.adopt && entry[0] === entryVersion;
@@ -109,7 +117,7 @@ export const messageFlag = {
 } as const;
 
 export const removeFlag = { erases: 1, isAcknowledged: 2 } as const;
-export const purgeFlag = { isFew: 1, isEviction: 2 } as const;
+export const purgeFlag = { isFew: 1, isEviction: 2, erases: 4 } as const;
 
 export const consumerChange = {
   /** The consumer was created or updated. The payload is its stored configuration. */

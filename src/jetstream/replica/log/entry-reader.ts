@@ -71,6 +71,7 @@ function readKind(
         below: reader.number(),
         isFew: (flags & purgeFlag.isFew) !== 0,
         isEviction: (flags & purgeFlag.isEviction) !== 0,
+        ...((flags & purgeFlag.erases) !== 0 && { erases: true }),
       };
     }
     case entryKind.clear:

@@ -66,7 +66,8 @@ export class EntryWriter {
         writer.byte(entryKind.purge);
         writer.byte(
           (entry.isFew ? purgeFlag.isFew : 0) |
-            (entry.isEviction === true ? purgeFlag.isEviction : 0),
+            (entry.isEviction === true ? purgeFlag.isEviction : 0) |
+            (entry.erases === true ? purgeFlag.erases : 0),
         );
         writer.text(entry.filter);
         writer.number(entry.below);

@@ -146,7 +146,9 @@ export class SnapshotReceiver {
   #takeHead(entry: PurgeEntry): void {
     const first = entry.below;
     const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
-    this.#stream.replay({ ...entry, below });
+    // If all of its messages are removed, this replica may have missed a complete purge.
+    const erases = below > this.#stream.store.state.lastSequence;
+    this.#stream.replay({ ...entry, below, erases });
     this.#next = first;
     if (below < first) {
       this.#confirmRemoval(below, first - 1);

@@ -155,6 +155,7 @@ export class FileStore implements MessageStore {
       onMissing: (sequence) => this.#lose(sequence),
       onDropped: (segment) => this.checkpoints.onDropped(segment),
       onErasing: () => this.checkpoints.releaseFiles(),
+      whenSynced: (onDone) => this.whenSynced(onDone),
       beforeWrite: () => this.integrity.beforeWrite(),
       onSynced: () => {
         this.checkpoints.onSynced();
@@ -280,6 +281,12 @@ export class FileStore implements MessageStore {
       } catch (failure) {
         throw this.#readErrors.report(failure);
       }
+    }
+  }
+
+  erasePurged(below: number): void {
+    if (this.#log.failure === null) {
+      this.#log.erasePurged(below);
     }
   }
 

@@ -306,6 +306,7 @@ class FileStores implements Stores {
       // A failure does not stop the removal, which may be meant to free a full disk.
       this.archiveDeletions.prepare(archive, location);
     }
+    this.#redo.expireCopies();
     this.#options.memory.removeStream(location, () => undefined);
     this.#remove(streams, directoryName(location.stream), (failure) => {
       if (archive !== null && failure === null) {
