@@ -110,17 +110,17 @@ export class AccountSource implements Service {
     });
     this.#warn = warn;
     this.#callout = callout;
-    const accounts = this.#operators;
+    const operators = this.#operators;
     this.#jwtUsers =
-      accounts === null
+      operators === null
         ? null
         : new JwtUsers({
-            accounts,
+            accounts: operators.logins,
             callout,
             crypto,
             clock,
             warn,
-            defaultSentinel: () => accounts.defaultSentinel,
+            defaultSentinel: () => operators.defaultSentinel,
           });
   }
 
@@ -212,7 +212,7 @@ export class AccountSource implements Service {
   }
 
   get pinnedFailures(): number {
-    return this.#operators?.pinnedFailures ?? 0;
+    return this.#operators?.logins.pinnedFailures ?? 0;
   }
 
   /**
@@ -224,7 +224,7 @@ export class AccountSource implements Service {
     const operators = this.#operators;
     const now = this.#host.clock.monotonicMillis();
     const isMissing = now < (this.#missing.get(publicKey) ?? 0);
-    const mayExist = isNkeyId(publicKey, "account") && operators?.isPinned(publicKey) === true;
+    const mayExist = isNkeyId(publicKey, "account") && operators?.logins.isPinned(publicKey) === true;
     const found = mayExist && !isMissing ? operators.fetch(publicKey) : null;
     const miss = (): void => {
       if (this.#missing.size >= maxMissingAccounts) {
@@ -240,8 +240,8 @@ export class AccountSource implements Service {
    * registered later.
    */
   prefetch(publicKey: string): void {
-    const operators = this.#operators;
-    const found = operators?.isPinned(publicKey) ? operators.find(publicKey) : undefined;
+    const logins = this.#operators?.logins;
+    const found = logins?.isPinned(publicKey) ? logins.find(publicKey) : undefined;
     if (found instanceof Promise) {
       found.catch((failure: unknown) => this.#warn(`Account fetch failed: ${String(failure)}`));
     }

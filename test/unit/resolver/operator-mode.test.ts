@@ -135,9 +135,9 @@ test("a pushed JWT takes effect if a login loads the former one while it is bein
   );
   using mode = opened?.ok ? opened.value : expect.unreachable();
   const pushed = account.token({ limits: { conn: 7 } });
-  const store = async (): Promise<void> => void (await mode.find(account.id));
+  const store = async (): Promise<void> => void (await mode.logins.find(account.id));
   expect(await mode.exchange(account.id, pushed, store)).toBeNull();
-  expect(mode.loaded(account.id)).toMatchObject({ text: pushed });
+  expect(mode.logins.loaded(account.id)).toMatchObject({ text: pushed });
 });
 
 test("an account with many exporters gets all imports without being compiled for each", async () => {
@@ -173,7 +173,7 @@ test("an account with many exporters gets all imports without being compiled for
     renewUsers: () => undefined,
     ask: () => null,
   });
-  await mode.find(hub.id);
+  await mode.logins.find(hub.id);
   expect(accounts.find(hub.id)?.streamImports).toHaveLength(13);
   expect([...accounts.all].flatMap((one) => one.importsAndExports.serviceImports)).toHaveLength(13);
   expect(compilations).toBe(4);
@@ -200,7 +200,7 @@ test("an exporter that is pushed after its importer was loaded takes effect at o
   const accounts = registryOf([]);
   const done = (): Promise<void> => Promise.resolve();
   mode.join({ accounts, applyChanges: done, renewUsers: () => undefined, ask: () => null });
-  await mode.find(importer.id);
+  await mode.logins.find(importer.id);
   expect(accounts.find(importer.id)?.lacksImports).toBe(true);
   await mode.exchange(exporter.id, exporter.token({ exports: [news] }), done);
   expect(accounts.find(importer.id)?.lacksImports).toBe(false);
