@@ -3,9 +3,9 @@
 import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import manifest from "../../package.json" with { type: "json" };
 import { exitWith, programAt, root } from "./arguments.ts";
 import { outputDirectory, outputOf } from "./generators.ts";
+import { previousCommit } from "./previous-commit.ts";
 
 const git: readonly string[] = ["git", "-C", root];
 
@@ -39,17 +39,5 @@ export function compiledCommit(revision: string): string {
 /** The executable that MIDGE_PREVIOUS names, or else that of the previous release. */
 export function previousRelease(): string {
   const named = process.env["MIDGE_PREVIOUS"];
-  if (named) {
-    return programAt(named);
-  }
-  // The first change after a release sets the next version, so its parent is that release.
-  const { version } = manifest;
-  const search = ["log", "-1", "--format=%P", `-S"version": "${version}"`, "--", "package.json"];
-  const commit = run([...git, ...search]);
-  if (commit === "") {
-    exitWith(
-      `the git history has no release before ${version}; set MIDGE_PREVIOUS to its executable`,
-    );
-  }
-  return compiledCommit(commit);
+  return named ? programAt(named) : compiledCommit(previousCommit);
 }

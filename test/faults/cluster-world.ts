@@ -2,8 +2,6 @@
 // official clients publish to and consume from replicated streams. Every acknowledged message is
 // recorded and checked at the end.
 
-import { rmSync } from "node:fs";
-import { join } from "node:path";
 import { type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { Dice } from "../fuzz/delivery-dice.ts";
@@ -12,11 +10,10 @@ import { ServerCluster } from "../support/server-cluster.ts";
 import { serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import type { MqttLoad } from "./mqtt-load.ts";
+import type { RemoteServers } from "./remote-servers.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
 
 const names = ["one", "two", "three"] as const;
-/** The wait that docs/upgrading-older-releases.md prescribes after each server of a rollback. */
-const rollBackPauseMillis = 10_000;
 const timeoutMillis = 60_000;
 const burst = 50;
 
@@ -45,6 +42,7 @@ export class ClusterWorld implements AsyncDisposable {
   readonly #dice: Dice;
   readonly #cluster: ServerCluster;
   readonly #mqtt: MqttLoad | null;
+  readonly #remotes: RemoteServers | null;
   readonly #stream: string;
   readonly #consumer: string;
   readonly #published: Published[] = [];
@@ -64,11 +62,12 @@ export class ClusterWorld implements AsyncDisposable {
   #aloneUntil = 0;
 
   /** With an MQTT load, the stream and the consumer also have non-ASCII names. */
-  constructor(seed: number, mqtt: MqttLoad | null = null) {
+  constructor(seed: number, mqtt: MqttLoad | null = null, remotes: RemoteServers | null = null) {
     const config = (at: number): string =>
-      mqtt === null ? "" : `mqtt { listen: "127.0.0.1:${mqtt.ports[at]}" }`;
+      [mqtt && `mqtt { listen: "127.0.0.1:${mqtt.ports[at]}" }`, remotes?.hubConfig(at)].join("\n");
     this.#cluster = new ServerCluster({ names, limitMillis: timeoutMillis, config });
     this.#mqtt = mqtt;
+    this.#remotes = remotes;
     this.#stream = mqtt === null ? "S" : "Küche";
     this.#consumer = mqtt === null ? "C" : mixedWord;
     this.#dice = new Dice(seed);
@@ -93,17 +92,9 @@ export class ClusterWorld implements AsyncDisposable {
     );
   }
 
-  /**
-   * Starts all servers with this command, and replaces them one at a time with the server under
-   * test.
-   */
-  upgradeFrom(command: readonly string[], publishers: number): Promise<void> {
-    return this.#underLoad(publishers, command, () => this.#upgrade());
-  }
-
-  /** Starts the server under test, and replaces one server after another with this command. */
-  rollBackTo(command: readonly string[], publishers: number, readsJournal = false): Promise<void> {
-    return this.#underLoad(publishers, serverCommand(), () => this.#upgrade(command, readsJournal));
+  /** Starts all servers with one command, and replaces them one at a time with the other. */
+  upgrade(from: readonly string[], to: readonly string[], publishers: number): Promise<void> {
+    return this.#underLoad(publishers, from, () => this.#upgrade(to));
   }
 
   async #underLoad(
@@ -118,6 +109,9 @@ export class ClusterWorld implements AsyncDisposable {
     }
     this.#cluster.routeThrough(this.#proxies);
     await this.#cluster.startAll(command);
+    for (const at of this.#remotes?.names.keys() ?? []) {
+      await this.#remotes?.start(at, command);
+    }
     const client = await this.#connect();
     client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${this.#stream}`, {
       callback: (_failure, message) => this.#note(adviceOf(message.string())),
@@ -141,6 +135,9 @@ export class ClusterWorld implements AsyncDisposable {
     await this.#mqtt?.start();
     const work = Array.from({ length: publishers }, (_, at) => this.#publish(`p${at}`));
     work.push(this.#publishBursts("bursts"));
+    for (const [at, name] of this.#remotes?.names.entries() ?? []) {
+      work.push(this.#publish(name, [`127.0.0.1:${this.#remotes?.ports[at]}`]));
+    }
     const consuming = this.#consume();
     await disturb();
     this.#isOver = true;
@@ -193,22 +190,22 @@ export class ClusterWorld implements AsyncDisposable {
    * After each step an old and a new server lead in turn, so that each version replicates to the
    * other.
    */
-  async #upgrade(command?: readonly string[], readsJournal = true): Promise<void> {
+  async #upgrade(command: readonly string[]): Promise<void> {
     await this.#serveFrom(0);
     for (const [at, name] of names.entries()) {
       this.#note(`${name} upgrade`);
       await this.#cluster.stop(at, "SIGTERM");
-      if (!readsJournal) {
-        // An earlier release refuses the journal, so the manual has the operator take it away.
-        rmSync(join(this.#cluster.directory, name, "jetstream-cluster", "journal"), {
-          recursive: true,
-        });
-      }
       await this.#cluster.start(at, command);
       const isHealthy = async (): Promise<boolean> =>
         (await this.#cluster.servers[at]?.page("/healthz"))?.["status"] === "ok";
       await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);
-      await Bun.sleep(readsJournal ? 0 : rollBackPauseMillis);
+      const remote = this.#remotes?.names[at];
+      if (remote !== undefined) {
+        await this.#serveFrom(at);
+        this.#note(`${remote} upgrade`);
+        await this.#remotes?.start(at, command);
+      }
+      await this.#remotes?.untilHealthy();
       await this.#serveFrom((at + 1) % names.length);
       await this.#serveFrom(at);
     }
@@ -231,6 +228,10 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
     const wanted = this.acknowledged + 2 * burst;
     await waitUntil("acknowledgements", () => this.acknowledged >= wanted, timeoutMillis);
+    for (const { publisher, acknowledged } of this.#published) {
+      const { size } = acknowledged;
+      await waitUntil(`a publish of ${publisher}`, () => acknowledged.size > size, timeoutMillis);
+    }
     await this.#mqtt?.untilProgress();
     for (const port of this.#cluster.ports) {
       const reader = await again(() => connect({ servers: `127.0.0.1:${port}` }));
@@ -302,10 +303,10 @@ export class ClusterWorld implements AsyncDisposable {
     await client.close();
   }
 
-  #connect(): Promise<NatsConnection> {
+  #connect(servers: string[] = this.#cluster.urls): Promise<NatsConnection> {
     return again(() =>
       connect({
-        servers: this.#cluster.urls,
+        servers,
         reconnectTimeWait: 50,
         maxReconnectAttempts: -1,
         ignoreClusterUpdates: true,
@@ -318,8 +319,8 @@ export class ClusterWorld implements AsyncDisposable {
 
   // --- clients
 
-  async #publish(publisher: string): Promise<void> {
-    const client = await this.#connect();
+  async #publish(publisher: string, servers?: string[]): Promise<void> {
+    const client = await this.#connect(servers);
     const streams = jetstream(client, { timeout: 2000 });
     const acknowledged: Map<number, number> = new Map();
     this.#published.push({ publisher, acknowledged });

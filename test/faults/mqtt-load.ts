@@ -19,14 +19,7 @@ import { waitUntil } from "../support/wait-until.ts";
 const timeoutMillis = 60_000;
 const pauseMillis = 20;
 const [present, absent] = ["küchenuhr", `absent${mixedWord}`];
-export const latin1Topic = "home/küche";
-export const allTopics: readonly string[] = ["home/hall", `home/${mixedWord}`, latin1Topic];
-
-/** The topics that each session subscribes to. */
-export interface MqttTopics {
-  readonly present: readonly string[];
-  readonly absent: readonly string[];
-}
+const allTopics: readonly string[] = ["home/hall", `home/${mixedWord}`, "home/küche"];
 
 function propertiesOf(topic: string): string {
   return `\x26${field("room")}${field(byteText(topic))}`;
@@ -36,31 +29,19 @@ export class MqttLoad implements Disposable {
   readonly ports: readonly number[] = freePorts(3);
   /** The topic of each acknowledged payload. */
   readonly acknowledged: Map<string, string> = new Map();
-  readonly #topics: MqttTopics;
   /** Each element has a client id, and the payload, topic and properties that it received. */
   readonly #received: Set<string> = new Set();
   #work: readonly Promise<void>[] = [];
   #isOver = false;
 
-  constructor(topics: MqttTopics) {
-    this.#topics = topics;
-  }
-
   [Symbol.dispose](): void {
     this.#isOver = true;
   }
 
-  get #sessions(): readonly (readonly [string, readonly string[]])[] {
-    return [
-      [present, this.#topics.present],
-      [absent, this.#topics.absent],
-    ];
-  }
-
   async start(): Promise<void> {
-    for (const [id, topics] of this.#sessions) {
+    for (const id of [present, absent]) {
       using client = await waitUntil("MQTT", () => this.#connect(id, 0), timeoutMillis);
-      await client.exchange(topics.map((one) => subscribePacket(byteText(one), 1, 5)).join(""));
+      await client.exchange(allTopics.map((one) => subscribePacket(byteText(one), 1, 5)).join(""));
     }
     this.#work = [
       this.#repeat(present, 0, (client) => this.#receive(present, client)),
@@ -78,7 +59,7 @@ export class MqttLoad implements Disposable {
     this.#isOver = true;
     await Promise.all(this.#work);
     const faults: string[] = [];
-    for (const [id, topics] of this.#sessions) {
+    for (const id of [present, absent]) {
       using client = await waitUntil("MQTT", () => this.#connect(id, 1), timeoutMillis);
       // The server sends its queue, as far as the window allows, before it responds to a ping.
       await waitUntil(
@@ -87,9 +68,7 @@ export class MqttLoad implements Disposable {
         timeoutMillis,
       );
       const missing = [...this.acknowledged].filter(
-        ([payload, topic]) =>
-          topics.includes(topic) &&
-          !this.#received.has([id, payload, topic, propertiesOf(topic)].join()),
+        ([payload, topic]) => !this.#received.has([id, payload, topic, propertiesOf(topic)].join()),
       );
       if (missing.length > 0) {
         faults.push(

@@ -19,7 +19,7 @@ const { values: flags } = parseArgs({
   options: {
     // The default is MIDGE_SERVER, or else the working tree.
     commit: { type: "string" },
-    // The default is MIDGE_PREVIOUS, or else the last commit of the previous version.
+    // The default is MIDGE_PREVIOUS, or else the commit in bench/support/previous-commit.ts.
     previous: { type: "string" },
     only: { type: "string", default: names.join() },
   },

@@ -1,29 +1,19 @@
-// Finds earlier releases of the server, for the tests of mixed clusters and rolling upgrades.
+// Runs earlier releases of the server from the git history, for the tests of upgrades. They use the
+// current node_modules, so the packages that they import must stay in package.json.
 
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { previousCommit } from "../../bench/support/previous-commit.ts";
 
 const root: string = resolve(import.meta.dir, "..", "..");
 const executable: string = process.env["MIDGE_PREVIOUS"] ?? "";
 
 /**
- * The releases from which a rolling upgrade must work: commits, or only the executable that
+ * The release from which a rolling upgrade must work: the previous one, or the executable that
  * MIDGE_PREVIOUS names.
  */
-export const previousReleases: readonly string[] =
-  executable === ""
-    ? [
-        "6f5ed1f",
-        "8ef10403",
-        "350c2c8a",
-        "562eb900",
-        "22491272",
-        "0d51ce99",
-        "41ff6c01",
-        "7b1b5277",
-      ]
-    : [executable];
+export const previousRelease: string = executable || previousCommit;
 
 export interface PreviousRelease extends Disposable {
   readonly command: readonly string[];
@@ -46,9 +36,7 @@ export async function openPreviousRelease(release: string): Promise<PreviousRele
   if (release === executable) {
     return { command: [resolve(executable)], [Symbol.dispose]: () => undefined };
   }
-  // Older releases have the dashboard's bundle in web/.
-  const bundle = hasPath(release, "web") ? "web" : "frontend-bundle";
-  const paths = ["src", "wasm", bundle, "package.json"];
+  const paths = ["src", "wasm", "frontend-bundle", "package.json"];
   const archive = Bun.spawnSync(["git", "archive", release, ...paths], { cwd: root });
   if (!archive.success) {
     throw new Error(`git archive ${release} failed: ${archive.stderr.toString()}`);
