@@ -82,6 +82,8 @@ export class OwnedCore implements RemovalObserver {
   lastAcknowledged = 0;
   /** Whether a message was acknowledged in this turn. */
   hasAcknowledged = false;
+  /** True while a work queue's consumer must not move, because a new filter is being stored. */
+  isRefiltering = false;
   /** True once the consumer has stopped. It then receives and sends nothing. */
   hasEnded = false;
   /** The ticket of the stream's last change that removed a pending message. */

@@ -2,6 +2,7 @@
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
+import { keyOrderOf } from "./config/key-order-config.ts";
 import type { KeyOrderStatus } from "./order/order-status.ts";
 import type { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerActivity } from "./state/consumer-state.ts";
@@ -80,12 +81,13 @@ export function storedStatus(
     isPushBound: false,
     pauseRemainingNanos: pauseLeft > 0n ? pauseLeft : 0n,
     priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
-    keyOrder: ledger.order && {
-      keysInFlight: ledger.pending.size,
-      backlogged: ledger.order.backlogged.size,
-      blockedKeys: ledger.order.blocked.size,
-      limit: "",
-      longestBlocked: [],
-    },
+    keyOrder: ledger.order &&
+      keyOrderOf(config) && {
+        keysInFlight: ledger.pending.size,
+        backlogged: ledger.order.backlogged.size,
+        blockedKeys: ledger.order.blocked.size,
+        limit: "",
+        longestBlocked: [],
+      },
   };
 }

@@ -3,6 +3,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
+import { accepted } from "../../base/result.ts";
 import { utf8Length } from "../../base/text.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 import { ignoredKeyWarnings } from "../../formats/extension-keys.ts";
@@ -34,7 +35,13 @@ import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
 import type { AckFailover, ConsumerFailover } from "./failover-hooks.ts";
-import { hasFilter, provesAcknowledged, withFilterChange } from "./filter-change.ts";
+import {
+  goesBack,
+  hasFilter,
+  type OnPrepared,
+  prepareFilterChange,
+  provesAcknowledged,
+} from "./filter-change.ts";
 import { InactivityWatch } from "./inactivity-watch.ts";
 import { LimitMeter, type LimitUse } from "./limit-use.ts";
 import type { MissedMessages } from "./missed-messages.ts";
@@ -42,6 +49,7 @@ import { OneShotTimer } from "./one-shot-timer.ts";
 import { KeyOrder } from "./order/key-order.ts";
 import type { BusyKey } from "./order/order-status.ts";
 import { Pacing } from "./pacing.ts";
+import { type PassedJobs, passedJobsOf } from "./passed-jobs.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
@@ -99,6 +107,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #beginTimer: OneShotTimer | null = null;
   #pause: ConsumerPause | null = null;
   #order: KeyOrder | null = null;
+  #passedJobs: PassedJobs | null = null;
   #limitMeter: LimitMeter | null = null;
   #beforeExpiry: Unfinished = nothingUnfinished;
   readonly #turn: () => void;
@@ -147,6 +156,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#order = keyOrder && new KeyOrder(core, keyOrder.source);
     core.order = this.#order;
     core.cursor.order = this.#order;
+    this.#passedJobs = passedJobsOf(core);
   }
 
   get config(): ConsumerConfig {
@@ -193,6 +203,7 @@ export class Consumer implements StreamListener, CoreOwner {
     if (unordered !== null) {
       core.warn(`delivers without ordering per key: ${unordered.description}`);
     }
+    this.#passedJobs?.start();
     this.#order?.start();
     this.#order?.onConfigured();
     if (core.awaitsAcks) {
@@ -360,20 +371,22 @@ export class Consumer implements StreamListener, CoreOwner {
   // --- API requests
 
   /**
-   * Returns the configuration to store for an update. If a work queue's filter changes, that
-   * includes the consumer's position, so delivery waits for `update` or `cancelUpdate`.
+   * Calls back with the configuration to store for an update. If the filter of a work queue's
+   * consumer changes, delivery waits for `update` or `cancelUpdate`.
    */
-  prepareUpdate(wanted: ConsumerConfig): ConsumerConfig {
+  prepareUpdate(wanted: ConsumerConfig, onPrepared: OnPrepared): void {
     if (this.#deps.stream.config.retention !== "workqueue" || hasFilter(wanted, this.#filter)) {
-      return withFormerFilters(wanted, this.config);
+      onPrepared(accepted(withFormerFilters(wanted, this.config)));
+    } else {
+      this.#core.isRefiltering = true;
+      prepareFilterChange(this.#core, wanted, onPrepared);
     }
-    this.#delivery.isRefiltering = true;
-    return withFilterChange(this.#core, wanted);
   }
 
-  /** The result of `prepareUpdate` could not be stored. */
+  /** `prepareUpdate` has failed, or its result could not be stored. */
   cancelUpdate(): void {
-    this.#delivery.isRefiltering = false;
+    this.#endRefiltering();
+    this.#order?.onRefiltered();
     this.wantPump();
   }
 
@@ -386,7 +399,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const old = core.config;
     core.config = config;
     this.#formerFilters = null;
-    this.#delivery.isRefiltering = false;
+    this.#endRefiltering();
     if (!this.#isRunning) {
       return;
     }
@@ -526,8 +539,13 @@ export class Consumer implements StreamListener, CoreOwner {
     if (start > firstNeeded && this.#hasBegun) {
       releaseFrom(core, firstNeeded);
     }
-    this.wantPump();
-    whenResetIsDurable(core, trackedFrom, (failure) => onDone(failure, start));
+    // The reply reports the consumer's position, from which a mirror or source continues.
+    this.#delivery.unansweredResets++;
+    whenResetIsDurable(core, trackedFrom, (failure) => {
+      onDone(failure, start);
+      this.#delivery.unansweredResets--;
+      this.wantPump();
+    });
   }
 
   /** See the function of this name. */
@@ -632,6 +650,7 @@ export class Consumer implements StreamListener, CoreOwner {
       core.lastAcknowledged = core.now;
       this.#inactivity.onAcknowledged();
     }
+    this.#passedJobs?.endTurn();
     core.stateStore.settle();
     // A redelivery is sent before the confirmation of an acknowledgement that followed it.
     this.#delivery.settle();
@@ -674,6 +693,12 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#pause?.apply();
   }
 
+  #endRefiltering(): void {
+    this.#core.isRefiltering = false;
+    this.#passedJobs ??= passedJobsOf(this.#core);
+    this.#passedJobs?.start();
+  }
+
   #refilter(): void {
     const core = this.#core;
     if (hasFilter(core.config, this.#filter)) {
@@ -685,7 +710,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#filter = new SubjectFilter(filtersOf(core.config));
     this.#listening?.[Symbol.dispose]();
     this.#listening = stream.listen(this);
-    core.cursor.recount();
+    const from = goesBack(core) ? core.ledger.nextInStream : core.cursor.next;
+    core.cursor.moveTo(from, core.cursor.resume);
     this.#order?.onRefiltered();
     releaseFrom(core, core.ledger.floorStream + 1, former);
   }

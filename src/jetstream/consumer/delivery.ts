@@ -68,10 +68,8 @@ export class Delivery {
   #retry: ReadRetry | null = null;
   /** True while the consumer is paused. */
   isPaused = false;
-  /**
-   * True while the cursor must not move, because its position is being stored with a new filter.
-   */
-  isRefiltering = false;
+  /** The number of resets whose replies wait until the new position is durable. */
+  unansweredResets = 0;
 
   constructor(core: ConsumerCore, receiver: Receiver, failover: AckFailover) {
     this.#core = core;
@@ -107,7 +105,11 @@ export class Delivery {
       this.#receiver.ranDry(true, this.#core.now);
     }
     const isBlocked =
-      this.isPaused || this.isRefiltering || this.#isStalled || this.#retry?.isBackingOff === true;
+      this.isPaused ||
+      this.#core.isRefiltering ||
+      this.unansweredResets > 0 ||
+      this.#isStalled ||
+      this.#retry?.isBackingOff === true;
     if (!this.#isRunning || this.#isPumping || isBlocked || this.#core.cursor.isCounting) {
       return;
     }

@@ -1,11 +1,26 @@
 // Decides what a change of filter means for the messages that a consumer has already passed.
 
+import type { Gradual } from "../../base/gradual.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import { SequenceSet } from "../../base/sequence-set.ts";
+import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { firstExisting } from "../store/message-reads.ts";
-import type { MessageView } from "../store/message-view.ts";
+import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { type ConsumerConfig, filtersOf } from "./config/consumer-config.ts";
-import { type FormerFilter, withReplacedFilter } from "./config/former-filters.ts";
+import { type ConsumerConfig, feedsCopy, filtersOf } from "./config/consumer-config.ts";
+import {
+  type FormerFilter,
+  formerFiltersOf,
+  withoutFormerFilters,
+  withReplacedFilter,
+} from "./config/former-filters.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
+import { maxBackloggedSetBytes } from "./state/order-state.ts";
+
+/** The most jobs that one step of the search for passed jobs reads. */
+const maxReadsPerStep = 256;
+
+export type OnPrepared = (config: Result<ConsumerConfig, ApiError>) => void;
 
 export function hasFilter(config: ConsumerConfig, filter: SubjectFilter): boolean {
   return sortedPatterns(new SubjectFilter(filtersOf(config))) === sortedPatterns(filter);
@@ -16,15 +31,88 @@ function sortedPatterns(filter: SubjectFilter): string {
 }
 
 /**
- * Adds the current filter and position of a work queue's consumer to its next configuration.
- * Delivery must wait until that is stored.
+ * Whether the consumer delivers the jobs that it had passed before its filter matched them. The
+ * reader of a mirror or source acknowledges all messages up to a sequence, so it needs them in
+ * order.
  */
-export function withFilterChange(core: ConsumerCore, wanted: ConsumerConfig): ConsumerConfig {
-  const { config, cursor, ledger, deps } = core;
+export function goesBack({ config, deps }: ConsumerCore): boolean {
+  const isQueue = deps.stream.config.retention === "workqueue";
+  return isQueue && config.ackPolicy === "explicit" && !feedsCopy(config);
+}
+
+/**
+ * Prepares a work queue's consumer for another filter. The jobs that it has passed and that only
+ * the new filter matches become its backlog, which is durable before the filter is. Otherwise a
+ * recovery would take them for acknowledged. Delivery must wait until the configuration is stored.
+ */
+export function prepareFilterChange(
+  core: ConsumerCore,
+  wanted: ConsumerConfig,
+  onPrepared: OnPrepared,
+): void {
+  const { config, cursor, ledger, deps, stateStore } = core;
   // A search in the background would move the cursor.
   cursor.recount();
-  const passed = Math.max(cursor.next, ledger.nextInStream) - 1;
-  return withReplacedFilter(wanted, config, passed, firstExisting(deps.stream.store));
+  if (!goesBack(core)) {
+    const passed = Math.max(cursor.next, ledger.nextInStream) - 1;
+    onPrepared(
+      accepted(withReplacedFilter(wanted, config, passed, firstExisting(deps.stream.store))),
+    );
+    return;
+  }
+  const conclude = (failure: string | null): void =>
+    onPrepared(
+      failure === null
+        ? accepted(withoutFormerFilters(wanted))
+        : refused(apiErrors.consumerCreate(failure)),
+    );
+  const onFound = (jobs: SequenceSet | "unavailable"): void => {
+    if (core.hasEnded || core.isFenced) {
+      onPrepared(refused(apiErrors.clusterNotAvail));
+    } else if (jobs === "unavailable") {
+      conclude(unreadableNow);
+    } else if (jobs.memoryBytes >= maxBackloggedSetBytes) {
+      conclude("too many jobs wait on the added subjects; create another consumer for them");
+    } else if (ledger.goBackFor(jobs)) {
+      stateStore.writeSnapshot();
+      // The state store logs the reason, which names files.
+      stateStore.whenDurable((failure) =>
+        conclude(failure && "the consumer's state cannot be stored"),
+      );
+    } else {
+      conclude(null);
+    }
+  };
+  deps.stream.scans.run(findPassedJobs(core, new SubjectFilter(filtersOf(wanted))), onFound, true);
+}
+
+/** Returns the stored jobs that `filter` matches and that the consumer's filters have skipped. */
+function* findPassedJobs(
+  { config, ledger, deps, owner }: ConsumerCore,
+  filter: SubjectFilter,
+): Gradual<SequenceSet> {
+  const { store } = deps.stream;
+  const upTo = ledger.nextInStream - 1;
+  const formerFilters = [...formerFiltersOf(config), { upTo, filter: owner.filter }];
+  const jobs = new SequenceSet();
+  const job = new MessageView();
+  for (let from = 1, reads = 1; ; reads++) {
+    const sequence = yield* store.search.seekNext(filter, from, upTo);
+    if (sequence > upTo) {
+      break;
+    }
+    if (store.describe(sequence, job) && !matchedAlways(formerFilters, job)) {
+      jobs.add(sequence);
+    }
+    from = sequence + 1;
+    if (reads % maxReadsPerStep === 0) {
+      if (jobs.memoryBytes >= maxBackloggedSetBytes) {
+        break;
+      }
+      yield;
+    }
+  }
+  return jobs;
 }
 
 /** See `StreamListener.provesAcknowledged`. */
@@ -38,8 +126,17 @@ export function provesAcknowledged(
     ledger.provesAcknowledged(sequence, awaitsAcks) &&
     // This policy passes matching messages without delivering them.
     config.deliverPolicy !== "last_per_subject" &&
-    formerFilters.every(
-      ({ upTo, filter }) => sequence > upTo || filter?.matches(message.subject) === true,
-    )
+    matchedAlways(formerFilters, message)
   );
+}
+
+/** Whether the message matches each filter under which the consumer may have passed it. */
+function matchedAlways(formerFilters: readonly FormerFilter[], message: MessageView): boolean {
+  const { sequence, bytes, subjectStart, subjectLength } = message;
+  for (const { upTo, filter } of formerFilters) {
+    if (sequence <= upTo && filter?.matchesAt(bytes, subjectStart, subjectLength) !== true) {
+      return false;
+    }
+  }
+  return true;
 }

@@ -66,7 +66,7 @@ export function followExpiry(core: OwnedCore, below: number, before: Unfinished)
 export function followPurgeProgress(core: OwnedCore, from: number, below: number): void {
   const { store } = core.deps.stream;
   // With order per key, a dropped message would free its key before the purge is durable.
-  if (!core.isFenced && core.order === null && core.ledger.pending.size > 0) {
+  if (!core.isFenced && core.ledger.order === null && core.ledger.pending.size > 0) {
     core.removedTicket = store.written;
     applyPurgeProgress(core.ledger, store, from, below);
   }

@@ -1,6 +1,5 @@
-// Records the former filters of a work queue's consumer. The consumer does not go back when its
-// filter changes, so only this record distinguishes the jobs that it skipped from those that it
-// acknowledged.
+// Records the former filters of a work queue's consumer that has not gone back for the jobs which
+// they skipped. Only this record distinguishes those jobs from the acknowledged ones.
 
 import { utf8Length } from "../../../base/text.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
@@ -39,6 +38,10 @@ export function formerFiltersOf({ metadata }: ConsumerConfig): readonly FormerFi
 /** Gives a requested configuration the record of the current one, whatever the client has sent. */
 export function withFormerFilters(wanted: ConsumerConfig, current: ConsumerConfig): ConsumerConfig {
   return withRecord(wanted, current.metadata?.[key]);
+}
+
+export function withoutFormerFilters(config: ConsumerConfig): ConsumerConfig {
+  return withRecord(config, undefined);
 }
 
 /**

@@ -338,7 +338,8 @@ export class KeyOrder implements CursorOrder, CoreOrder {
   // --- reading the keys of messages that the cursor has passed
 
   #work(): void {
-    if (this.#retry.isBackingOff) {
+    // During a change of filter, the backlog has messages that only the new filter matches.
+    if (this.#retry.isBackingOff || this.#core.isRefiltering) {
       return;
     }
     const { owner, deps } = this.#core;

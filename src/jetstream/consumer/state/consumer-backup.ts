@@ -26,7 +26,7 @@ export interface ConsumerBackup {
   /** The number of redeliveries by stream sequence. */
   readonly redelivered: ReadonlyMap<number, number>;
   /**
-   * For a consumer with ordering per key. Members above `deliveredStream` are ignored, because the
+   * See `OrderState.backlogged`. Members above `deliveredStream` are ignored, because the
    * consumer finds them again.
    */
   readonly backlogged?: SequenceSet;
@@ -42,7 +42,7 @@ export interface SavableConsumer extends ConsumerDescription {
   backup(lastSequence: number, maxListed?: number): ConsumerBackup;
 }
 
-/** What the restore of a consumer with ordering per key needs. */
+/** What the restore of a consumer with a backlog needs. */
 export interface RestoredOrder {
   readonly blocksOnFailure: boolean;
   /** The restored messages. */
@@ -120,7 +120,8 @@ export function snapshotOfBackup(
   ledger.floorConsumer = backup.floorConsumer;
   ledger.floorStream = backup.floorStream;
   const afterFloor = Math.min(backup.floorStream, backup.deliveredStream) + 1;
-  ledger.trackedFrom = Math.min(backup.trackedFrom ?? afterFloor, afterFloor);
+  // The floor of a consumer that has gone back for passed jobs may be before skipped ones.
+  ledger.trackedFrom = Math.min(backup.trackedFrom ?? afterFloor, backup.deliveredStream + 1);
   // A backup comes from a client. A message pending beyond the last delivery would be delivered,
   // and become pending, twice.
   const waiting = backup.pending

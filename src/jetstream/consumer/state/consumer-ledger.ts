@@ -3,6 +3,7 @@
 // replayed. The ledger does not depend on clients or the stream.
 
 import { assert } from "../../../base/assert.ts";
+import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
 import { OrderState } from "./order-state.ts";
@@ -47,7 +48,7 @@ export class ConsumerLedger {
    */
   readonly exceeded: Map<number, number> = new Map();
   recorder: LedgerRecorder | null = null;
-  /** Null unless the consumer orders by key. */
+  /** Null unless the consumer orders by key, or goes back for jobs that it has passed. */
   order: OrderState | null = null;
   /** The last consumer sequence assigned, and the highest stream sequence delivered. */
   deliveredConsumer = 0;
@@ -66,7 +67,7 @@ export class ConsumerLedger {
   /**
    * From this stream sequence on, every matching message that the consumer has passed was delivered
    * and is either acknowledged or still listed here. Nothing is known about earlier messages. It is
-   * at most `floorStream + 1`.
+   * at most `floorStream + 1`, except after `goBackFor`.
    */
   trackedFrom = 1;
   readonly #isAudited: boolean;
@@ -449,6 +450,43 @@ export class ConsumerLedger {
     }
     order.lastBacklogged = Math.max(order.lastBacklogged, last);
     this.recorder?.backlogged(first, count);
+  }
+
+  /**
+   * Adds those of the `passed` jobs to the backlog that are neither pending nor given up, and
+   * lowers the ack floor to them. Returns whether there are any. This is not recorded, so the
+   * caller must write a snapshot.
+   */
+  goBackFor(passed: SequenceSet): boolean {
+    const { pending } = this;
+    // A reset may have moved the consumer back since the jobs were found.
+    passed.removeRange(this.nextInStream, Number.MAX_SAFE_INTEGER);
+    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+      passed.remove(pending.sequence(index));
+    }
+    for (const sequence of this.exceeded.keys()) {
+      passed.remove(sequence);
+    }
+    if (passed.size === 0) {
+      return false;
+    }
+    const order = this.orderByKey();
+    passed.eachRun((first, last) => {
+      order.backlogged.addRange(first, last);
+      order.lastBacklogged = Math.max(order.lastBacklogged, last);
+      return true;
+    });
+    this.floorStream = Math.min(this.floorStream, passed.nextPresent(0) - 1);
+    return true;
+  }
+
+  /**
+   * Undoes `goBackFor` once the backlog is empty and the pending messages were delivered in
+   * sequence order. The caller must write a snapshot.
+   */
+  endBacklog(): void {
+    this.floorConsumer = this.exactFloorConsumer;
+    this.order = null;
   }
 
   /**

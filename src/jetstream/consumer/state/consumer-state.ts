@@ -21,10 +21,7 @@ import type { ConsumerLedger } from "./consumer-ledger.ts";
 import { OrderState } from "./order-state.ts";
 
 const snapshotVersion = 1;
-/**
- * Only consumers with ordering per key use this version, so that a server without that feature
- * cannot serve them.
- */
+/** The version for a ledger with an `OrderState`. */
 const orderedVersion = 2;
 
 /**

@@ -1,6 +1,6 @@
-// Keeps the part of a ledger that only a consumer with ordering per key has. It consists of
-// sequences and knows no keys, so replicas, retention and backups can use it without reading
-// messages.
+// Keeps the part of a ledger that only a consumer with ordering per key has, or one that goes back
+// for the jobs of added subjects. It consists of sequences and knows no keys, so replicas,
+// retention and backups can use it without reading messages.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
 
@@ -12,8 +12,8 @@ export const maxBackloggedSetBytes: number = 16 * 1024 * 1024;
 
 export class OrderState {
   /**
-   * The messages that were passed over because their key was busy. They are neither delivered nor
-   * acknowledged.
+   * The messages that were passed over because their key was busy, or the filter did not match them
+   * yet. They are neither delivered nor acknowledged.
    */
   readonly backlogged: SequenceSet;
   /**

@@ -1,5 +1,5 @@
-// Tests that a work queue keeps the jobs which a consumer had passed before its filter covered
-// them, and still removes the acknowledged ones.
+// Tests that a work queue's consumer gets the jobs which it had passed before its filter covered
+// them, and that the queue still removes the acknowledged ones.
 
 import { describe, expect, test } from "bun:test";
 import type { Received } from "../../host/simulated-client.ts";
@@ -7,7 +7,7 @@ import { create, next, Queue, syncIntervalMillis, worker } from "../support/work
 
 describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
   test.each(["kill", "losePower"] as const)(
-    "keeps the passed jobs of an added subject, and only those, after %s",
+    "delivers the passed jobs of an added subject, and only those, after %s",
     async (fault) => {
       const queue = new Queue(replicas);
       await queue.play(async () => {
@@ -19,9 +19,11 @@ describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
         await queue.ask(create, worker("ab"));
         expect(await queue.work(1)).toBe("b");
         await queue.restart(fault);
-        await queue.expectStored([1, 3]);
-        await queue.ask("$JS.API.CONSUMER.RESET.S.W", { seq: 1 });
+        await queue.expectStored([3, 5]);
         expect(await queue.work(2)).toBe("bb");
+        await queue.publish("a");
+        await queue.cluster.pause(1000);
+        await queue.expectStored([6]);
       });
     },
   );
@@ -34,14 +36,107 @@ describe.each([1, 3])("a work queue with %d replicas", (replicas) => {
       await queue.work(1);
       await queue.ask(create, worker("b"));
       await queue.publish("ab");
-      await queue.work(1);
+      await queue.work(2);
       await queue.ask(create, worker("ab"));
       await queue.ask(create, { ...worker("ab"), action: "create" });
       await queue.ask(create, worker("ab", { description: "edited" }));
       await queue.ask("$JS.API.CONSUMER.PAUSE.S.W", {});
       await queue.restart("kill");
-      await queue.expectStored([1, 3]);
+      await queue.expectStored([3]);
+      expect(await queue.work(1)).toBe("a");
     });
+  });
+
+  test.each([
+    ["without ordering", {}],
+    ["with ordering per key", { metadata: { "midge.order.key": "subject" } }],
+  ])("a wider filter repeats no pending or given-up job, %s", async (_, settings) => {
+    const queue = new Queue(replicas);
+    const limited = { ...settings, max_deliver: 1, ack_wait: 3600e9 };
+    await queue.play(async () => {
+      await queue.ask(create, worker("ac", limited));
+      await queue.publish("bcbadb");
+      expect([await queue.work(1, "-NAK"), await queue.work(1, "+WPI")]).toEqual(["c", "a"]);
+      await queue.ask(create, worker("d", limited));
+      expect(await queue.work(1)).toBe("d");
+      const updated = JSON.parse(await queue.ask(create, worker("abc", limited)));
+      expect(updated).toMatchObject({ num_pending: 3, num_ack_pending: 1 });
+      expect(updated.ack_floor.stream_seq).toBe(0);
+      expect(await queue.work(1)).toBe("b");
+      await queue.restart("kill");
+      expect((await queue.work(1)) + (await queue.work(1))).toBe("bb");
+      await queue.cluster.pause(1000);
+      await queue.expectStored([2, 4]);
+      const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
+      expect(info).toMatchObject({ num_pending: 0, num_ack_pending: 1 });
+    });
+  });
+
+  test("the passed jobs of a subject that is removed again wait for its return", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a"));
+      await queue.publish("bbaa");
+      await queue.work(1);
+      await queue.ask(create, worker("ab"));
+      await queue.ask(create, worker("a"));
+      expect(await queue.work(1)).toBe("a");
+      await queue.restart("kill");
+      await queue.ask(create, worker("ab"));
+      expect(await queue.work(2)).toBe("bb");
+      const info = JSON.parse(await queue.ask("$JS.API.CONSUMER.INFO.S.W"));
+      expect(info.ack_floor).toMatchObject({ stream_seq: 4, consumer_seq: 4 });
+    });
+  });
+
+  test("a worker gets thousands of passed jobs in order, within max_ack_pending", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a", { max_ack_pending: 100 }));
+      await queue.publish(`${"bbc".repeat(700)}a`);
+      await queue.work(1);
+      await queue.ask(create, worker("ab", { max_ack_pending: 100 }));
+      const client = queue.cluster.client(0);
+      const taken: Received[] = [];
+      let acknowledges = false;
+      client.subscribe("jobs", (job) => {
+        taken.push(job);
+        if (acknowledges) {
+          client.publish(job.reply, "+ACK");
+        }
+      });
+      client.publish(next, "5000", "jobs");
+      await queue.cluster.pause(500);
+      expect(taken).toHaveLength(100);
+      acknowledges = true;
+      for (const { reply } of [...taken]) {
+        client.publish(reply, "+ACK");
+      }
+      await queue.cluster.pause(3000);
+      const expected = Array.from({ length: 2100 }, (_, at) => at + 1).filter((at) => at % 3 > 0);
+      expect(taken.map(({ reply }) => Number(reply.split(".").at(-4)))).toEqual(expected);
+    });
+  });
+
+  test("the reply to a reset names the new start although a pull is waiting", async () => {
+    const queue = new Queue(replicas);
+    await queue.play(async () => {
+      await queue.ask(create, worker("a"));
+      await queue.publish("abab");
+      await queue.work(2);
+      const client = queue.cluster.client(0);
+      const taken: Received[] = [];
+      client.subscribe("jobs", (job) => taken.push(job));
+      client.publish(next, "5", "jobs");
+      await queue.cluster.pause(100);
+      expect(JSON.parse(await queue.ask("$JS.API.CONSUMER.RESET.S.W", { seq: 1 }))).toMatchObject({
+        reset_seq: 1,
+        delivered: { stream_seq: 0, consumer_seq: 0 },
+        num_pending: 2,
+      });
+      await queue.cluster.pause(100);
+      expect(taken).toHaveLength(2);
+    }, "limits");
   });
 
   test("loses no job that arrives while the new filter is being stored", async () => {
@@ -98,15 +193,18 @@ test.each([1, 2, 3, 4])(
   },
 );
 
-test("a work queue keeps passed jobs when the former filters exceed their limit", async () => {
+test("a work queue keeps the jobs that a source has passed when its former filters exceed their limit", async () => {
   const queue = new Queue(1);
   await queue.play(async () => {
     const unused = Array.from({ length: 30 }, (_, at) => `k.${"x".repeat(100)}${at}`);
-    await queue.ask(create, worker("", { filter_subjects: ["k.a", ...unused] }));
+    await queue.ask(create, worker("", { sourcing: true, filter_subjects: ["k.a", ...unused] }));
     await queue.publish("ba");
     await queue.work(1);
-    await queue.ask(create, worker("", { filter_subjects: ["k.a", "k.b", ...unused] }));
-    const { config } = JSON.parse(await queue.ask(create, worker("abc")));
+    await queue.ask(
+      create,
+      worker("", { sourcing: true, filter_subjects: ["k.a", "k.b", ...unused] }),
+    );
+    const { config } = JSON.parse(await queue.ask(create, worker("abc", { sourcing: true })));
     expect(config.metadata["_nats.midge.former_filters"]).toStartWith("2\n2 k.a k.b ");
     await queue.restart("kill");
     await queue.expectStored([1]);
@@ -140,7 +238,7 @@ test("one acknowledgement removes thousands of passed jobs that a reset has deli
   });
 });
 
-test("a new leader keeps the passed jobs of an added subject", async () => {
+test("a new leader delivers the passed jobs of an added subject", async () => {
   const queue = new Queue(3);
   await queue.play(async () => {
     await queue.ask(create, worker("a"));
@@ -150,6 +248,7 @@ test("a new leader keeps the passed jobs of an added subject", async () => {
     await queue.ask("$JS.API.STREAM.LEADER.STEPDOWN.S");
     await queue.cluster.pause(3000);
     await queue.expectStored([1, 3]);
+    expect(await queue.work(2)).toBe("bb");
   });
 });
 

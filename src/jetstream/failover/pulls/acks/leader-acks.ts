@@ -70,7 +70,7 @@ export class LeaderAcks implements AckFailover {
       numbers.consumerSequence > core.ledger.deliveredConsumer &&
       numbers.deliveries === 1 &&
       core.now < this.#restoresUntil &&
-      core.order === null &&
+      core.ledger.order === null &&
       core.config.ackPolicy === "explicit"
     );
   }
