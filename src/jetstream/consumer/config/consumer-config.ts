@@ -70,12 +70,3 @@ export function filtersOf(config: ConsumerConfig): readonly string[] {
 export function feedsCopy({ direct, sourcing }: ConsumerConfig): boolean {
   return direct || sourcing;
 }
-
-/**
- * Whether the consumer only keeps a stream's messages while a backup reads them. Mirrors and
- * sources never pull. Such a consumer finishes no message, so it is not a worker, and an interest
- * stream takes no message from another stream for it.
- */
-export function isForBackup(config: ConsumerConfig): boolean {
-  return config.sourcing && config.deliverSubject === "" && config.inactiveThresholdNanos > 0n;
-}
