@@ -3,7 +3,9 @@
 // rules change nothing but the draft. Messages from a mirror, a source or the server itself skip
 // the rules that apply only to clients.
 
+import { extensionKeys } from "../../../formats/extension-keys.ts";
 import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
+import { isTextAt } from "../../../base/text.ts";
 import type { TextBytes } from "../../../base/text-bytes.ts";
 import type { Log } from "../../../ports/log.ts";
 import type { SubjectTransform } from "../../../subjects/transform.ts";
@@ -18,7 +20,7 @@ import { addToCounter, incrementRefusal } from "./counter.ts";
 import { IdHash, RunIds } from "./id-hash.ts";
 import { type MessageDraft, maxRunMessages } from "./message-draft.ts";
 import { ttlDisabledRefusal, ttlRefusal } from "./message-ttl.ts";
-import { natsHeader } from "./nats-headers.ts";
+import { deadLetterIdPrefix, natsHeader } from "./nats-headers.ts";
 import {
   expectedMessageIdRefusal,
   expectedSequenceRefusal,
@@ -214,12 +216,19 @@ export class Admission {
 
   /**
    * A message that no consumer wants only takes a sequence, so the remaining rules do not apply to
-   * it.
+   * it. It is rejected instead if its sender would delete it in return, and so keeps it for now.
    */
   #interestRule(draft: MessageDraft): Admitted {
-    if (this.#stream.config.retention === "interest") {
+    const { retention, metadata } = this.#stream.config;
+    // An interest stream of a definitions file has limits retention at first.
+    if (retention === "interest" || (draft.isTakenFromOrigin && metadata?.[extensionKeys.definitions.pendingRetention])) {
       for (const group = draft.groups(); group.next(); ) {
         if (!this.#stream.isWanted(group.subject)) {
+          if (group.first === 0 && isDeletedBySender(draft)) {
+            return apiErrors.streamStoreFailed(
+              `interest stream ${this.#stream.config.name} has no consumer for subject ${draft.subject}`,
+            );
+          }
           draft.isUnwanted = group.first === 0;
           return group.first;
         }
@@ -227,6 +236,15 @@ export class Admission {
     }
     return draft.total;
   }
+}
+
+/** Whether the first message is a dead letter, or comes from a work queue or an interest stream. */
+function isDeletedBySender(draft: MessageDraft): boolean {
+  const { id, isFromOrigin, isTakenFromOrigin } = draft;
+  const { length } = deadLetterIdPrefix;
+  return isFromOrigin
+    ? isTakenFromOrigin
+    : id.length > length && isTextAt(deadLetterIdPrefix, id.bytes, id.start, length);
 }
 
 /**
