@@ -105,6 +105,16 @@ export class Authenticator {
     };
   }
 
+  /**
+   * Whether a peer that sends no credentials is admitted, without a JWT or a callout's decision.
+   */
+  admitsAnonymous(connectionType: ConnectionType): boolean {
+    const { realm } = this.#loginFor({ connectionType });
+    const isDelegated = realm.isDelegated && (realm.hasCallout || this.#deps.jwtUsers !== null);
+    const isOpen = !realm.hasCredentials || realm.allowsAnonymousGlobal || realm.noAuthUser !== "";
+    return isOpen && !isDelegated;
+  }
+
   get hasPlainPasswords(): boolean {
     const { users, single } = this.#loginFor({ connectionType: "STANDARD" }).realm;
     return users.hasPlainPasswords || single?.password.isBcrypt === false;

@@ -65,10 +65,7 @@ function contentsOf(page: string, tag: string): readonly string[] {
     .map((part) => part.slice(part.indexOf(">", part.indexOf(`<${tag}`)) + 1));
 }
 
-/**
- * Scripts and styles are allowed by hash, not by origin, because the port's JSONP endpoints could
- * be loaded as scripts.
- */
+/** Scripts and styles are allowed by hash, so that no other response of the port can be one. */
 function policyOf(page: string, crypto: Crypto): string {
   const digestsOf = (tag: string): string =>
     contentsOf(page, tag)

@@ -100,12 +100,6 @@ test("every HTTP listener accepts local pages, and rejects other origins and hos
   expect(await statuses({ Origin: "null" })).toEqual([403, 403, 403]);
 });
 
-test("a page of another site cannot load the monitoring endpoints as scripts", async () => {
-  await using dev = await startDev();
-  const { headers } = await fetch(new URL("/connz?callback=read", dev.urlOf("Dashboard")));
-  expect(headers.get("Cross-Origin-Resource-Policy")).toBe("same-origin");
-});
-
 test("the gateway of a server without JetStream names the missing flag", async () => {
   await using server = await createServer({ httpGatewayPort: 0 });
   const post = async (path: string): Promise<string> =>

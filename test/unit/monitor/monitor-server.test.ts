@@ -228,20 +228,10 @@ describe("errors", () => {
   });
 });
 
-describe("JSONP", () => {
-  test("a callback wraps the response", () => {
-    expect(get("/healthz?callback=a.b$")).toMatchObject({
-      status: 200,
-      contentType: "application/javascript",
-      body: 'a.b$({"status":"ok"})',
-    });
-  });
-
-  test("a callback that is not a function name is not used", () => {
-    expect(get("/healthz?callback=alert(1)//")).toMatchObject({
-      contentType: "application/json",
-      body: '{"status":"ok"}',
-    });
+test("a response cannot be loaded as a script", () => {
+  expect(get("/healthz?callback=read")).toMatchObject({
+    contentType: "application/json",
+    body: '{"status":"ok"}',
   });
 });
 

@@ -1,0 +1,118 @@
+// Sends the requests that a browser on the server's machine sends for the pages of other sites.
+
+import { describe, expect, test } from "bun:test";
+import { createServer, type EmbeddedServer } from "../../src/index.ts";
+import { handshake, RawWebsocket } from "../support/raw-websocket.ts";
+
+type Headers = Readonly<Record<string, string>>;
+
+const site = "https://site.example";
+const publicOrigins = [site, "http://203.0.113.1", "http://localhost.example", "null"];
+const privateOrigins = [
+  "http://localhost:5173",
+  "http://[::1]:3000",
+  "http://192.168.1.5:8000",
+  "http://100.64.0.7",
+  "http://grafana",
+  "https://ops.internal",
+];
+
+describe("the monitoring port", () => {
+  const details = [
+    "/connz?auth=T",
+    "/connz?subs=Detail",
+    "/connz?acc=$G&filter_subject=a",
+    "/connz?user=a",
+    "/subsz?test=a",
+    "/routez?subs=1",
+    "/accountz?acc=$G",
+    "/jsz?config=true",
+    "/jsz?consumers=true",
+  ];
+  const summaries = ["/varz", "/connz?auth=false&subs=0", "/accountz", "/jsz?streams=true"];
+  const get = (server: EmbeddedServer, path: string, headers: Headers): Promise<Response> =>
+    fetch(`${server.monitorUrl}${path}`, { headers });
+
+  test("shares users, subjects and configurations only with private origins", async () => {
+    await using server = await createServer({ httpPort: 0, jetStream: true });
+    const shared = async (paths: readonly string[], headers: Headers): Promise<string[]> => {
+      const responses = await Promise.all(paths.map((path) => get(server, path, headers)));
+      return paths.filter((_, at) => responses[at]?.headers.has("access-control-allow-origin"));
+    };
+    for (const origin of publicOrigins) {
+      expect(await shared([...details, ...summaries], { origin })).toEqual(summaries);
+    }
+    for (const origin of privateOrigins) {
+      expect(await shared(details, { origin })).toEqual(details);
+    }
+    expect(await shared(details, { origin: site, host: "site.example" })).toEqual(details);
+    expect((await get(server, "/connz?auth=1", {})).headers.get("vary")).toBe("Origin");
+  });
+
+  test("refuses them under a public name with its own port, whatever a page adds", async () => {
+    await using server = await createServer({ httpPort: 0, jetStream: true });
+    const { port } = new URL(server.monitorUrl ?? "");
+    const statuses = async (paths: readonly string[], host: string): Promise<number[]> => {
+      const headers = { host, "x-forwarded-for": "192.0.2.1" };
+      const responses = await Promise.all(paths.map((path) => get(server, path, headers)));
+      return [...new Set(responses.map(({ status }) => status))];
+    };
+    const all = [...details, "/dashboard/connections", "/dashboard/streams", "/debug/vars"];
+    expect(await statuses(all, `site.example:${port}`)).toEqual([403]);
+    expect(await statuses(summaries, `site.example:${port}`)).toEqual([200]);
+    for (const host of ["site.example", `host.docker.internal:${port}`, `localhost:${port}`]) {
+      expect(await statuses(all, host)).toEqual([200]);
+    }
+  });
+});
+
+describe("a WebSocket listener", () => {
+  const websocket = (more = ""): string => `websocket { port: -1, no_tls: true, ${more} }\n`;
+  const portOf = ({ websocketUrl }: EmbeddedServer): string => new URL(websocketUrl ?? "").port;
+
+  async function upgrades(server: EmbeddedServer, headers: Headers, path = "/"): Promise<boolean> {
+    using peer = await RawWebsocket.request(Number(portOf(server)), handshake(headers, path));
+    return peer.isUpgraded;
+  }
+
+  test("without a login refuses public pages that reach it directly", async () => {
+    await using server = await createServer({ config: websocket() });
+    const refused: readonly Headers[] = [
+      ...publicOrigins.map((origin) => ({ origin })),
+      { origin: site, host: "localhost:1", connection: "keep-alive, Upgrade" },
+      { origin: site, host: `site.example:${portOf(server)}` },
+    ];
+    const allowed: readonly Headers[] = [
+      ...[...privateOrigins, "", "tauri://localhost", "file://"].map((origin) => ({ origin })),
+      { origin: site, host: "nats.example" },
+      { origin: site, "x-forwarded-for": "192.0.2.1" },
+      { origin: site, connection: "upgrade" },
+    ];
+    for (const headers of [...refused, ...allowed]) {
+      expect([headers, await upgrades(server, headers)]).toEqual([
+        headers,
+        allowed.includes(headers),
+      ]);
+    }
+  });
+
+  test.each([
+    [websocket(`allowed_origins: ["${site}"]`), true],
+    [websocket("authorization { token: t }"), true],
+    [`${websocket()}authorization { users: [{ user: a, password: p }] }`, true],
+    [`${websocket("no_auth_user: a")}authorization { users: [{ user: a }] }`, false],
+    [`${websocket()}accounts { $SYS { users: [{ user: s, password: p }] } }`, false],
+  ])("with %j accepts a public page: %p", async (config, isAccepted) => {
+    await using server = await createServer({ config });
+    expect(await upgrades(server, { origin: site })).toBe(isAccepted);
+  });
+
+  test("applies the login of the protocol that the page asks for", async () => {
+    const config = `${websocket("authorization { token: t }")}mqtt { port: -1 }\nleafnodes { port: -1 }`;
+    await using server = await createServer({ config, jetStream: true });
+    const results = ["/", "/mqtt", "/leafnode"].map((path) =>
+      upgrades(server, { origin: site }, path),
+    );
+    expect(await Promise.all(results)).toEqual([true, false, false]);
+  });
+});
