@@ -13,6 +13,7 @@ import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
 import { meshVersion } from "../formats/peer-features.ts";
+import { isPublicAddress } from "../formats/public-address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls-session.ts";
@@ -127,6 +128,7 @@ export class Cluster {
       resolver: host.network,
       mesh: () => this.mesh,
       onProgress: () => this.#missingLog.update(),
+      onPrivate: () => this.reauthenticate(),
       open: (socket, dialTarget) => this.#open(socket, dialTarget, null),
     });
     this.importGroup = new ImportGroup({
@@ -180,7 +182,25 @@ export class Cluster {
       urls: this.#options.routes,
       crypto: this.#deps.host.crypto,
       password: this.#password,
+      admitsAnonymous: (connection) => this.#admitsAnonymous(connection),
     };
+  }
+
+  /**
+   * A route can use every account. If clients must log in and the cluster is on a private network,
+   * a server from the internet is therefore taken for a stranger.
+   */
+  #admitsAnonymous({ host, tls }: Pick<Connection, "host" | "tls">): boolean {
+    const { broker, options } = this.#deps;
+    const needsLogin =
+      broker.authenticator.requirementsFor("STANDARD").isRequired || options().tls?.verifiesClients;
+    if (!(needsLogin && this.#dials.arePrivate && isPublicAddress(host)) || tls?.peerCertificate) {
+      return true;
+    }
+    this.#deps.host.log.error(
+      `Rejecting a route from the public address ${host}, because all configured routes are private: to admit it, set authorization or tls in the cluster block, or add its address to routes`,
+    );
+    return false;
   }
 
   /** The route listener's port; 0 if there is none. */
@@ -256,7 +276,7 @@ export class Cluster {
     if (hasOtherPermissions) {
       this.#permissionSets.release(former);
     }
-    this.#reauthenticate();
+    this.reauthenticate();
     this.#deps.onChanged();
   }
 
@@ -268,10 +288,11 @@ export class Cluster {
     // Two URLs may share an address, as when they have the old and the new password.
     const touched = new Set([...added, ...removed].map(hostAndPort));
     this.#dials.configure(this.#options.routes.filter((url) => touched.has(hostAndPort(url))));
-    this.#reauthenticate();
+    this.reauthenticate();
   }
 
-  #reauthenticate(): void {
+  /** Closes the accepted routes that would no longer be admitted. */
+  reauthenticate(): void {
     for (const { session } of [...this.#deps.broker.connections.links]) {
       if (session instanceof RouteSession) {
         reauthenticateServer(session, this.#loginRules);

@@ -18,18 +18,20 @@ export interface MeshLoginRules {
   readonly urls: readonly LinkUrl[];
   readonly crypto: Host["crypto"];
   readonly password: CurrentPassword;
+  /** Decides on a server if no login is configured. The default is to admit it. */
+  readonly admitsAnonymous?: (peer: Pick<Connection, "host" | "tls">) => boolean;
 }
 
 /** Returns a promise if the password is a bcrypt hash. */
 export function authenticateServer(
   { user, password }: Pick<LinkConnect, "user" | "password">,
   { host, tls }: Pick<Connection, "host" | "tls">,
-  { options, urls, crypto, password: configured }: MeshLoginRules,
+  { options, urls, crypto, password: configured, admitsAnonymous }: MeshLoginRules,
 ): SecretMatch {
   const { login } = options;
   const isKnown = isKnownCertificate(tls?.peerCertificate ?? null, options, urls);
   if (isKnown !== null || login === null) {
-    return isKnown ?? true;
+    return isKnown ?? admitsAnonymous?.({ host, tls }) ?? true;
   }
   const isUser = isSameText(user, login.user, crypto);
   const claimant = { address: host, isUrgent: true };

@@ -202,6 +202,9 @@ function routeService(cluster: Cluster): Service {
         cluster.applyOptions(change.old);
       } else if (change.kind === "routes") {
         cluster.applyRoutes(change.added, change.removed);
+      } else if (change.kind === "authorization" || change.kind === "accounts") {
+        // Whether a route needs a login can depend on whether clients do.
+        cluster.reauthenticate();
       }
     },
     drain: () => cluster.mesh.leave(),

@@ -7,6 +7,7 @@ import { Timer } from "../../base/timer.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { Options } from "../../config/options/options.ts";
 import { hostAndPort } from "../../formats/address.ts";
+import { isPublicAddress } from "../../formats/public-address.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { isAddress } from "../../tls/dial-security.ts";
@@ -20,6 +21,8 @@ const maxTargets = 1000;
 export interface RouteDialsDeps extends Omit<RouteTargetDeps, "onFailed">, ConfiguredRouteDeps {
   /** `unanswered` may have changed. */
   readonly onProgress: () => void;
+  /** `arePrivate` has become true. */
+  readonly onPrivate: () => void;
 }
 
 /** A server that another server has a route to. */
@@ -50,6 +53,7 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
   /** By `addressOfTarget`. */
   readonly #targets: Map<string, RouteTarget> = new Map();
   #isStopped = false;
+  #arePrivate = false;
 
   constructor(deps: RouteDialsDeps) {
     this.#deps = deps;
@@ -89,6 +93,21 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
       }
     }
     this.update();
+    const addresses = [...this.#configured.values()].flatMap((route) => route.addresses);
+    const werePrivate = this.#arePrivate;
+    this.#arePrivate =
+      addresses.length > 0 && !addresses.some(({ ip, host }) => isPublicAddress(ip ?? host));
+    if (this.#arePrivate && !werePrivate) {
+      this.#deps.onPrivate();
+    }
+  }
+
+  /**
+   * Whether the configured routes lead only to private addresses. Names that do not resolve are
+   * left out, because those of a StatefulSet appear one by one.
+   */
+  get arePrivate(): boolean {
+    return this.#arePrivate;
   }
 
   /**

@@ -19,6 +19,7 @@ test("a configured address gets its answer even if its server was announced and 
     log: host.log,
     options: () => defaultOptions,
     onProgress: () => undefined,
+    onPrivate: () => undefined,
     mesh: () => ({
       routedIds,
       isMissing: () => false,
