@@ -4,6 +4,7 @@
 // verify_and_map. The http_gateway block can replace no_auth_user.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
+import { allowsAnonymousGlobal } from "../config/options/client-logins.ts";
 import type { Options } from "../config/options/options.ts";
 import type { ConnectionType } from "../config/options/user-options.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -108,37 +109,6 @@ function withListenerOverrides(options: Options, type: ConnectionType): Options 
     return { ...options, noAuthUser, authorization };
   }
   return type === "LEAFNODE_WS" && noAuthUser ? { ...options, noAuthUser } : options;
-}
-
-/**
- * A configuration that only gives the system account users is meant to enable monitoring, not to
- * lock out other clients, so clients without credentials may still join the global account. This
- * does not apply if there is an authorization or oidc block, another account or a no_auth_user.
- */
-export function allowsAnonymousGlobal(options: Options): boolean {
-  const { user, password, token, users, defaultPermissions, timeoutMillis, callout } =
-    options.authorization;
-  const hasBlock =
-    isGiven(user) ||
-    isGiven(password) ||
-    isGiven(token) ||
-    users.length > 0 ||
-    defaultPermissions !== null ||
-    timeoutMillis !== 0 ||
-    callout !== null;
-  const [only, ...others] = options.accounts;
-  return (
-    !hasBlock &&
-    options.oidc.length === 0 &&
-    !isGiven(options.noAuthUser) &&
-    only !== undefined &&
-    others.length === 0 &&
-    only.name === (options.systemAccount ?? defaultSystemAccount)
-  );
-}
-
-function isGiven(text: string | null): boolean {
-  return text !== null && text !== "";
 }
 
 /**

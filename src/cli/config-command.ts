@@ -123,7 +123,8 @@ function checkServer(
       ...differenceNotes(options, server.accounts.all, entries),
     ];
   } catch (failure) {
-    const prefix = accountsLocation === null ? "" : `${accountsLocation}: `;
+    const prefix =
+      accountsLocation === null || failure instanceof ConfigError ? "" : `${accountsLocation}: `;
     const errors = messageOrRethrow(failure).split("\n");
     return errors.map((error) => diagnosticIn("error", prefix + error, file));
   }

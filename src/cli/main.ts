@@ -13,6 +13,7 @@ import {
   configureGradually,
   type LoadedOptions,
 } from "../config/load.ts";
+import { keepingLocalListeners } from "../config/local-listeners.ts";
 import type { Options } from "../config/options/options.ts";
 import type { AccountDefinitions } from "../definitions/definition.ts";
 import { BunHost } from "../host/bun-host.ts";
@@ -147,7 +148,10 @@ function check(flags: Flags, reloadTo: string | undefined): number {
 function reloadObstacles(server: Server, flags: Flags): readonly string[] {
   const next = readOptions(flags);
   makeServer(next, null);
-  const { unsupported } = changesBetween(server.options, next.options);
+  const { unsupported } = changesBetween(
+    server.options,
+    keepingLocalListeners(server.options, next.options),
+  );
   if (unsupported.length > 0) {
     return unsupported;
   }

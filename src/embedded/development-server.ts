@@ -20,7 +20,7 @@ export function createDevelopmentServer(
   wanted: CreateServerOptions,
   ports: DevelopmentPorts,
 ): Promise<StartedServer> {
-  return startDefined({ jetStream: true, ...wanted }, (options, hostless) => {
+  return startDefined({ jetStream: true, ...wanted }, (options) => {
     const { host } = options.client;
     const websocket = {
       ...(options.websocket ?? defaultWebsocketOptions),
@@ -33,7 +33,7 @@ export function createDevelopmentServer(
     return {
       ...options,
       leafnodes:
-        leafnodes?.listen && hostless.has("leafnodes")
+        leafnodes?.listen && options.hostlessListeners.includes("leafnodes")
           ? { ...leafnodes, listen: { ...leafnodes.listen, host } }
           : leafnodes,
       isDevelopment: true,

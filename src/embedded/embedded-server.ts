@@ -42,8 +42,8 @@ export interface StartedServer {
   readonly server: Server;
 }
 
-/** Changes the options whenever they have been read. `hostless` lists the blocks without a host. */
-type Adjustment = (options: Options, hostless: LoadedOptions["hostlessListeners"]) => Options;
+/** Changes the options whenever they have been read. */
+type Adjustment = (options: Options) => Options;
 
 /**
  * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or
@@ -112,7 +112,7 @@ export async function startEmbedded(
   const host = new BunHost("midge");
   const store = temporaryStore(host);
   const read = (): Gradual<Options> =>
-    readOptions(wanted, host, (given, hostless) => withStore(adjust(given, hostless), store.path));
+    readOptions(wanted, host, (given) => withStore(adjust(given), store.path));
   const options = atOnce(read());
   // The log still writes to stderr here, so the warnings also reach the author of a program with a
   // silent server.
@@ -216,7 +216,7 @@ function* warningsAbout(
   options: Options,
   host: Host,
 ): Iterable<string> {
-  const { authorization, jetStream } = options;
+  const { jetStream } = options;
   for (const [prefix, given, keys] of [
     ["", wanted, serverKeys],
     ["tls.", wanted.tls, tlsKeys],
@@ -229,9 +229,6 @@ function* warningsAbout(
       const hint = meant === null ? "" : ` (did you mean "${prefix}${meant}"?)`;
       yield `The unknown option "${prefix}${key}" is ignored${hint}`;
     }
-  }
-  if (wanted.password && !authorization.user) {
-    yield 'The option "password" is ignored without "user", so clients do not have to send it: set "user" too, or use "token"';
   }
   if (jetStream.isEnabled && !jetStream.isInMemory && jetStream.storeDir === null) {
     yield `JetStream has no store directory, so this server shares its data with earlier and later ones in ${storeLocationOf(options, host).path}: pass "jetStream: true" to start empty, or set a store directory`;
@@ -266,7 +263,7 @@ function* readOptions(
   const configured = configuredOptions(wanted, loaded);
   const isImplied = Boolean(wanted.definitions) && !configured.jetStream.isEnabled;
   const jetStream = jetStreamOf(wanted.jetStream ?? (isImplied || undefined), configured.jetStream);
-  const options = adjust({ ...configured, jetStream }, loaded.hostlessListeners);
+  const options = adjust({ ...configured, jetStream });
   validateOptions(options);
   return options;
 }
@@ -331,7 +328,7 @@ function configuredOptions(wanted: CreateServerOptions, loaded: LoadedOptions): 
   const options = applyFlags(loaded.options, flags);
   // The host that the embedding API chose for clients also applies to the listeners that name none.
   const listener = <Kind extends "websocket" | "mqtt">(kind: Kind): Options[Kind] =>
-    options[kind] !== null && flags.host && loaded.hostlessListeners.has(kind)
+    options[kind] !== null && flags.host && options.hostlessListeners.includes(kind)
       ? { ...options[kind], host: flags.host }
       : options[kind];
   return {

@@ -7,12 +7,14 @@ import { readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { previewJwt } from "../auth/jwt/jwt.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
 import { CurrentPassword } from "../auth/password.ts";
+import type { Gradual } from "../base/gradual.ts";
+import { ConfigError } from "../config/config-error.ts";
 import type { MeshOptions } from "../config/options/link-options.ts";
 import { isExposed, type ListenOptions } from "../config/options/listen-options.ts";
 import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
 import type { Options } from "../config/options/options.ts";
 import type { TlsOptions } from "../config/options/tls-options.ts";
-import type { ConnectionType } from "../config/options/user-options.ts";
+import type { ConnectionType, EmptySecret } from "../config/options/user-options.ts";
 import { goQuote } from "../formats/go-quote.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -75,6 +77,77 @@ export function* openListeners(
   }
 }
 
+const emptySecretTexts: Readonly<
+  Record<EmptySecret["kind"], readonly [problem: string, remedy: string]>
+> = {
+  token: ["is empty", "set it, or remove the token"],
+  password: ["is empty", "set it, or remove the password"],
+  user: ["has no user", "set a user, or remove the password"],
+  users: ["is empty", "add a user, or remove the list"],
+};
+
+/**
+ * Throws ConfigError if an empty password or token admits a peer without a secret, even on
+ * loopback. An omitted one is deliberate.
+ */
+export function* refuseEmptySecrets(
+  options: Options,
+  authenticator: Authenticator,
+  crypto: Crypto,
+): Gradual<void> {
+  for (const secret of options.emptySecrets) {
+    const { block, kind, setting } = secret;
+    const isOpen =
+      block === "cluster" || block === "gateway"
+        ? opensMesh(options[block], crypto)
+        : opensListener(secret, options, authenticator);
+    if (isOpen) {
+      const [problem, remedy] = emptySecretTexts[kind];
+      throw new ConfigError(
+        `${setting} ${problem}, so no secret is needed to log in: ${remedy} to allow that`,
+      );
+    }
+    yield;
+  }
+}
+
+function opensMesh(mesh: MeshOptions | null, crypto: Crypto): boolean {
+  return mesh !== null && needsNoCertificate(mesh) && admitsAnyServer(mesh, crypto);
+}
+
+const typesOfBlocks: Readonly<Record<string, RegExp>> = {
+  websocket: /^WEBSOCKET$/,
+  mqtt: /^MQTT/,
+  leafnodes: /^LEAFNODE/,
+};
+
+function opensListener(
+  { block, kind, user }: EmptySecret,
+  options: Options,
+  authenticator: Authenticator,
+): boolean {
+  const { authorization, websocket, mqtt, leafnodes, httpGateway } = options;
+  const singleUsers: Readonly<Record<string, string | null | undefined>> = {
+    clients: authorization.user,
+    websocket: websocket?.user,
+    mqtt: mqtt?.user,
+    leafnodes: leafnodes?.authorization?.user?.name,
+  };
+  const name = user ?? (kind === "password" ? singleUsers[block] : null) ?? "";
+  const isGuest = [options, websocket, mqtt, httpGateway].some((one) => one?.noAuthUser === name);
+  // In operator mode, the configured secrets of clients are not used.
+  const isUsed = options.operatorMode === null || (block === "leafnodes" && name !== "");
+  const admits = (endpoint: Endpoint): boolean =>
+    (typesOfBlocks[block]?.test(endpoint.type) ?? true) &&
+    needsNoCertificate(endpoint) &&
+    loginWithoutSecret(authenticator, endpoint, name)?.proof === (name === "" ? "none" : "name");
+  return isUsed && !isGuest && entrancesOf(options).some(admits);
+}
+
+function needsNoCertificate({ listen, tls }: Pick<Endpoint, "listen" | "tls">): boolean {
+  return listen !== null && tls?.verifiesClients !== true;
+}
+
 /**
  * The WebSocket port also serves leaf nodes and MQTT clients, which authenticate with the
  * credentials of the `leafnodes` or `mqtt` block.
@@ -122,7 +195,7 @@ function isReachable(
   listen: ListenOptions | null,
   tls: TlsOptions | null,
 ): listen is ListenOptions {
-  return isExposed(listen) && tls?.verifiesClients !== true;
+  return isExposed(listen) && needsNoCertificate({ listen, tls });
 }
 
 function namesWithoutPassword({

@@ -3,7 +3,6 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
-import { allowsAnonymousGlobal } from "../auth/realm.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
@@ -15,6 +14,8 @@ import { authorizationDifferences } from "../config/diff/authorization-differenc
 import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
 import { sameValue } from "../config/diff/same-value.ts";
 import { sharingUnchanged } from "../config/diff/unchanged.ts";
+import { keepingLocalListeners, listenersStayingLocal } from "../config/local-listeners.ts";
+import { allowsAnonymousGlobal, requiresLogin } from "../config/options/client-logins.ts";
 import type { Options } from "../config/options/options.ts";
 import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
@@ -22,6 +23,7 @@ import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import { maybeShared } from "./jetstream-settings.ts";
+import { refuseEmptySecrets } from "./open-listeners.ts";
 import type { ServerParts, Service, Services } from "./service.ts";
 import type { SystemService } from "./system-service.ts";
 
@@ -55,7 +57,8 @@ export function* reload(
 ): Gradual<void> {
   for (;;) {
     const old = server.options;
-    const next = yield* sharingUnchanged(old, yield* read());
+    const wanted = yield* read();
+    const next = yield* sharingUnchanged(old, keepingLocalListeners(old, wanted));
     const prepared = yield* prepare(server, old, next);
     // A synchronous reload may have completed in the meantime; if so, start again.
     if (server.options === old) {
@@ -63,6 +66,11 @@ export function* reload(
         server,
         commit(server, prepared, () => adopt(next)),
       );
+      for (const block of listenersStayingLocal(old, wanted)) {
+        server.host.log.warn(
+          `The ${block} port stays on ${old.client.host} until a restart, and then listens on all interfaces unless its block sets host`,
+        );
+      }
       // The reload is complete when the clients with wrong passwords have been closed.
       const confirm = (): void =>
         server.host.log.notice(`Reloaded server configuration (${next.configDigest})`);
@@ -96,12 +104,24 @@ function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Pr
   if (unsupported.length > 0) {
     throw new ReloadRefused("reload", unsupported.join("; "));
   }
+  // A file is empty while it is being rewritten, and after its template has failed.
+  if (next.isConfigEmpty && requiresLogin(old) && !requiresLogin(next)) {
+    throw new ReloadRefused(
+      "reload",
+      `${next.configFile} is empty, so no secret would be needed to log in: restore it, or write "authorization {}" to allow that`,
+    );
+  }
   const kinds = kindsOf(changes);
   const accounts = kinds.has("accounts") ? yield* prepareAccounts(server, next) : null;
   const changesUsers = kinds.has("authorization") || kinds.has("no-auth-user");
   const changesLogins = accounts !== null || changesUsers || changesRealms(old, next);
   if (changesLogins) {
     yield* server.accountSource.prepareUsers(next);
+  }
+  if (next.emptySecrets.length > 0) {
+    const { accountSource, broker, host } = server;
+    const logins = changesLogins ? accountSource.authenticatorFor(next) : broker.authenticator;
+    yield* refuseEmptySecrets(next, logins, host.crypto);
   }
   return { next, changes, accounts, changesLogins };
 }

@@ -3,7 +3,7 @@
 
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
-import type { Gradual } from "../base/gradual.ts";
+import { atOnce, type Gradual } from "../base/gradual.ts";
 import { newNuid } from "../base/ids.ts";
 import { MemoryBudget } from "../base/memory-budget.ts";
 import { messageOf } from "../base/server-error.ts";
@@ -47,6 +47,7 @@ import { loadLinkServices } from "./links-on-demand.ts";
 import { MonitorPort } from "./monitor-port.ts";
 import { MqttService } from "./mqtt-service.ts";
 import { loadDefinitionsService } from "./on-demand.ts";
+import { refuseEmptySecrets } from "./open-listeners.ts";
 import { installPublishChecks } from "./publish-checks.ts";
 import { ReloadQueue, reload } from "./reload.ts";
 import { SaturationLog } from "./saturation-log.ts";
@@ -128,6 +129,7 @@ export class Server implements RunningState {
     this.accountSource = new AccountSource(options, host, identity, this.tls);
     this.accounts = accountsOf(this.accountSource.withAccounts(options), host);
     this.broker = this.#openBroker();
+    atOnce(refuseEmptySecrets(options, this.broker.authenticator, host.crypto));
     this.jetStream = this.#openJetStream();
     if (hasLinks(options)) {
       this.#openLinks();

@@ -44,7 +44,7 @@ describe("an embedded server", () => {
     const program = `import { createServer } from "../../src/index.ts";
       for (const options of [
         { user: "a", password: "b", jetStream: true },
-        { password: "b", jetstream: true },
+        { jetstream: true },
         { jetStream: { storedir: "x" } },
         { config: "jetstream: enabled" },
       ]) await (await createServer(options)).stop();`;
@@ -56,7 +56,6 @@ describe("an embedded server", () => {
     });
     expect(stderr.toString().match(/(?<=\[WRN\] ).*/g)).toEqual([
       'The unknown option "jetstream" is ignored (did you mean "jetStream"?)',
-      expect.stringContaining('"password" is ignored without "user"'),
       'The unknown option "jetStream.storedir" is ignored (did you mean "jetStream.storeDir"?)',
       expect.stringContaining(`${directory.path}/nats/jetstream: pass "jetStream: true"`),
     ]);

@@ -8,6 +8,9 @@ export interface ListenOptions {
   readonly port: number;
 }
 
+/** The blocks whose listeners have their own host. */
+export type ListenerBlock = "websocket" | "mqtt" | "leafnodes" | "cluster" | "gateway";
+
 const largestPort = 65_535;
 
 /** Describes the valid values in error messages. */

@@ -8,7 +8,7 @@ import type { ClusterOptions } from "./cluster-options.ts";
 import type { GatewayOptions } from "./gateway-options.ts";
 import type { HttpGatewayOptions } from "./http-gateway-options.ts";
 import type { LeafnodeOptions } from "./leafnode-options.ts";
-import type { ListenOptions } from "./listen-options.ts";
+import type { ListenerBlock, ListenOptions } from "./listen-options.ts";
 import type { MqttOptions } from "./mqtt-options.ts";
 import { defaultOcspCacheOptions, type OcspCacheOptions } from "./ocsp-options.ts";
 import type { OidcIssuerOptions } from "./oidc-options.ts";
@@ -16,7 +16,12 @@ import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { RateLimits, ServerRateLimits } from "./rate-limit-options.ts";
 import type { TieredStorageOptions } from "./tiered-storage-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
-import type { AuthCalloutOptions, PermissionOptions, UserOptions } from "./user-options.ts";
+import type {
+  AuthCalloutOptions,
+  EmptySecret,
+  PermissionOptions,
+  UserOptions,
+} from "./user-options.ts";
 import type { WebsocketOptions } from "./websocket-options.ts";
 
 /** One weighted destination of a mapping. */
@@ -276,6 +281,11 @@ export interface Options {
   readonly configFile: string | null;
   /** "sha256:..." of the file's values; "" without a file. */
   readonly configDigest: string;
+  /** Set if the configuration file has no values. */
+  readonly isConfigEmpty?: true;
+  readonly emptySecrets: readonly EmptySecret[];
+  /** The listeners whose blocks name no host. */
+  readonly hostlessListeners: readonly ListenerBlock[];
   /** The client listen address. Port 0 means any free port. */
   readonly client: ListenOptions;
   readonly clientAdvertise: string | null;
@@ -455,6 +465,8 @@ export const defaultJetStreamOptions: JetStreamOptions = {
 export const defaultOptions: Options = {
   configFile: null,
   configDigest: "",
+  emptySecrets: [],
+  hostlessListeners: [],
   client: { host: "0.0.0.0", port: 4222 },
   clientAdvertise: null,
   serverName: null,

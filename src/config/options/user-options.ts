@@ -1,6 +1,7 @@
 // Defines the options of configured users: their credentials and permissions, and the auth callout
 // that can replace them.
 
+import type { ListenerBlock } from "./listen-options.ts";
 import type { RateLimits } from "./rate-limit-options.ts";
 
 /**
@@ -100,4 +101,15 @@ export interface AuthCalloutOptions {
    * means all accounts.
    */
   readonly accounts: readonly string[];
+}
+
+/** A password, token or list of users that is written in the file or a flag, but checks nothing. */
+export interface EmptySecret {
+  /** The part that is empty. "user" means that a password has no user. */
+  readonly kind: "token" | "password" | "user" | "users";
+  readonly block: "clients" | ListenerBlock;
+  /** The name of a user in a list, or null for the block's single login. */
+  readonly user: string | null;
+  /** The flag, or the key with its location. */
+  readonly setting: string;
 }

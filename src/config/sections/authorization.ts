@@ -4,7 +4,7 @@
 import type { Gradual } from "../../base/gradual.ts";
 import { type AuthorizationOptions, defaultOptions } from "../options/options.ts";
 import type { AuthCalloutOptions, UserOptions } from "../options/user-options.ts";
-import { type ConfigNode, locationOf } from "../syntax/tree.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
 import {
   aliases,
@@ -98,8 +98,8 @@ export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics)
 }
 
 /**
- * Reads a password or token. An empty value, as from an empty variable, is accepted with a warning
- * that states `effect`.
+ * Reads a password or token. An empty value, as from an empty variable, gets a note that states
+ * `effect`. The server refuses it if it admits a stranger, which depends on the flags too.
  */
 export function secretOf(
   node: ConfigNode,
@@ -108,7 +108,7 @@ export function secretOf(
 ): string | null {
   const secret = stringOrNull(node);
   if (secret === null) {
-    diagnostics.warning(`${locationOf(node)}: "${node.key}" is empty: ${effect}`);
+    diagnostics.note(node, `is empty: ${effect}`);
   }
   return secret;
 }

@@ -22,7 +22,7 @@ import {
 } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import type { Draft } from "./draft.ts";
+import { type Draft, noteHost } from "./draft.ts";
 import {
   booleanOf,
   durationOf,
@@ -113,9 +113,7 @@ const loginKeys: BlockKeys<Login> = {
 /** Without a port there is no listener, but the remotes are still dialled. */
 export function readLeafnodes(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const reading = readBlock(node, keys, { ...defaultLeafnodeOptions }, diagnostics);
-  if (reading.listen?.host === "") {
-    draft.hostlessListeners.add("leafnodes");
-  }
+  noteHost(draft, "leafnodes", reading.listen?.host);
   const listen = listenOf(reading.listen);
   draft.leafnodes = listen === null && reading.remotes.length === 0 ? null : { ...reading, listen };
 }

@@ -81,9 +81,7 @@ export function readLogin(
     return null;
   }
   if (user === null && password !== null) {
-    diagnostics.warning(
-      `${locationOf(node)}: "authorization" has no user, so it does not restrict access`,
-    );
+    diagnostics.note(node, "has no user, so it does not restrict access");
   }
   for (const entry of entriesOf(node)) {
     const key = entry.key.toLowerCase();

@@ -13,7 +13,7 @@ import {
 } from "./block-keys.ts";
 import { listenerKeys, listening } from "./client-listener.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import type { Draft } from "./draft.ts";
+import { type Draft, noteHost } from "./draft.ts";
 import { booleanOf, durationOf, integerBetween, integerOf, stringOrNull } from "./expect.ts";
 import { isOff } from "./unsupported.ts";
 
@@ -57,8 +57,6 @@ export function readMqtt(draft: Draft, node: ConfigNode, diagnostics: Diagnostic
   if (!isOff(node)) {
     readBlock(node, readers, options, diagnostics);
   }
-  if (options.host === "") {
-    draft.hostlessListeners.add("mqtt");
-  }
+  noteHost(draft, "mqtt", options.host);
   draft.mqtt = listening(options);
 }

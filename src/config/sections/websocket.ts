@@ -6,7 +6,7 @@ import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKeys, duration, field, readBlock, section } from "./block-keys.ts";
 import { listenerKeys, listening } from "./client-listener.ts";
 import type { Diagnostics } from "./diagnostics.ts";
-import type { Draft } from "./draft.ts";
+import { type Draft, noteHost } from "./draft.ts";
 import { booleanOf, secondsOf, stringOrNull, stringsOf, textsOf } from "./expect.ts";
 
 const readers: BlockKeys<WebsocketOptions> = {
@@ -31,8 +31,6 @@ const readers: BlockKeys<WebsocketOptions> = {
 /** As in nats-server, there is no listener without a port, regardless of the other keys. */
 export function readWebsocket(draft: Draft, node: ConfigNode, diagnostics: Diagnostics): void {
   const options = readBlock(node, readers, { ...defaultWebsocketOptions }, diagnostics);
-  if (options.host === "") {
-    draft.hostlessListeners.add("websocket");
-  }
+  noteHost(draft, "websocket", options.host);
   draft.websocket = listening(options);
 }

@@ -14,7 +14,10 @@ const wholes =
   /(?:[pP]ermissions|rateLimits|compression|callout|preload|certificates|routes|urls)$/;
 
 const omitted: readonly (readonly [paths: RegExp, reason: string])[] = [
-  [/^config(?:File|Digest)$|\.location$|^httpFollowsClientHost$/, "not a setting"],
+  [
+    /^config(?:File|Digest)$|\.location$|^(?:httpFollowsClientHost|hostlessListeners|emptySecrets|isConfigEmpty)\b/,
+    "not a setting",
+  ],
   [
     /^(?:https?|operatorMode|cluster|gateway|\w+\.listen|leafnodes\.authorization)$/,
     "a reload cannot add these blocks",

@@ -10,8 +10,8 @@ import { fileName, memoryPorts } from "../config/loading.ts";
 const hash = `"$2b$04$${"a".repeat(53)}"`;
 const local = 'listen: "127.0.0.1:4222"\n';
 const secured = `authorization { user: app, password: ${hash} }\n`;
-const mqtt = 'jetstream { store_dir: "/js" }\nmqtt { port: 1883 }\n';
-const websocket = "websocket { port: 8080, no_tls: true }\n";
+const mqtt = 'jetstream { store_dir: "/js" }\nmqtt { listen: "0.0.0.0:1883" }\n';
+const websocket = "websocket { host: 0.0.0.0, port: 8080, no_tls: true }\n";
 const users = `accounts { A { users: [{ user: a, password: ${hash} }] } }\n`;
 const host = new Simulation(1).machine("10.0.0.1").begin();
 
@@ -40,7 +40,10 @@ describe("config check --strict", () => {
       'any HTTP client that can reach port 8080 can use account "A"',
     ],
     [`${local}${users}http_gateway { listen: "0.0.0.0:8080", no_auth_user: a }`, "any HTTP client"],
-    [`${local}leafnodes { port: 7422 }`, "any leaf node that can reach port 7422 has full access"],
+    [
+      `${local}leafnodes { listen: "0.0.0.0:7422" }`,
+      "any leaf node that can reach port 7422 has full access",
+    ],
     [
       `${local}leafnodes { listen: "127.0.0.1:7422" }
        websocket { port: 8080, no_tls: true, authorization { token: ${hash} } }`,
@@ -57,6 +60,7 @@ describe("config check --strict", () => {
 
   test.each([
     local,
+    `${local}leafnodes { port: 7422 }`,
     `${secured}${mqtt}${websocket}leafnodes { port: 7422 }`,
     users + mqtt + websocket,
     `${users}http_gateway { listen: 8080 }`,

@@ -46,14 +46,14 @@ describe("the authorization block", () => {
     expect(authorization.timeoutMillis).toBe(millis);
   });
 
-  test("an empty secret is allowed, with a warning", () => {
-    expect(load('authorization { token: "" }').warnings).toEqual([
+  test("an empty secret gets a note", () => {
+    expect(load('authorization { token: "" }').notes).toEqual([
       't.conf:1:16: "token" is empty: it does not restrict access',
     ]);
-    expect(load('authorization { user: a, password: "" }').warnings).toEqual([
+    expect(load('authorization { user: a, password: "" }').notes).toEqual([
       't.conf:1:25: "password" is empty: the user name alone is enough to log in',
     ]);
-    expect(load("authorization { token: x }").warnings).toEqual([]);
+    expect(load("authorization { token: x }").notes).toEqual([]);
   });
 
   test("warns of a high timeout", () => {

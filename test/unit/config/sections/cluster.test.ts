@@ -143,11 +143,12 @@ describe("the cluster block", () => {
       "authorization { user: a, password: b, permissions { import: a } }",
       'invalid use of field "authorization": setting "permissions" within cluster authorization block is deprecated',
     ],
-    [
-      "authorization { password: b }",
-      '"authorization" has no user, so it does not restrict access',
-    ],
   ];
+  test("a password without a user gets a note", () => {
+    expect(load("cluster { authorization { password: b } }").notes).toEqual([
+      't.conf:1:10: "authorization" has no user, so it does not restrict access',
+    ]);
+  });
   test.each(doubts)("%s is warned of", (block, reason) => {
     const { warnings } = load(`cluster { ${block} }`);
     expect(warnings).toHaveLength(1);
