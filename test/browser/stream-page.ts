@@ -96,7 +96,6 @@ async function checkRemovedGuarantees({ manager, page }: Workplace): Promise<voi
   const consumer = await manager.consumers.info("SAFE", "workers");
   ensure(!consumer.config.metadata?.[key], "the consumer still has its dead letter subject");
   await goTo(page, "#/stream/APP/SAFE");
-  await openDetails(page);
   const dialog = await openDialog(page, "Edit stream");
   await dialog.getByText("Other settings").click();
   const json = dialog.locator("textarea");

@@ -148,7 +148,10 @@ export class ConsumerSteps {
       ...(namesReplicas && { num_replicas: this.#model.config.num_replicas }),
       metadata: {
         ...(order && { "midge.order.key": "subject", "midge.order.on_failure": order }),
-        ...(hasDeadLetters && { "midge.dead_letter.subject": `dead.${this.#stream}` }),
+        // An update that omits the key keeps the subject.
+        ...(hasDeadLetters !== undefined && {
+          "midge.dead_letter.subject": hasDeadLetters ? `dead.${this.#stream}` : "",
+        }),
       },
     };
   }
