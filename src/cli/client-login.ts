@@ -21,6 +21,8 @@ const loginTimeoutMillis = 10_000;
 /** Disposing closes the connection. */
 export interface Login extends Disposable {
   readonly client: ClientConnection;
+  /** The server's host and port, without credentials. */
+  readonly address: string;
   /** "" if the server does not report it. */
   readonly account: string;
   /** The prefix of JetStream API subjects. */
@@ -102,6 +104,7 @@ async function logInTo(
     : trimEnd(settings.get("js-api-prefix") ?? "$JS.API", ".");
   return accepted({
     client,
+    address: hostAndPort(url),
     account: joined.value.account,
     prefix,
     [Symbol.dispose]: () => client.close(),

@@ -239,6 +239,10 @@ async function act(context: Run, deps: MoveDeps): Promise<number> {
   report(
     `moved ${plural(moved.size, "stream")}: connect the applications to the target; those with both addresses switch when the origin stops`,
   );
+  const risks = origin.isNatsServer
+    ? "can read outdated values, and their purges and deletions do not reach the target"
+    : "can watch and list outdated values";
+  report(`the origin must be stopped once all its accounts have moved: its clients ${risks}`);
   return 0;
 }
 

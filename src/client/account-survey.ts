@@ -13,6 +13,7 @@ import type { Host } from "../ports/host.ts";
 import { headerValue } from "../protocol/headers.ts";
 import { apiErrorCode, requestApi } from "./api-request.ts";
 import { type ClientConnection, timeoutError } from "./client-connection.ts";
+import { extensionHeaders } from "./midge-extension.ts";
 
 const timeoutMillis = 5000;
 const maxAttempts = 5;
@@ -260,8 +261,10 @@ export class AccountSurvey {
   ): Promise<Fields> {
     const subject = `${this.#prefix}.${name}`;
     const payload = utf8Bytes(body === null ? "" : JSON.stringify(body));
+    // The origin of a migration serves its messages only with these headers.
+    const headers = name.startsWith("STREAM.MSG.GET.") ? extensionHeaders : new Uint8Array(0);
     for (let attempt = 1; ; attempt++) {
-      const reply = await requestApi(this.#client, { subject, payload, timeoutMillis });
+      const reply = await requestApi(this.#client, { subject, payload, headers, timeoutMillis });
       if (reply.ok || reply.refusal.code === tolerated) {
         return new Fields(reply.ok ? reply.value : { error: reply.refusal });
       }

@@ -351,11 +351,18 @@ async function reopenAll(origin: Side, streams: readonly Named[]): Promise<void>
   );
   // One stream that cannot open must not keep the others closed.
   const errors: string[] = [];
-  await each(streams, ({ name }) =>
-    reopenOrigin(origin, name).catch((failure: unknown) => {
+  const mirrors: Named[] = [];
+  const reopen = async (name: string, defersMirror: boolean): Promise<void> => {
+    try {
+      if (!(await reopenOrigin(origin, name, defersMirror))) {
+        mirrors.push({ name });
+      }
+    } catch (failure) {
       errors.push(`stream ${name}: ${messageOrRethrow(failure)}`);
-    }),
-  );
+    }
+  };
+  await each(streams, ({ name }) => reopen(name, true));
+  await each(mirrors, ({ name }) => reopen(name, false));
   if (errors.length > 0) {
     throw migrationError(`${plural(errors.length, "stream")} did not reopen; ${errors[0]}`);
   }

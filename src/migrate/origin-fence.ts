@@ -5,6 +5,7 @@ import { apiErrorCode } from "../client/api-request.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
 import { headerBlock } from "../protocol/headers.ts";
 import { movingConsumers, pauseConsumers, pausesOf, resumeConsumers } from "./consumer-move.ts";
+import type { Sides } from "./copy-check.ts";
 import { migrationError, type Side } from "./side.ts";
 import { sourceKey, sourceStatuses } from "./source-move.ts";
 import {
@@ -37,7 +38,7 @@ export const undecided: Decision = { movedTo: "", last: 0 };
  * nats-server forgets its position in a source that is removed.
  */
 export async function closeOrigin(
-  origin: Side,
+  { origin, target }: Sides,
   name: string,
   harmlessSources: ReadonlySet<string>,
 ): Promise<void> {
@@ -49,6 +50,7 @@ export async function closeOrigin(
       !source["external"] || harmlessSources.has(sourceKey(origin, source));
     const marker = {
       ...undecided,
+      target: target.address,
       pauses: pausesOf(consumers),
       removedSources: sourceStatuses(stream).filter((status) => !stays(status)),
       sourcedUpTo: stream.last,
@@ -94,13 +96,27 @@ export function isReopened(config: JsonObject): boolean {
   );
 }
 
-export async function reopenOrigin(origin: Side, name: string): Promise<void> {
+/**
+ * Returns false for a mirror that stays closed because of `defersMirror`. An update copies a
+ * mirror's `mirror_direct` from its origin's `allow_direct`, so all streams, including other
+ * mirrors, must have that setting back before a mirror opens.
+ */
+export async function reopenOrigin(
+  origin: Side,
+  name: string,
+  defersMirror: boolean,
+): Promise<boolean> {
   const { config } = await origin.stream(name);
   const marker = closedMarkerOf(config);
+  if (marker !== null && defersMirror && isMirror(config)) {
+    await writeMarker(origin, config, { ...marker, ...undecided }, []);
+    return false;
+  }
   await resumeConsumers(origin, name, marker?.pauses ?? {});
   if (marker !== null) {
     await origin.update(originalConfig(config));
   }
+  return true;
 }
 
 /** Before 2.11, nats-server requires the source of `republish` to overlap the stream's subjects. */

@@ -100,6 +100,8 @@ export class Side {
   readonly role: "origin" | "target";
   readonly client: ClientConnection;
   readonly prefix: string;
+  /** The host and port of the connected server. */
+  readonly address: string;
   /**
    * Whether a copy on this side keeps creation times, source positions and the state of consumers.
    * Set by `detectFeatures`.
@@ -113,12 +115,13 @@ export class Side {
   constructor(
     deps: SideDeps,
     role: Side["role"],
-    { client, prefix }: Pick<Side, "client" | "prefix">,
+    { client, prefix, address }: Pick<Side, "client" | "prefix" | "address">,
   ) {
     this.deps = deps;
     this.role = role;
     this.client = client;
     this.prefix = prefix;
+    this.address = address;
     this.#freeSlots = Math.min(
       maxPending,
       Math.max(4, Math.floor(maxBytesInTransit / client.maxPayload)),
@@ -250,6 +253,19 @@ export class Side {
       throw this.failure(name, reply.refusal);
     }
     return new Fields(reply.ok ? reply.value : {});
+  }
+
+  /**
+   * The first matching message from the sequence `seq` on, also in a stream that has moved. It has
+   * no fields if there is none.
+   */
+  async nextMessage(stream: string, seq: number, filter: string): Promise<Fields> {
+    const name = `STREAM.MSG.GET.${stream}`;
+    const reply = await this.attempt(name, { seq, next_by_subj: filter }, extensionHeaders);
+    if (!reply.ok && reply.refusal.code !== apiErrorCode.noMessage) {
+      throw this.failure(name, reply.refusal);
+    }
+    return fieldsIn(new Fields(reply.ok ? reply.value : {}), "message");
   }
 
   failure(request: string, { description }: ApiFailure): ServerError {

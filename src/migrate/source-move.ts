@@ -3,7 +3,6 @@
 // has, so the messages that it would store again are counted.
 
 import { fieldsIn } from "../client/account-survey.ts";
-import { apiErrorCode } from "../client/api-request.ts";
 import { protocolWord } from "../client/client-connection.ts";
 import { Fields, isJsonObject, type JsonObject } from "../formats/json-fields.ts";
 import { headerValue } from "../protocol/headers.ts";
@@ -170,13 +169,8 @@ async function countBetween(
   }
   let first = position + 1;
   for (const filter of filtersOf(source)) {
-    const request = { seq: after + 1, next_by_subj: filter };
-    const reply = await origin.api(
-      `STREAM.MSG.GET.${source["name"]}`,
-      request,
-      apiErrorCode.noMessage,
-    );
-    first = Math.min(first, fieldsIn(reply, "message").number("seq", first));
+    const message = await origin.nextMessage(String(source["name"]), after + 1, filter);
+    first = Math.min(first, message.number("seq", first));
   }
   return position + 1 - first;
 }

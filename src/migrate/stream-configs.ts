@@ -37,6 +37,8 @@ export interface CopyMarker {
 export interface ClosedMarker {
   /** The settings that closing has replaced. */
   readonly settings: JsonObject;
+  /** The address of the target, for the errors of the origin's server. */
+  readonly target: string;
   /** The `pause_until` of each consumer that was paused already. */
   readonly pauses: JsonObject;
   /** The ID of the verified copy that may open; "" before that decision. */
@@ -76,6 +78,7 @@ export function closedMarkerOf(config: JsonObject): ClosedMarker | null {
   return (
     fields && {
       settings: fields.object("settings") ?? {},
+      target: fields.string("target", ""),
       pauses: fields.object("pauses") ?? {},
       movedTo: fields.string("movedTo", ""),
       last: fields.number("last", 0),
@@ -153,16 +156,23 @@ export function closedSubject(config: JsonObject): string {
   return `${subjectPrefix}.closed.${config["name"]}`;
 }
 
-/** Only `sources` stay. A mirror has no subjects, and only gets the marker. */
+/**
+ * Only `sources` stay, and a mirror has no subjects to replace. Direct gets end when the copy may
+ * open, because their responses can be outdated from then on.
+ */
 export function closedConfig(
   original: JsonObject,
   marker: Omit<ClosedMarker, "settings">,
   sources: readonly JsonObject[],
   dropsRepublish: boolean,
 ): JsonObject {
+  const direct = (key: string): JsonObject => ({
+    [key]: marker.movedTo === "" && original[key] === true,
+  });
   const replaced = isMirror(original)
-    ? {}
+    ? { ...direct("allow_direct"), ...direct("mirror_direct") }
     : {
+        ...direct("allow_direct"),
         subjects: [closedSubject(original)],
         // The message that confirms the closing must reach the check of its expected sequence.
         ...(Number(original["max_msg_size"]) > 0 && {

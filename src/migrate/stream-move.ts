@@ -153,7 +153,7 @@ export class StreamMove implements Disposable {
   }
 
   close(): Promise<void> {
-    return closeOrigin(this.#deps.origin, this.name, this.#planned.harmlessSources);
+    return closeOrigin(this.#deps, this.name, this.#planned.harmlessSources);
   }
 
   /** Completes the copy of a closed stream. */

@@ -4,8 +4,6 @@
 
 import { utf8Bytes } from "../base/text.ts";
 import { bigNanosPerMilli, bigNanosPerSecond, nanosPerSecond } from "../base/time-units.ts";
-import { fieldsIn } from "../client/account-survey.ts";
-import { apiErrorCode } from "../client/api-request.ts";
 import type { ReceivedMessage } from "../client/client-connection.ts";
 import { parseGoDuration, parseGoTime } from "../formats/go-time.ts";
 import { headerValue } from "../protocol/headers.ts";
@@ -120,12 +118,7 @@ async function getRange(
 ): Promise<{ found: Message[]; next: number }> {
   const found: Message[] = [];
   for (let seq = from; seq <= to; ) {
-    const reply = await side.api(
-      `STREAM.MSG.GET.${stream}`,
-      { seq, next_by_subj: ">" },
-      apiErrorCode.noMessage,
-    );
-    const message = fieldsIn(reply, "message");
+    const message = await side.nextMessage(stream, seq, ">");
     const sequence = message.number("seq", Number.POSITIVE_INFINITY);
     if (sequence < seq) {
       throw migrationError(`stream ${stream}: the ${side.role} returned an earlier message`);

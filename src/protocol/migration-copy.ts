@@ -1,5 +1,5 @@
-// Defines the metadata keys that mark a stream which `midge migrate` is still filling, and with
-// which it passes the origin's state.
+// Defines the metadata keys that mark a stream which `midge migrate` is still filling or has
+// closed, and with which it passes the origin's state.
 
 import { extensionKeys } from "../formats/extension-keys.ts";
 import { parseGoTime } from "../formats/go-time.ts";
@@ -9,11 +9,34 @@ export const migrationCopyKey: string = extensionKeys.migration.copy;
 export const migrationSchedulesKey: string = extensionKeys.migration.schedules;
 export const migrationSourcesKey: string = extensionKeys.migration.sources;
 export const migrationExpiryKey: string = extensionKeys.migration.keepsExpired;
-/** With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`. */
+/**
+ * With this header, the replies to `INFO` and `STREAM.INFO` have the field `midge_migration`, and
+ * `STREAM.MSG.GET` also reads a stream that has moved.
+ */
 export const migrationHeader = "Midge-Migration";
 
 export function isMigrationCopy(metadata: Readonly<Record<string, string>> | null): boolean {
   return metadata?.[migrationCopyKey] !== undefined;
+}
+
+/** Describes a stream that a cutover has closed at its origin. */
+export interface Closure {
+  /** Whether the target may have newer messages. */
+  readonly hasMoved: boolean;
+  /** The description of the error for a rejected request, which names the target. */
+  readonly reason: string;
+}
+
+export function closureOf(metadata: Readonly<Record<string, string>> | null): Closure | null {
+  const text = metadata?.[extensionKeys.migration.closed];
+  const marker = text === undefined ? null : parseJsonObject(text);
+  if (!marker?.ok) {
+    return null;
+  }
+  const fields = new Fields(marker.value);
+  const hasMoved = fields.string("movedTo", "") !== "";
+  const target = fields.string("target", "") || "another server";
+  return { hasMoved, reason: `stream ${hasMoved ? "has moved" : "is moving"} to ${target}` };
 }
 
 /**

@@ -1,9 +1,11 @@
 // Moves an account between three nats-servers and three Midge servers: MIDGE_REFERENCE=... bun
 // test/compare/migrate.ts [PART...]. "live" goes there and back under load and kills the command at
-// each step, "in" and "out" move every kind of stream, and "pause" measures the pause of writes
-// with a million messages. Before nats-server 2.15, only "in" applies.
+// each step, "in" and "out" move every kind of stream, "closed" reads the closed origin, and
+// "pause" measures the pause of writes with a million messages. Before nats-server 2.15, only "in"
+// applies.
 
 import assert from "node:assert/strict";
+import { checkClosedOrigin } from "../support/migrate/closed-origin.ts";
 import {
   type Deployment,
   publishMany,
@@ -56,6 +58,7 @@ const parts: Readonly<Record<string, (nats: Deployment, midge: Deployment) => Pr
   in: (nats, midge) => moveVariedAccount(nats, midge, true),
   out: (nats, midge) => moveVariedAccount(midge, nats, false),
   live: (nats, midge) => moveLive(nats, midge, true),
+  closed: (nats, midge) => checkClosedOrigin(nats, midge, false),
   pause: async (nats, midge) => {
     await addStream(nats, "BIG", { retention });
     await addConsumer(nats, "BIG", "worker");

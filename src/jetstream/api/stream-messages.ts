@@ -14,6 +14,7 @@ import {
   timeNanos,
 } from "../../formats/json-kinds.ts";
 import { searchHeader } from "../../protocol/content-filter.ts";
+import { closureOf, migrationHeader } from "../../protocol/migration-copy.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import { type ReadResult, readLast, readMessage, readNext } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -60,7 +61,10 @@ export function getMessage(call: ApiCall): void {
     return;
   }
   const { readGate, config } = stream.access;
-  if (readGate && (readModeOf(config) === "linearizable" || keepsExpired(stream.access))) {
+  const closure = closureOf(config.metadata);
+  if (closure?.hasMoved && call.header(migrationHeader) === null) {
+    call.refuse(apiErrors.streamGeneral(closure.reason));
+  } else if (readGate && (readModeOf(config) === "linearizable" || keepsExpired(stream.access))) {
     // This server may have been replaced as the leader without knowing it, or be out of space.
     readGate.wait({ count: 1, byteLength: call.text.length }, (mayServe) =>
       mayServe ? replyWithMessage(call, stream, wanted) : call.refuse(apiErrors.clusterNotAvail),
@@ -182,8 +186,12 @@ export function deleteMessage(call: ApiCall): void {
     return;
   }
   const { access } = stream;
+  // A cutover deletes sequence 0, which no message has, to wait for the earlier entries.
+  const closure = wanted.seq === 0 ? null : closureOf(access.config.metadata);
   if (access.config.sealed) {
     call.refuse(apiErrors.streamSealed);
+  } else if (closure !== null) {
+    call.refuse(apiErrors.streamMsgDeleteFailed(closure.reason));
   } else if (access.config.denyDelete) {
     call.refuse(apiErrors.streamMsgDeleteFailed("message delete not permitted"));
   } else if (!access.removeMessage(wanted.seq, !wanted.no_erase, (error) => call.conclude(error))) {

@@ -4,6 +4,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { plural } from "../../base/plural.ts";
 import { EncodedJson, jsonPieces } from "../../formats/gradual-json.ts";
 import { flag, integer, type Kind, plainText, sequence, shape } from "../../formats/json-kinds.ts";
+import { closureOf } from "../../protocol/migration-copy.ts";
 import { apiErrors } from "../api-error.ts";
 import { withStreamLevel } from "../asset-level.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
@@ -137,8 +138,11 @@ export function purgeStream(call: ApiCall): void {
     return;
   }
   const { config } = stream.access;
+  const closure = closureOf(config.metadata);
   if (config.sealed) {
     call.refuse(apiErrors.streamSealed);
+  } else if (closure !== null) {
+    call.refuse(apiErrors.streamPurgeFailed(closure.reason));
   } else if (config.denyPurge) {
     call.refuse(apiErrors.streamPurgeFailed("stream purge not permitted"));
   } else {

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { Kvm } from "@nats-io/kv";
 import { Objm } from "@nats-io/obj";
+import { migrationHeader } from "../../../src/protocol/migration-copy.ts";
 import type { ApiSession, Json } from "../nats-stores/api-session.ts";
 import { waitUntil } from "../wait-until.ts";
 import { type Deployment, isOpen, migrate, publishMany, requireMigrate } from "./deployment.ts";
@@ -71,10 +72,12 @@ export async function contentsOf(session: ApiSession): Promise<Json> {
     const { config, state } = await session.require(`STREAM.INFO.${name}`);
     const messages: Json[] = [];
     for (let seq = 1; messages.length < state.messages; ) {
-      const { message } = await session.require(`STREAM.MSG.GET.${name}`, {
-        seq,
-        next_by_subj: ">",
-      });
+      // The header also reads a stream that has moved.
+      const { message } = await session.publish(
+        `$JS.API.STREAM.MSG.GET.${name}`,
+        JSON.stringify({ seq, next_by_subj: ">" }),
+        { [migrationHeader]: "true" },
+      );
       messages.push({
         ...message,
         data: Bun.hash(message.data ?? ""),

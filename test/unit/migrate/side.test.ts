@@ -13,6 +13,7 @@ test.each([
     const side = new Side(deps, "target", {
       client: { maxPayload: 1024 } as ClientConnection,
       prefix: "$JS.API",
+      address: "localhost:4222",
     });
     let sent = 0;
     spyOn(side, "sleep").mockResolvedValue();
