@@ -230,6 +230,15 @@ export class MetaGroup {
     return this.#replica?.isLeading === true;
   }
 
+  /** Whether the server belongs to this server's cluster, and is not silent. */
+  runsInOwnCluster(peer: PeerId): boolean {
+    const servers = this.state?.servers;
+    return (
+      servers?.get(peer)?.cluster === servers?.get(this.#peer)?.cluster &&
+      !this.#deps.replicator.silenceOf(peer).isSilent
+    );
+  }
+
   /**
    * Lowers the quorum at an operator's request, after most servers are permanently lost. A string
    * is the reason for a refusal.

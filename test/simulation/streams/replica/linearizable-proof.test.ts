@@ -85,10 +85,10 @@ test.each([false, true])(
   },
 );
 
-test("a mirror of an ordinary stream keeps responding while its server is cut off", async () => {
+test("a mirror of an ordinary stream keeps responding while it is cut off from all its replicas", async () => {
   const cluster = new StreamCluster(2);
   await cluster.play(async () => {
-    await api(cluster, 0, "STREAM.CREATE.S", { ...stream, num_replicas: 3, metadata: {} });
+    await api(cluster, 0, "STREAM.CREATE.S", { ...stream, metadata: {} });
     await cluster.ask(0, "s.lock", "old", succeeded);
     await api(cluster, 0, "STREAM.CREATE.M", { name: "M", mirror: { name: "S" } });
     await cluster.pause(2000);
@@ -124,7 +124,7 @@ test.each([1, 3])(
       };
       await cluster.ask(3, "$JS.API.STREAM.MSG.GET.M", { seq: 1 }, succeeded);
       expect(await settled()).toEqual(["none"]);
-      await api(cluster, 0, "STREAM.UPDATE.S", { ...stream, metadata: {} });
+      await api(cluster, 0, "STREAM.UPDATE.S", { ...stream, metadata: { "midge.reads": "" } });
       expect(await settled()).toEqual(["M"]);
       await api(cluster, 0, "STREAM.UPDATE.S", stream);
       expect(await settled()).toEqual(["none"]);
