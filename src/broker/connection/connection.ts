@@ -1,12 +1,10 @@
-// Manages one socket from open to close: it passes input to the fabric, stalls for full receivers
-// and decides when the output ends. It acts only on the fabric's outcomes; the session implements
-// the protocol.
+// Manages one socket from open to close: it passes the socket's events to its input and its output,
+// and decides when each of them ends. The session implements the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
 import { loadKind } from "../../base/load-cause.ts";
 import type { LoadMeter } from "../../base/load-meter.ts";
 import type { RecentRejections, RejectionCause } from "../../base/recent-rejections.ts";
-import type { JobQueue } from "../../base/scheduler.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls-session.ts";
@@ -17,31 +15,21 @@ import {
   errorLine,
   type Violation,
 } from "../../protocol/violation.ts";
-import { type Outcome, outcome } from "../../wasm/fabric.ts";
-import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { LimitedInput } from "../rate/limited-input.ts";
-import type { Router } from "../router.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
-import { freeChunk, minFreeableBytes } from "./chunk-memory.ts";
 import type { ClosingBacklogs } from "./closing-backlogs.ts";
 import type { ClosingSlots } from "./closing-slots.ts";
+import { ConnectionInput, type InputDeps } from "./connection-input.ts";
 import { connectionLabel } from "./connection-label.ts";
 import { ConnectionLoad } from "./connection-load.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
-import { ConnectionOutput, type OutputDeps, pingLength } from "./connection-output.ts";
-import {
-  type ConnectionSession,
-  type Decoder,
-  type OpResult,
-  opResult,
-  type PendingHandshake,
-} from "./connection-session.ts";
+import { ConnectionOutput, pingLength } from "./connection-output.ts";
+import type { ConnectionSession, PendingHandshake } from "./connection-session.ts";
 import type { DeadlineWheel, WheelItem } from "./deadline-wheel.ts";
 import { FinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushTarget } from "./flush-list.ts";
-import type { InputPauses } from "./input-pauses.ts";
 import {
-  type InputState,
   type LifeCycle,
   open,
   reasonAfterInput,
@@ -54,7 +42,6 @@ import type {
   BlockedState,
   LinkKind,
   Publisher,
-  PublisherKind,
   RecentReceivers,
   Speed,
   WriteLimits,
@@ -63,35 +50,21 @@ import { hasPaused } from "./stall-rule.ts";
 
 const letterO = 0x4f;
 
-/**
- * After this many handoff rows from one chunk, output is flushed before the rest is processed.
- * Later flushes are rarer, because a client that sent still more has enough to do.
- */
-const firstPartRows = 128;
-const laterPartRows = 1024;
-
 /** The dependencies shared by all connections of a broker. */
-export interface ConnectionDeps extends OutputDeps {
-  readonly router: Router;
+export interface ConnectionDeps extends InputDeps {
   readonly log: Log;
   readonly load: LoadMeter;
   readonly serverId: string;
-  readonly inputPauses: InputPauses;
   readonly closingSlots: ClosingSlots;
   readonly closingBacklogs: ClosingBacklogs;
   readonly wheel: DeadlineWheel<Connection>;
-  /** Shares the time of a turn among publishers whose messages cause much work. */
-  readonly publishing: JobQueue;
   readonly rejections: RecentRejections;
-  connectionOf(slot: SlotIndex): Connection | undefined;
   /**
    * Called while the slot is still open, so that its counters can be read. Returns a callback to
    * run after the slot is closed.
    */
   onClosing(connection: Connection, reason: ClosedReason): () => void;
   onSlowConsumer(connection: Connection, reason: ClosedReason): void;
-  /** Called when a publisher is stalled. */
-  onStall(): void;
 }
 
 export class Connection implements SocketHandlers, FlushTarget, Publisher, WheelItem {
@@ -133,19 +106,12 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   pingedAtMillis = 0;
   /** The number of unanswered PINGs. */
   pingsOut = 0;
-  /** Set once the connection has had a rate limit. */
-  #limited: LimitedInput | null = null;
   /** Called after each part of the input has been processed. */
   afterInput: (() => void) | null = null;
   readonly #deps: ConnectionDeps;
-  #decoder: Decoder;
   #session: ConnectionSession | null = null;
   #life: LifeCycle = open;
-  #input: InputState = "flowing";
-  /** Mirrors the socket, to save calls. */
-  #isPaused = false;
-  #mustSendViolation = false;
-  #waiting: Uint8Array[] | null = null;
+  readonly #input: ConnectionInput;
   readonly #output: ConnectionOutput;
   readonly #load: ConnectionLoad;
   /** Set until the PROXY and TLS phases are complete. */
@@ -160,9 +126,9 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   ) {
     this.#deps = deps;
     this.#output = new ConnectionOutput(this, deps);
+    this.#input = new ConnectionInput(this, deps, this.#output);
     this.#load = new ConnectionLoad(this, deps.serverId);
     this.socket = socket;
-    this.#decoder = deps.fabric;
     this.origin = origin;
     this.tls = origin?.tls ?? socket.tls ?? null;
     this.cid = cid;
@@ -180,7 +146,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     trace: ProtocolTrace | null = null,
   ): void {
     this.#session = session;
-    this.#decoder = session.decoder ?? this.#deps.fabric;
+    this.#input.decodeWith(session.decoder ?? this.#deps.fabric);
     this.#handshake = handshake;
     this.#output.trace = trace;
     if (handshake === null) {
@@ -211,6 +177,11 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     return this.#life.kind === "closed";
   }
 
+  /** Whether the peer was sent its last bytes, so that its further input is discarded. */
+  get isDisconnected(): boolean {
+    return this.#life.kind === "disconnected";
+  }
+
   get linkKind(): LinkKind | null {
     const kind = this.#session?.kind;
     if (kind === "route" || kind === "gateway") {
@@ -220,7 +191,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   get isSuspended(): boolean {
-    return this.#input !== "flowing";
+    return this.#input.isSuspended;
   }
 
   get session(): ConnectionSession | null {
@@ -228,13 +199,12 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   get limited(): LimitedInput | null {
-    return this.#limited;
+    return this.#input.limited;
   }
 
   /** Passes all further input through a rate limit. */
   limitBy(limited: LimitedInput): void {
-    this.#limited = limited;
-    this.#decoder = limited;
+    this.#input.limitBy(limited);
   }
 
   get lastActivityWallMillis(): number {
@@ -262,8 +232,8 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   #data(chunk: Uint8Array): void {
-    if (this.isClosed || this.#life.kind === "disconnected") {
-      this.#limited?.discard(chunk);
+    if (this.isClosed || this.isDisconnected) {
+      this.limited?.discard(chunk);
       return;
     }
     const now = this.#deps.clock.monotonicMillis();
@@ -279,13 +249,10 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       try {
         this.#handshake.data(chunk);
       } catch (error) {
-        this.#closeAfter(error);
+        this.closeAfter(error);
       }
-    } else if (this.isSuspended || this.#waitsForLink()) {
-      this.#waiting ??= [];
-      this.#waiting.push(chunk);
     } else {
-      this.#receive(chunk, now);
+      this.#input.receive(chunk, now);
     }
   }
 
@@ -351,47 +318,22 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
 
   /** If input is waiting, postpones the close until that is processed, and returns true. */
   #endsAfterInput(reason: ClosedReason): boolean {
-    if (!((this.isSuspended || this.#limited?.hasBacklog) && this.#carriesMessages)) {
+    if (!((this.isSuspended || this.limited?.hasBacklog) && this.#carriesMessages)) {
       return false;
     }
     if (!this.isEnding) {
       this.#life = toEnding(this.#life, "inputEnded", reason);
     }
-    this.#limited?.onDisconnected();
+    this.limited?.onDisconnected();
     this.#session?.onPeerClosed?.();
     return true;
   }
 
   // --- bytes in
 
-  /**
-   * A socket whose output has ended is read to its end, so that the peer receives the final bytes
-   * instead of a reset.
-   */
-  #reviewPause(): void {
-    this.#setPaused(
-      (this.isSuspended || this.#limited?.isFull === true) && this.#life.kind !== "disconnected",
-    );
-  }
-
-  /**
-   * Stops processing input until resumeInput(), because an operation awaits a decision or a
-   * receiver is full.
-   */
+  /** Stops processing input until resumeInput(), because an operation awaits a decision. */
   suspendInput(): void {
-    this.#decoder.saveInput(this.slot);
-    this.#input = "suspended";
-    this.#reviewPause();
-  }
-
-  /** Call this only between two parts of the input, when the decoder has nothing to set aside. */
-  #waitsForLink(): boolean {
-    if (!this.#deps.inputPauses.mustWait(this)) {
-      return false;
-    }
-    this.#input = "suspended";
-    this.#reviewPause();
-    return true;
+    this.#input.suspend();
   }
 
   /** Resumes processing input after suspendInput(). */
@@ -405,27 +347,12 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
   }
 
   #resumeInput(): void {
-    if (!this.isSuspended || this.isClosed || this.#waitsForLink()) {
-      return;
-    }
-    this.#input = "flowing";
-    this.lastInMillis = this.#deps.clock.monotonicMillis();
-    this.#deps.slowConsumers.recorder.start(this);
-    this.#run(this.#decoder.resume(this.slot));
-    while (!this.isSuspended && !this.isClosed && this.#waiting !== null) {
-      const chunk = this.#waiting.shift();
-      if (chunk === undefined) {
-        this.#waiting = null;
-      } else {
-        this.#receive(chunk, this.#deps.clock.monotonicMillis());
-      }
-    }
-    if (this.isClosed) {
+    if (!this.#input.resume() || this.isClosed) {
       return;
     }
     const reason = reasonAfterInput(this.#life);
     if (reason === null) {
-      this.#reviewPause();
+      this.#input.reviewPause();
     } else if (!this.#endsAfterInput(reason)) {
       this.closeFor(reason);
     }
@@ -437,195 +364,15 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    */
   continueBacklog(): void {
     if (!this.isSuspended && !this.isClosed) {
-      this.#input = "suspended";
+      this.#input.suspendForBacklog();
       this.resumeInput();
     }
   }
 
-  #receive(chunk: Uint8Array, now: number): void {
-    this.#output.trace?.received(chunk);
-    this.#deps.slowConsumers.recorder.start(this);
-    const first = this.#decoder.ingest(this.slot, chunk, now);
-    const ownsChunk = this.socket.kind === "tcp" || this.origin?.httpGateway !== undefined;
-    if (ownsChunk && this.#decoder.keepsChunks !== true) {
-      freeChunk(chunk, minFreeableBytes);
-    }
-    this.#run(first);
-  }
-
-  #run(first: Outcome): void {
-    const { fabric, router, flushList, slowConsumers } = this.#deps;
-    let next = first;
-    let shouldContinue = true;
-    let rowsToPart = firstPartRows;
-    router.linkReads.note(this.#session);
-    router.highBacklog = null;
-    while (shouldContinue) {
-      const rows = fabric.rows.count;
-      // A decoder other than the fabric returns `outcome.rows` even if its publishes have already
-      // been routed.
-      let mayStall = rows > 0 || next === outcome.rows;
-      if (rows > 0) {
-        router.route();
-        rowsToPart -= rows;
-      }
-      if (rowsToPart <= 0 && next === outcome.rows) {
-        // This also sends the deliveries of consumers, which are not this connection's messages.
-        slowConsumers.recorder.stop();
-        flushList.flushPart();
-        slowConsumers.recorder.start(this);
-        rowsToPart = laterPartRows;
-      }
-      shouldContinue = !this.isClosed && next !== outcome.done && this.#actOn(next);
-      if (next === outcome.op) {
-        // A mapped or traced publish also produces rows, or has already routed them.
-        router.route();
-        mayStall = true;
-      }
-      if (this.#waitsForReceiver(mayStall) || (shouldContinue && this.#waitsForTurn(next))) {
-        shouldContinue = false;
-      }
-      if (shouldContinue) {
-        next = this.#decodeMore();
-      }
-    }
-    slowConsumers.recorder.stop();
-    if (this.#limited?.isFull) {
-      this.#reviewPause();
-    }
-    this.afterInput?.();
-    flushList.want();
-  }
-
-  #decodeMore(): Outcome {
-    const next = this.#decoder.resume(this.slot);
-    if (this.#mustSendViolation) {
-      this.#mustSendViolation = false;
-      this.#session?.afterResume?.();
-    }
-    return next;
-  }
-
-  /**
-   * Stalls this connection if its messages filled a receiver that no outcome reports: one that
-   * routing passed them to, possibly in another account, or a link that they were forwarded to.
-   */
-  #waitsForReceiver(wasRouted: boolean): boolean {
-    const { fabric } = this.#deps;
-    const full = wasRouted ? fabric.takeStall() : noSlot;
-    const fullLink = this.linkKind === null ? noSlot : fabric.takeFullLink();
-    if (this.isClosed || this.isSuspended || this.#mustSendViolation) {
-      return false;
-    }
-    return (
-      (full !== noSlot && this.#waitsFor(full, "indirect")) ||
-      (fullLink !== noSlot && this.#waitsFor(fullLink, "forwarded")) ||
-      this.#waitsForBacklog()
-    );
-  }
-
-  /**
-   * Stalls this connection if its messages went to an internal subscriber that is falling behind.
-   */
-  #waitsForBacklog(): boolean {
-    const { router, slowConsumers } = this.#deps;
-    const backlog = router.highBacklog;
-    if (backlog === null) {
-      return false;
-    }
-    router.highBacklog = null;
-    const isShared = this.#session?.sharesReplication === true;
-    const mustWait = slowConsumers.mustWaitForBacklog(backlog, this, isShared);
-    if (mustWait) {
-      this.suspendInput();
-    }
-    return mustWait;
-  }
-
-  /**
-   * If the turn's budget is used up, suspends the connection so that others run before the rest of
-   * its input. Returns whether it did.
-   */
-  #waitsForTurn(after: Outcome): boolean {
-    const { publishing, flushList } = this.#deps;
-    const isBehind = after === outcome.flush && flushList.isBehind;
-    const isOver = isBehind || (after !== outcome.op && publishing.isSpent);
-    if (isOver) {
-      this.suspendInput();
-      this.#input = "deferred";
-      publishing.add("publisher", () => {
-        if (this.#input === "deferred") {
-          this.resumeInput();
-        }
-      });
-    }
-    return isOver;
-  }
-
-  /** Returns whether the rest of the input may be processed. */
-  #actOn(what: Outcome): boolean {
-    if (what === outcome.op) {
-      const result = this.#decide();
-      this.#mustSendViolation = result === opResult.resumeAndReport;
-      return result !== opResult.stop && !this.isClosed;
-    }
-    if (what === outcome.flush) {
-      this.#deps.flushList.flushFilled();
-      return !this.isClosed;
-    }
-    const kind = this.linkKind === null ? "direct" : "indirect";
-    return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy, kind);
-  }
-
-  /**
-   * The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not
-   * handle itself.
-   */
-  #decide(): OpResult {
-    try {
-      return this.#session?.decide?.(this.#deps.fabric.op) ?? opResult.stop;
-    } catch (error) {
-      this.#closeAfter(error);
-      return opResult.stop;
-    }
-  }
-
-  #closeAfter(error: unknown): void {
+  /** Closes the connection because its input has caused this exception. */
+  closeAfter(error: unknown): void {
     this.#deps.log.error(`${this.label} - ${containedError(error)}`);
     this.closeFor(closedReason.protocolViolation);
-  }
-
-  /**
-   * Stalls this connection, if necessary, for a receiver that was found full. Returns whether
-   * processing must stop.
-   */
-  #waitsFor(slot: SlotIndex, kind: PublisherKind): boolean {
-    const { slowConsumers } = this.#deps;
-    const receiver = this.#deps.connectionOf(slot);
-    if (receiver === undefined) {
-      return false;
-    }
-    receiver.flushTouched();
-    if (this.isClosed) {
-      return true;
-    }
-    if (!slowConsumers.mustSuspend(receiver, kind, this)) {
-      return false;
-    }
-    this.#deps.onStall();
-    this.suspendInput();
-    return true;
-  }
-
-  #setPaused(isPaused: boolean): void {
-    if (this.#isPaused !== isPaused) {
-      this.#isPaused = isPaused;
-      if (isPaused) {
-        this.socket.pause();
-      } else {
-        this.socket.resume();
-      }
-    }
   }
 
   /**
@@ -635,7 +382,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     this.#handshake = null;
     this.#session?.awaitPeer();
     if (rest.length > 0) {
-      this.#receive(rest, this.lastInMillis);
+      this.#input.process(rest, this.lastInMillis);
     }
   }
 
@@ -711,7 +458,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
    * processed, at the limited rate.
    */
   sendViolationKeepingInput(result: ClosingViolation): void {
-    const isLimited = this.#limited !== null;
+    const isLimited = this.limited !== null;
     if (!(isLimited && this.disconnectKeepingInput(result.reason, errorLine(result)))) {
       this.sendViolation(result);
     }
@@ -732,7 +479,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
       const finalBytes = this.#output.takeFinalWrites();
       this.#life = toEnding(this.#life, "disconnected", reason);
       this.#output.end();
-      this.#setPaused(false);
+      this.#input.readToEnd();
       this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
     }
     return stays;
@@ -804,16 +551,13 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     if (lastPacket) {
       this.write(lastPacket);
     }
-    for (const chunk of this.#waiting ?? []) {
-      this.#limited?.discard(chunk);
-    }
+    this.#input.dropWaiting();
     if (this.#dropsInput(reason)) {
       deps.log.warn(`${this.label} - Dropped the input that was still waiting (${reason})`);
     }
     const onSlotClosed = deps.onClosing(this, reason);
     this.#life = toClosed(former);
-    this.#input = "flowing";
-    this.#waiting = null;
+    this.#input.close();
     this.#handshake?.end();
     this.#handshake = null;
     const ownsSocket = former.kind !== "socketClosed" && former.kind !== "disconnected";
@@ -834,7 +578,7 @@ export class Connection implements SocketHandlers, FlushTarget, Publisher, Wheel
     }
     // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would
     // lose the final writes.
-    this.#setPaused(false);
+    this.#input.readToEnd();
     if (!isHandedOver) {
       this.#output.sendFinalWrites(new FinalWrites(finalBytes, reason));
     }

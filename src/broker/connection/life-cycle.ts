@@ -57,10 +57,3 @@ export function recordedReason(state: LifeCycle, given: ClosedReason): ClosedRea
 export function reasonAfterInput(state: LifeCycle): ClosedReason | null {
   return "reason" in state && state.kind !== "halfClosed" ? state.reason : null;
 }
-
-/**
- * - `flowing`: input is processed when it arrives.
- * - `suspended`: it stays in the slot or in the connection until `resumeInput` is called.
- * - `deferred`: the same, but it only waits for a later turn.
- */
-export type InputState = "flowing" | "suspended" | "deferred";
