@@ -1,3 +1,6 @@
+// Looks up the account of a login in operator mode. It applies the list of pinned accounts, and
+// provides a stand-in for a system account whose JWT has not arrived.
+
 import type { ServiceResult } from "../auth/auth-result.ts";
 import { claimsWithoutJwt } from "../auth/jwt/account-claims.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";

@@ -1,3 +1,5 @@
+// Determines from the configuration which operators the server trusts, and its system account.
+
 import { previewJwt } from "../auth/jwt/jwt.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
 import { readUserClaims } from "../auth/jwt/user-claims.ts";
