@@ -27,7 +27,7 @@ export const doctorCommand: Command = {
   summary: "diagnose a store or a running server and suggest fixes",
   forms: ["DIR [-c FILE] [--quick] [--json]", "URL|HOST:PORT [--json]"],
   description: `Checks a store_dir that no server is using, or a running server and its cluster through the monitoring port.
-The exit code is 1 if there is an error.`,
+For http_auth, put the user into the URL, and the password into $MIDGE_HTTP_PASSWORD. The exit code is 1 if there is an error.`,
   flags: [
     {
       names: ["c", "config"],
@@ -102,13 +102,26 @@ function isUrl(target: string): boolean {
   return /^https?:\/\//i.test(target);
 }
 
+/** Other users of the machine can read a command's arguments, but not its environment. */
+function withPassword(target: string, { process }: Host): string {
+  const url = new URL(target);
+  if (url.username !== "" && url.password === "") {
+    url.password = encodeURIComponent(process.environment("MIDGE_HTTP_PASSWORD") ?? "");
+  }
+  return url.href;
+}
+
 async function* examine(
   { target, config, isQuick }: DoctorArguments,
   host: Host,
   ports: ConfigPorts,
 ): AsyncIterable<Diagnostic> {
   if (isUrl(target)) {
-    yield* examineServerAndMemory(host.httpClient, target, host.clock.wallMillis());
+    yield* examineServerAndMemory(
+      host.httpClient,
+      withPassword(target, host),
+      host.clock.wallMillis(),
+    );
     return;
   }
   const path = host.disk.absolute(target);

@@ -2,7 +2,7 @@
 // the guide prints them.
 
 import { describe, expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "@nats-io/transport-node";
 import { HeldPorts } from "../support/held-ports.ts";
@@ -92,7 +92,14 @@ class Site implements AsyncDisposable {
       return { code: await Bun.spawn(["sh", "-c", command]).exited, stdout: "" };
     }
     writeFileSync(join(this.#root.path, "nats-server.conf"), this.#configOf(index));
-    const { code, stdout, stderr } = await runProgram(args, this.#root.path, limitMillis);
+    const { path } = this.#root;
+    mkdirSync(join(path, "nats/context"), { recursive: true });
+    for (const user of ["app", "sys"]) {
+      const context = JSON.stringify({ user, password: "secret" });
+      writeFileSync(join(path, `nats/context/${user}.json`), context);
+    }
+    const variables = { XDG_CONFIG_HOME: path };
+    const { code, stdout, stderr } = await runProgram(args, path, limitMillis, variables);
     return { code, stdout: stdout + stderr };
   }
 

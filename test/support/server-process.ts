@@ -175,9 +175,11 @@ export async function runProgram(
   flags: readonly string[],
   cwd: string,
   limitMillis = 8000,
+  variables: Readonly<Record<string, string>> = {},
 ): Promise<ProgramResult> {
   const child = Bun.spawn([...serverCommand(), ...flags], {
     cwd,
+    env: { ...process.env, ...variables },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: limitMillis,
     killSignal: "SIGKILL",

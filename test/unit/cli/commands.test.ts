@@ -89,6 +89,16 @@ test("doctor takes an address without a scheme, and prints names unchanged", asy
   expect(await run("doctor LOYALTY_PROGRAM")).toStartWith("LOYALTY_PROGRAM: ");
 });
 
+test("doctor takes the monitoring password from a variable", async () => {
+  const password = "p@ss:%41/ü";
+  const config = `http_auth { user: ops, password: "${password}" }`;
+  await using server = await createServer({ httpPort: 0, config });
+  const command = `doctor ${server.monitorUrl?.replace("//", "//ops@")}`;
+  const variables = { MIDGE_HTTP_PASSWORD: password };
+  expect(await run(command, { variables })).toEndWith("no problems found\nexit 0");
+  expect(await run(command)).toEndWith("exit 1");
+});
+
 test("a login tries every server, and takes its settings from flags, variables and contexts", async () => {
   using home = temporaryDirectory();
   await using server = await createServer({ jetStream: true, user: "app", password: "secret" });
