@@ -88,3 +88,20 @@ export function countBelow(ascending: ArrayLike<number>, limit: number): number 
   }
   return low;
 }
+
+/**
+ * Returns the first whole number from `start` up to `end` that meets a condition, or else `end`.
+ * All numbers after it must meet the condition too. Hot paths have their own loops instead.
+ */
+export function firstWhere(start: number, end: number, isMet: (at: number) => boolean): number {
+  let [low, high] = [start, end];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if (isMet(middle)) {
+      high = middle;
+    } else {
+      low = middle + 1;
+    }
+  }
+  return low;
+}

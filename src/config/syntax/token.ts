@@ -1,6 +1,8 @@
 // Defines the lexer's tokens. Their lines and columns are computed on demand, because most are
 // never needed.
 
+import { countBelow } from "../../base/lists.ts";
+
 export type TokenKind =
   | "key"
   | "string"
@@ -78,17 +80,7 @@ export class SourceLines {
 
   #breaksBefore(at: number): number {
     this.#breaks ??= breaksOf(this.#text);
-    let low = 0;
-    let high = this.#breaks.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#breaks[middle] ?? 0) < at) {
-        low = middle + 1;
-      } else {
-        high = middle;
-      }
-    }
-    return low;
+    return countBelow(this.#breaks, at);
   }
 }
 

@@ -2,6 +2,7 @@
 // removes all messages on the filter's subjects below a sequence.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
+import { firstWhere } from "../../base/lists.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { linkCost, maxStepCost } from "../store/index/search-costs.ts";
 import { largestJump, type MessageStore } from "../store/message-store.ts";
@@ -120,12 +121,8 @@ export function* firstKept(
   let first = limit;
   if (wanted.isAll) {
     // A binary search, which reads no message.
-    for (let low = 1; keep > 0 && low < first; ) {
-      const middle = low + Math.ceil((first - low) / 2);
-      [low, first] =
-        index.countBetween(middle, limit - 1) >= keep ? [middle, first] : [low, middle - 1];
-    }
-    return first;
+    const keepsTooFew = (from: number): boolean => index.countBetween(from, limit - 1) < keep;
+    return keep > 0 && limit > 1 ? firstWhere(2, limit + 1, keepsTooFew) - 1 : limit;
   }
   let spent = 0;
   for (let left = keep; left > 0 && first > 0; left--) {

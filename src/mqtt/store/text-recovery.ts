@@ -3,6 +3,7 @@
 // an invalid byte, and so numbered the later deliveries of a session differently.
 
 import { bytesAsLatin1 } from "../../base/latin1-text.ts";
+import { firstWhere } from "../../base/lists.ts";
 import type { Message } from "../message/message.ts";
 import type { Operation } from "./operations.ts";
 import type { StoredInterest } from "./stored-interest.ts";
@@ -45,16 +46,6 @@ function recoveredPublish(misread: Publish): Publish {
       };
 }
 
-/** Returns the first number below `end` from which a condition is met, or else `end`. */
-function firstWhere(end: number, isMet: (number: number) => boolean): number {
-  let [low, high] = [0, end];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    [low, high] = isMet(middle) ? [low, middle] : [middle + 1, high];
-  }
-  return low;
-}
-
 /** Lists the delivery numbers at which a message was misread, in ascending order. */
 class Misreadings {
   readonly #byWriter: Map<string, number[]> = new Map();
@@ -70,7 +61,7 @@ class Misreadings {
     let count = 0;
     for (const [writer, numbers] of this.#byWriter) {
       count +=
-        writer === server ? 0 : firstWhere(numbers.length, (at) => (numbers[at] ?? 0) >= end);
+        writer === server ? 0 : firstWhere(0, numbers.length, (at) => (numbers[at] ?? 0) >= end);
     }
     return count;
   }
@@ -162,7 +153,7 @@ export class TextRecovery {
     const { missing, surplus, unsendable } = differences;
     const onServer = (own: number): number =>
       own - missing.countBelow(own, server) + surplus.countBelow(own + 1, server);
-    const number = firstWhere(session.queue.end, (one) => onServer(one) > acknowledged) - 1;
+    const number = firstWhere(0, session.queue.end, (one) => onServer(one) > acknowledged) - 1;
     const isUnsent = missing.has(number, server) || unsendable.has(number, server);
     return onServer(number) === acknowledged && !isUnsent ? number : -1;
   }

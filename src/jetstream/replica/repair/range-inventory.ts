@@ -2,6 +2,7 @@
 // differ.
 
 import { fnvOffsetBasis, fnvPrime } from "../../../base/fnv.ts";
+import { firstWhere } from "../../../base/lists.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { runAt, type SequenceState, type StoreIntegrity } from "../../store/store-integrity.ts";
 import { addRun, eachRun, type Inventory, type Runs } from "./repair-message.ts";
@@ -115,15 +116,7 @@ function stateIn(inventory: Inventory | null, sequence: number): SequenceState {
 }
 
 function includes(runs: Runs, sequence: number): boolean {
-  let [low, high] = [0, runs.length / 2];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((runs[middle * 2 + 1] ?? 0) < sequence) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
+  const low = firstWhere(0, runs.length / 2, (run) => (runs[run * 2 + 1] ?? 0) >= sequence);
   return (runs[low * 2] ?? Number.POSITIVE_INFINITY) <= sequence;
 }
 

@@ -4,6 +4,7 @@
 //
 //   version | messages | tags | hasExpiries | block table | subject table | page table | pages
 
+import { firstWhere } from "../../../base/lists.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { checksumBytes } from "../../../storage/log/record.ts";
@@ -211,17 +212,7 @@ export class ObjectIndex {
 
 /** Returns the position of the last value that is at most `value`, or -1. */
 function lastAtMost(ascending: Float64Array, value: number): number {
-  let low = 0;
-  let high = ascending.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ascending[middle] ?? 0) <= value) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return low - 1;
+  return firstWhere(0, ascending.length, (at) => (ascending[at] ?? 0) > value) - 1;
 }
 
 /** Every table entry takes at least one byte, which bounds what malformed input can allocate. */

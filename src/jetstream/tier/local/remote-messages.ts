@@ -2,6 +2,7 @@
 // indexes. Nothing here downloads a message. Methods that need an object's index throw
 // UnreadableError if it cannot be read.
 
+import { firstWhere } from "../../../base/lists.ts";
 import type { SequenceSet } from "../../../base/sequence-set.ts";
 import { TextBytes } from "../../../base/text-bytes.ts";
 import type { MessageIndex } from "../../store/index/message-index.ts";
@@ -36,17 +37,7 @@ interface Matches {
 
 /** Returns the position of the first object whose last sequence is at least `sequence`. */
 export function positionOf(objects: readonly RemoteObject[], sequence: number): number {
-  let low = 0;
-  let high = objects.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((objects[middle]?.lastSequence ?? 0) < sequence) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return low;
+  return firstWhere(0, objects.length, (at) => (objects[at]?.lastSequence ?? 0) >= sequence);
 }
 
 export class RemoteMessages implements RemoteSearch {

@@ -3,6 +3,7 @@
 // their objects.
 
 import { backoffMillis } from "../../../base/backoff.ts";
+import { firstWhere } from "../../../base/lists.ts";
 import { messageOrRethrow } from "../../../base/server-error.ts";
 import { Timer } from "../../../base/timer.ts";
 import { MessageView } from "../../store/message-view.ts";
@@ -234,12 +235,9 @@ export class EvictionGuard implements Disposable {
 
 /** Searches by counting, which needs no read. */
 function lastPresent({ index }: StreamCore["store"], object: RemoteObject): number {
-  let [low, high] = [object.firstSequence, object.lastSequence];
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2);
-    [low, high] = index.countBetween(middle, high) > 0 ? [middle, high] : [low, middle - 1];
-  }
-  return low;
+  const { firstSequence, lastSequence } = object;
+  const isEmptyFrom = (from: number): boolean => index.countBetween(from, lastSequence) === 0;
+  return firstWhere(firstSequence + 1, lastSequence + 1, isEmptyFrom) - 1;
 }
 
 function about({ name }: RemoteObject, result: CheckResult): CheckResult {

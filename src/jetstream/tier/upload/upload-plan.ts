@@ -11,6 +11,7 @@ import { attemptRead } from "../../store/unreadable.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { TierConfig } from "../../stream/config/tier-config.ts";
 import { maxObjectBytes, maxObjectIndexBytes, maxObjectMessages } from "../format/object-format.ts";
+import { positionOf } from "../local/remote-messages.ts";
 
 /**
  * An upload starts when this share of `local_bytes` is waiting, so that it ends before the limit is
@@ -88,16 +89,7 @@ export function objectFrom(
   objects: readonly RemoteObject[],
   sequence: number,
 ): RemoteObject | undefined {
-  let [low, high] = [0, objects.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((objects[middle]?.lastSequence ?? 0) < sequence) {
-      low = middle + 1;
-    } else {
-      high = middle;
-    }
-  }
-  return objects[low];
+  return objects[positionOf(objects, sequence)];
 }
 
 /**
