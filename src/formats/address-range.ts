@@ -1,11 +1,9 @@
 // Parses and matches IP addresses and CIDR ranges such as `10.1.0.0/16` or `fd00::/8`. An
 // IPv4-mapped IPv6 address is treated as the IPv4 address.
 
+import ipaddr from "ipaddr.js";
+
 const ipv4Bytes = 4;
-const ipv6Groups = 8;
-const mappedPrefix = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255];
-const byteForm = /^(?:0|[1-9]\d{0,2})$/;
-const groupForm = /^[0-9a-f]{1,4}$/i;
 
 export interface AddressRange {
   readonly bytes: readonly number[];
@@ -32,14 +30,10 @@ export function parseAddressOrRange(text: string): AddressRange | null {
 
 export function isInRange(address: string, range: AddressRange): boolean {
   const bytes = parseAddress(address);
-  if (bytes?.length !== range.bytes.length) {
-    return false;
-  }
-  return bytes.every((byte, at) => {
-    const wanted = Math.min(8, Math.max(0, range.bits - at * 8));
-    const mask = (0xff00 >> wanted) & 0xff;
-    return (byte & mask) === ((range.bytes[at] ?? 0) & mask);
-  });
+  return (
+    bytes?.length === range.bytes.length &&
+    ipaddr.fromByteArray([...bytes]).match(ipaddr.fromByteArray([...range.bytes]), range.bits)
+  );
 }
 
 /**
@@ -51,41 +45,19 @@ export function parseAddress(text: string): readonly number[] | null {
     return parseIpv4(text);
   }
   const bytes = parseIpv6(text.split("%", 1)[0] ?? "");
-  return bytes !== null && mappedPrefix.every((byte, at) => bytes[at] === byte)
-    ? bytes.slice(-ipv4Bytes)
-    : bytes;
+  const isMapped = bytes !== null && new ipaddr.IPv6([...bytes]).isIPv4MappedAddress();
+  return isMapped ? bytes.slice(-ipv4Bytes) : bytes;
 }
 
+/** Rejects the octal, hexadecimal and short forms, as Go does. */
 export function parseIpv4(text: string): readonly number[] | null {
-  const parts = text.split(".");
-  const bytes = parts.map((part) => (byteForm.test(part) ? Number(part) : 256));
-  return bytes.length === ipv4Bytes && bytes.every((byte) => byte < 256) ? bytes : null;
+  return ipaddr.IPv4.isValidFourPartDecimal(text) ? ipaddr.IPv4.parse(text).toByteArray() : null;
 }
 
+/** Rejects a zone, and an embedded IPv4 address that `parseIpv4` rejects. */
 export function parseIpv6(text: string): readonly number[] | null {
-  const halves = text.split("::");
-  const [head = null, tail = null] = halves.map(groupBytes);
-  if (halves.length > 2 || head === null || (halves.length === 2 && tail === null)) {
-    return null;
-  }
-  const missing = ipv6Groups * 2 - head.length - (tail?.length ?? 0);
-  const isWhole = halves.length === 1 ? missing === 0 : missing >= 2;
-  return isWhole ? [...head, ...Array<number>(missing).fill(0), ...(tail ?? [])] : null;
-}
-
-function groupBytes(text: string): readonly number[] | null {
-  const bytes: number[] = [];
-  const groups = text === "" ? [] : text.split(":");
-  for (const [at, group] of groups.entries()) {
-    const ipv4 = at === groups.length - 1 && group.includes(".") ? parseIpv4(group) : null;
-    if (ipv4 !== null) {
-      bytes.push(...ipv4);
-    } else if (groupForm.test(group)) {
-      const value = Number.parseInt(group, 16);
-      bytes.push(value >> 8, value & 255);
-    } else {
-      return null;
-    }
-  }
-  return bytes;
+  const last = text.slice(text.lastIndexOf(":") + 1);
+  const isValid = (!/[.%]/.test(last) || parseIpv4(last) !== null) && ipaddr.IPv6.isValid(text);
+  // The library would take ::1.2.3.4 for the mapped address ::ffff:1.2.3.4.
+  return isValid ? ipaddr.IPv6.parse(text.replace(/^::(\d+\.)/, "0::$1")).toByteArray() : null;
 }

@@ -7,17 +7,10 @@ import { bigNanosPerSecond } from "../base/time-units.ts";
 import { writeDigits } from "./digits.ts";
 import { goQuote } from "./go-quote.ts";
 
-const secondsPerDay = 86_400;
-const minutesPerDay = 1440;
-/**
- * The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970.
- */
-const daysPerCycle = 146_097;
-const daysBeforeEpoch = 719_468;
-
 const maxDuration = (1n << 63n) - 1n;
+/** Go accepts no leap second, and an offset of 24 hours, which Temporal does not. */
 const timeForm =
-  /^(\d{4})-(\d{2})-(\d{2})T(\d{2}):(\d{2}):(\d{2})(?:\.(\d+))?(?:Z|([+-])(\d{2}):(\d{2}))$/;
+  /^(\d{4}-\d\d-\d\dT\d\d:\d\d:[0-5]\d)(\.\d+)?(?:Z|([+-])([01]\d|2[0-4]):([0-5]\d))$/;
 const durationPart = /^(\d*)(?:\.(\d*))?([^\d.]*)/;
 
 const unitNanos: ReadonlyMap<string, bigint> = new Map([
@@ -75,12 +68,13 @@ export function goTime(nanos: bigint): string {
   return textAt(bytes, 0, end + 1);
 }
 
+/** A time that RFC 3339 cannot express, such as a JWT's distant expiry, gets the nearest minute. */
 function minuteText(sinceEpoch: number): string {
-  const days = Math.floor(sinceEpoch / minutesPerDay);
-  const ofDay = sinceEpoch - days * minutesPerDay;
-  const { year, month, day } = civilDate(days);
-  const clock = `${pad(Math.floor(ofDay / 60), 2)}:${pad(ofDay % 60, 2)}`;
-  return `${pad(year, 4)}-${pad(month, 2)}-${pad(day, 2)}T${clock}:`;
+  const nanos = BigInt(sinceEpoch) * 60n * bigNanosPerSecond;
+  const instant = new Temporal.Instant(
+    nanos < minTimeNanos ? minTimeNanos : nanos > maxTimeNanos ? maxTimeNanos : nanos,
+  );
+  return instant.toString({ smallestUnit: "minute" }).replace("Z", ":");
 }
 
 /**
@@ -161,23 +155,6 @@ function pad(value: number, width: number): string {
   return text.length < width ? text.padStart(width, "0") : text;
 }
 
-/** Days since 1970 to a date, counting years from March so that the leap day comes last. */
-export function civilDate(day: number): { year: number; month: number; day: number } {
-  const shifted = day + daysBeforeEpoch;
-  const cycle = Math.floor(shifted / daysPerCycle);
-  const ofCycle = shifted - cycle * daysPerCycle;
-  const leaps =
-    Math.floor(ofCycle / 1460) - Math.floor(ofCycle / 36_524) + Math.floor(ofCycle / 146_096);
-  const yearOfCycle = Math.floor((ofCycle - leaps) / 365);
-  const ofYear =
-    ofCycle - (365 * yearOfCycle + Math.floor(yearOfCycle / 4) - Math.floor(yearOfCycle / 100));
-  const monthFromMarch = Math.floor((5 * ofYear + 2) / 153);
-  const dayOfMonth = ofYear - Math.floor((153 * monthFromMarch + 2) / 5) + 1;
-  const month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9;
-  const year = yearOfCycle + cycle * 400 + (month <= 2 ? 1 : 0);
-  return { year, month, day: dayOfMonth };
-}
-
 /**
  * Parses RFC 3339 into nanoseconds since 1970 (negative for earlier times). Returns null if the
  * text is invalid.
@@ -187,20 +164,14 @@ export function parseGoTime(text: string): bigint | null {
   if (found === null) {
     return null;
   }
-  const part = (index: number): number => Number(found[index] ?? 0);
-  const [year, month, day] = [part(1), part(2), part(3)];
-  const [hour, minute, second] = [part(4), part(5), part(6)];
-  const [zoneHours, zoneMinutes] = [part(9), part(10)];
-  const isValid =
-    month >= 1 && month <= 12 && day >= 1 && day <= daysOfMonth(year, month) && hour < 24;
-  if (!isValid || minute >= 60 || second >= 60 || zoneHours > 24 || zoneMinutes >= 60) {
+  const [, local, fraction = "", sign, hours = 0, minutes = 0] = found;
+  const offsetSeconds = (Number(hours) * 60 + Number(minutes)) * (sign === "-" ? -60 : 60);
+  try {
+    const { epochNanoseconds } = Temporal.Instant.from(`${local}${fraction.slice(0, 10)}Z`);
+    return epochNanoseconds - BigInt(offsetSeconds) * bigNanosPerSecond;
+  } catch {
     return null;
   }
-  const zone = (zoneHours * 60 + zoneMinutes) * 60 * (found[8] === "-" ? -1 : 1);
-  const seconds =
-    daysSinceEpoch(year, month, day) * secondsPerDay + hour * 3600 + minute * 60 + second - zone;
-  const fraction = (found[7] ?? "").slice(0, 9).padEnd(9, "0");
-  return BigInt(seconds) * bigNanosPerSecond + BigInt(fraction);
 }
 
 /**
@@ -236,22 +207,4 @@ export function readGoDuration(text: string): Result<bigint, string> {
   return sum > maxDuration
     ? refused(`time: invalid duration ${goQuote(text)}`)
     : accepted(isNegative ? -sum : sum);
-}
-
-export function daysOfMonth(year: number, month: number): number {
-  const next = month === 12 ? daysSinceEpoch(year + 1, 1, 1) : daysSinceEpoch(year, month + 1, 1);
-  return next - daysSinceEpoch(year, month, 1);
-}
-
-/**
- * Converts a Gregorian date to days since 1970. Years are counted from March so that the leap day
- * comes last.
- */
-export function daysSinceEpoch(year: number, month: number, day: number): number {
-  const fromMarch = month > 2 ? year : year - 1;
-  const cycle = Math.floor(fromMarch / 400);
-  const ofCycle = fromMarch - cycle * 400;
-  const ofYear = Math.floor((153 * (month > 2 ? month - 3 : month + 9) + 2) / 5) + day - 1;
-  const leaps = Math.floor(ofCycle / 4) - Math.floor(ofCycle / 100);
-  return cycle * daysPerCycle + ofCycle * 365 + leaps + ofYear - daysBeforeEpoch;
 }

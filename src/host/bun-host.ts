@@ -85,8 +85,8 @@ function websocketsOnDemand(): Websockets {
 const sharedS2: S2Codec = new WasmS2(compressionModule);
 
 /**
- * Implements the compression port: gzip and zstd with Bun, and S2, which Bun lacks, with Midge's own WASM
- * module.
+ * Implements the compression port: gzip and zstd with Bun, and S2, which Bun lacks, with Midge's
+ * own WASM module.
  */
 export class BunCompression implements Compression {
   readonly s2: S2Codec = sharedS2;

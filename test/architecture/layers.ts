@@ -32,6 +32,7 @@ export const layers: readonly Layer[] = [
     name: "base",
     mayImport: [],
     responsibility: "branded types, units, errors and small containers",
+    packages: ["damerau-levenshtein"],
   },
   {
     name: "ports",
@@ -43,6 +44,7 @@ export const layers: readonly Layer[] = [
     mayImport: ["base", "ports"],
     responsibility:
       "encodings that several modules share: JSON, times, addresses, nkeys, varints and S2",
+    packages: ["ipaddr.js"],
   },
   {
     name: "wasm",

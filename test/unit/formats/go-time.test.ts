@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import {
-  daysSinceEpoch,
   goDuration,
   goTime,
   goUptime,
@@ -133,8 +132,6 @@ test("invalid durations are rejected", () => {
   }
 });
 
-test("days are counted from 1970", () => {
-  expect(daysSinceEpoch(1970, 1, 1)).toBe(0);
-  expect(daysSinceEpoch(2000, 3, 1)).toBe(11017);
-  expect(daysSinceEpoch(1969, 12, 31)).toBe(-1);
+test("a time after the year 9999 is formatted in its last minute", () => {
+  expect(goTime(10n ** 27n)).toStartWith("9999-12-31T23:59:");
 });

@@ -1,8 +1,7 @@
 // Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses
 // a ScheduleZone for local time.
 
-import { daysOfMonth } from "../../../formats/go-time.ts";
-import { type LocalTime, type ScheduleZone, weekdayOf } from "./schedule-zone.ts";
+import type { ScheduleZone } from "./schedule-zone.ts";
 
 interface FieldRange {
   readonly min: number;
@@ -105,10 +104,14 @@ export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): n
  */
 function namesDay(cron: Cron, year: number, month: number, day: number): boolean {
   const fitsMonth = cron.dayOfMonth.values.has(day);
-  const fitsWeek = cron.weekday.values.has(weekdayOf(year, month, day));
+  const fitsWeek = cron.weekday.values.has(new Temporal.PlainDate(year, month, day).dayOfWeek % 7);
   return cron.dayOfMonth.isOpen || cron.weekday.isOpen
     ? fitsMonth && fitsWeek
     : fitsMonth || fitsWeek;
+}
+
+function daysOfMonth(year: number, month: number): number {
+  return new Temporal.PlainDate(year, month, 1).daysInMonth;
 }
 
 /**
@@ -126,7 +129,7 @@ function startOfDay(year: number, month: number, day: number, zone: ScheduleZone
 function nextOfDay(cron: Cron, from: number, zone: ScheduleZone): number | null {
   const { day } = zone.localTime(from);
   let at = from;
-  for (let local: LocalTime = zone.localTime(at); local.day === day; local = zone.localTime(at)) {
+  for (let local = zone.localTime(at); local.day === day; local = zone.localTime(at)) {
     if (!cron.hour.values.has(local.hour)) {
       at += 3600 - local.minute * 60 - local.second;
     } else if (!cron.minute.values.has(local.minute)) {
