@@ -23,6 +23,7 @@ import { loneClient } from "../host/disk/lone-client.ts";
 import { stateDirectory } from "../host/disk/state-directory.ts";
 import { preloadUnlessCompiled } from "../host/libraries.ts";
 import { writeToStandardError } from "../host/logging/pipe-writer.ts";
+import { createStatusFile, statusFileOf } from "../host/status-file.ts";
 import { system } from "../host/system/system.ts";
 import type { LogSettings } from "../ports/log.ts";
 import { buildVersion, serverVersion } from "../protocol/version.ts";
@@ -30,12 +31,13 @@ import { loadDefinitionsReader, loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import type { Command } from "./command.ts";
+import { ReloadReporter, watchReload } from "./reload-report.ts";
 import {
   handleConsoleEvents,
   handleSignals,
   noSignalsMessage,
   type ProcessTable,
-  sendSignal,
+  signalAndWait,
 } from "./signals.ts";
 import { tlsHelp, usage } from "./usage.ts";
 
@@ -216,7 +218,11 @@ async function serve(flags: Flags): Promise<number> {
   if (loaded.options.cluster !== null && system.isLinux) {
     host.disk.lockOptions = { isUntilExit: true, waitMillis: maxLockWaitMillis };
   }
-  (system.hasSignals ? handleSignals : handleConsoleEvents)(process, server, host.log);
+  if (system.hasSignals) {
+    handleSignals(process, server, host.log, new ReloadReporter(createStatusFile()));
+  } else {
+    handleConsoleEvents(process, server, host.log);
+  }
   try {
     await server.start();
   } catch (failure) {
@@ -226,6 +232,17 @@ async function serve(flags: Flags): Promise<number> {
   // A reload that enables JetStream must not block the clients.
   host.disk.lockOptions = { ...host.disk.lockOptions, waitMillis: 0 };
   return server.whenStopped;
+}
+
+async function signalServers(request: string): Promise<number> {
+  const { isFailure, messages } = await signalAndWait(request, processes, (pid) => {
+    const read = statusFileOf(pid);
+    return read && watchReload(read, host.timers);
+  });
+  for (const message of messages) {
+    process.stderr.write(`${program}: ${message}\n`);
+  }
+  return isFailure ? 1 : 0;
 }
 
 function runRequest(request: Request, commands: readonly Command[]): number | Promise<number> {
@@ -241,13 +258,8 @@ function runRequest(request: Request, commands: readonly Command[]): number | Pr
       return 1;
     case "refused":
       return fail(request.message);
-    case "signal": {
-      if (!system.hasSignals) {
-        return fail(noSignalsMessage);
-      }
-      const sent = sendSignal(request.command, processes);
-      return sent.ok ? 0 : fail(sent.refusal);
-    }
+    case "signal":
+      return system.hasSignals ? signalServers(request.command) : fail(noSignalsMessage);
     case "check":
       return check(request.flags, request.reloadTo);
     case "serve":

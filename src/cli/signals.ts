@@ -4,6 +4,7 @@ import { nearestWord } from "../base/nearest-word.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOrRethrow } from "../base/server-error.ts";
 import type { Log } from "../ports/log.ts";
+import type { ReloadReporter, watchReload } from "./reload-report.ts";
 
 /** The server operations that signals trigger. */
 export interface SignalTarget {
@@ -35,13 +36,18 @@ export interface SignalSource {
   on(signal: Handled | "SIGBREAK", action: () => void): unknown;
 }
 
-export function handleSignals(source: SignalSource, server: SignalTarget, log: Log): void {
+export function handleSignals(
+  source: SignalSource,
+  server: SignalTarget,
+  log: Log,
+  reporter: ReloadReporter,
+): void {
   const actions: Readonly<Record<Handled, () => void | Promise<void>>> = {
     SIGINT: () => server.stop(),
     // Ignore SIGTERM in lame duck mode, so that a supervisor does not cut short the graceful
     // shutdown it requested.
     SIGTERM: () => (server.isLameDuck ? undefined : server.stop()),
-    SIGHUP: () => reload(server, log),
+    SIGHUP: () => reload(server, log, reporter),
     SIGUSR1: () => server.reopenLog(),
     SIGUSR2: () => server.lameDuck(),
   };
@@ -63,11 +69,15 @@ export function handleConsoleEvents(source: SignalSource, server: SignalTarget, 
   }
 }
 
-async function reload(server: SignalTarget, log: Log): Promise<void> {
+async function reload(server: SignalTarget, log: Log, reporter: ReloadReporter): Promise<void> {
+  const report = reporter.begin();
   try {
     await server.reloads.add();
+    report(null);
   } catch (failure) {
-    log.error(`Failed to reload server configuration: ${messageOrRethrow(failure)}`);
+    const reason = messageOrRethrow(failure);
+    log.error(`Failed to reload server configuration: ${reason}`);
+    report(reason);
   }
 }
 
@@ -134,4 +144,35 @@ export function sendSignal(request: string, table: ProcessTable): Result<null, s
       return reason === null ? [] : [`\nsignal ${JSON.stringify(command)} ${pid}: ${reason}`];
     });
   return failures.length === 0 ? accepted(null) : refused(failures.join(""));
+}
+
+export interface SignalResult {
+  readonly isFailure: boolean;
+  readonly messages: readonly string[];
+}
+
+/** Like `sendSignal`, but also waits for the outcome of each reload. */
+export async function signalAndWait(
+  request: string,
+  table: ProcessTable,
+  watch: (pid: number) => ReturnType<typeof watchReload>,
+): Promise<SignalResult> {
+  const outcomes: Promise<string | null>[] = [];
+  const notes: string[] = [];
+  const send = (pid: number, signal: string): string | null => {
+    const isReload = signal === commands["reload"];
+    const wait = isReload ? watch(pid) : null;
+    const failure = table.send(pid, signal);
+    if (failure === null && wait !== null) {
+      outcomes.push(wait().then((error) => error && `process ${pid}: ${error}`));
+    } else if (failure === null && isReload) {
+      notes.push(`process ${pid}: only sent the signal: its log says whether the reload succeeded`);
+    }
+    return failure;
+  };
+  const sent = sendSignal(request, { ...table, send });
+  const errors = [sent.ok ? null : sent.refusal, ...(await Promise.all(outcomes))].filter(
+    (error) => error !== null,
+  );
+  return { isFailure: errors.length > 0, messages: [...errors, ...notes] };
 }

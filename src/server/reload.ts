@@ -7,7 +7,7 @@ import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import type { JobQueue } from "../base/scheduler.ts";
-import { ServerError } from "../base/server-error.ts";
+import { messageOf, ServerError } from "../base/server-error.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { authorizationDifferences } from "../config/diff/authorization-differences.ts";
@@ -18,6 +18,7 @@ import { keepingLocalListeners, listenersStayingLocal } from "../config/local-li
 import { allowsAnonymousGlobal, requiresLogin } from "../config/options/client-logins.ts";
 import type { Options } from "../config/options/options.ts";
 import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Host } from "../ports/host.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
@@ -246,6 +247,13 @@ function applyChange(server: ReloadTarget, change: ConfigChange): void {
   server.services.reload(change);
 }
 
+export interface ReloadOutcome {
+  /** The wall time at which the reload ended. */
+  readonly endNanos: bigint;
+  /** The reason why it was rejected, or null if it is in effect. */
+  readonly error: string | null;
+}
+
 /**
  * Runs configuration reloads one at a time, either spread over turns while the server keeps
  * serving, or synchronously.
@@ -254,6 +262,8 @@ export class ReloadQueue implements Service {
   readonly #reload: () => Gradual<void>;
   readonly #whenRechecked: () => Promise<unknown> | null;
   readonly #turns: JobQueue;
+  readonly #clock: Clock;
+  #last: ReloadOutcome | null = null;
   /** The reload that is running or about to run. */
   #running: Promise<void> | null = null;
   /** The reload queued after the running one. */
@@ -261,13 +271,29 @@ export class ReloadQueue implements Service {
   #isStopped = false;
 
   constructor(
-    { timers }: Host,
+    { timers, clock }: Host,
     reloadSteps: () => Gradual<void>,
     whenRechecked: () => Promise<unknown> | null,
   ) {
     this.#whenRechecked = whenRechecked;
     this.#reload = reloadSteps;
     this.#turns = timers.scheduler.background;
+    this.#clock = clock;
+  }
+
+  /** Null until the first reload has ended. */
+  get last(): ReloadOutcome | null {
+    return this.#last;
+  }
+
+  *#recorded(): Gradual<void> {
+    try {
+      yield* this.#reload();
+      this.#last = { endNanos: this.#clock.wallNanos(), error: null };
+    } catch (failure) {
+      this.#last = { endNanos: this.#clock.wallNanos(), error: messageOf(failure) };
+      throw failure;
+    }
   }
 
   /**
@@ -276,7 +302,7 @@ export class ReloadQueue implements Service {
    * again.
    */
   now(): void {
-    atOnce(this.#reload());
+    atOnce(this.#recorded());
   }
 
   /**
@@ -311,7 +337,7 @@ export class ReloadQueue implements Service {
   }
 
   *#unlessStopped(): Gradual<void> {
-    const work = this.#reload();
+    const work = this.#recorded();
     while (work.next().done !== true) {
       yield;
       if (this.#isStopped) {

@@ -1,10 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { ServerError } from "../../../src/base/server-error.ts";
 import {
+  maxReloadWaitMillis,
+  ReloadReporter,
+  watchReload,
+} from "../../../src/cli/reload-report.ts";
+import {
   handleSignals,
   type ProcessTable,
   type SignalTarget,
   sendSignal,
+  signalAndWait,
 } from "../../../src/cli/signals.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import { waitUntil } from "../../support/wait-until.ts";
@@ -54,7 +60,12 @@ function steer(): { server: RecordingServer; lines: string[]; raise: (name: stri
   };
   const actions = new Map<string, () => void>();
   const server = new RecordingServer();
-  handleSignals({ on: (name, action) => actions.set(name, action) }, server, log);
+  handleSignals(
+    { on: (name, action) => actions.set(name, action) },
+    server,
+    log,
+    new ReloadReporter(() => undefined),
+  );
   return { server, lines, raise: (name) => actions.get(name)?.() };
 }
 
@@ -154,5 +165,71 @@ describe("a signal to a running server", () => {
     expect(refusal("ldm=99999", { send: () => "no such process" })).toBe(
       '\nsignal "ldm" 99999: no such process',
     );
+  });
+});
+
+describe("a reload of a running server", () => {
+  /** The server takes one step each time that the command waits. */
+  function rig() {
+    const server = { line: null as string | null, waitedMillis: 0, steps: [] as (() => void)[] };
+    const reporter = new ReloadReporter((line) => {
+      server.line = line;
+    });
+    const after = (millis: number, action: () => void): Disposable => {
+      server.waitedMillis += millis;
+      server.steps.shift()?.();
+      action();
+      return new DisposableStack();
+    };
+    const watch = (pid: number) => (pid === 7 ? watchReload(() => server.line, { after }) : null);
+    const { table } = tableOf({ others: () => [7, 71] });
+    return { server, reporter, run: (request: string) => signalAndWait(request, table, watch) };
+  }
+
+  test("does not take the outcome of an earlier signal for its own", async () => {
+    const { server, reporter, run } = rig();
+    const earlier = reporter.begin();
+    server.steps.push(
+      () => earlier(null),
+      () => reporter.begin()("no such file"),
+    );
+    expect(await run("reload=7")).toEqual({
+      isFailure: true,
+      messages: ["process 7: the reload was rejected, and nothing has changed: no such file"],
+    });
+  });
+
+  test("keeps its outcome if an earlier reload ends later", async () => {
+    const { server, reporter, run } = rig();
+    const earlier = reporter.begin();
+    server.steps.push(() => {
+      reporter.begin()(null);
+      earlier("no such file");
+    });
+    expect(await run("reload=7")).toEqual({ isFailure: false, messages: [] });
+  });
+
+  test("fails if the server does not confirm it in time, or exits", async () => {
+    const { server, run } = rig();
+    const failure = (text: string) => ({
+      isFailure: true,
+      messages: [expect.stringContaining(text)],
+    });
+    expect(await run("reload=7")).toEqual(failure("has not confirmed"));
+    expect(server.waitedMillis).toBe(maxReloadWaitMillis);
+    server.steps.push(() => {
+      server.line = null;
+    });
+    expect(await run("reload=7")).toEqual(failure("exited"));
+  });
+
+  test("names each server whose outcome it cannot learn, unlike other signals", async () => {
+    const { server, reporter, run } = rig();
+    server.steps.push(() => reporter.begin()(null));
+    expect(await run("reload=7*")).toEqual({
+      isFailure: false,
+      messages: [expect.stringContaining("process 71: only sent the signal")],
+    });
+    expect(await run("reopen=7*")).toEqual({ isFailure: false, messages: [] });
   });
 });

@@ -192,3 +192,19 @@ describe("a reload of very many accounts", () => {
     expect(rig.reloaded).toBe(0);
   });
 });
+
+test.each(["now", "add"] as const)("the outcome of the last reload is kept: %s", async (how) => {
+  rig = new Rig(optionsOf("max_pending: 64MB"));
+  const { reloads } = rig.server;
+  const reloadTo = async (text: string): Promise<void> => {
+    rig.next = optionsOf(text);
+    await reloads[how]();
+  };
+  expect(reloads.last).toBeNull();
+  const beforeNanos = rig.server.host.clock.wallNanos();
+  await expect(reloadTo("max_pending: 128MB")).rejects.toThrow();
+  expect(reloads.last?.error).toContain("config reload not supported");
+  expect(reloads.last?.endNanos).toBeGreaterThanOrEqual(beforeNanos);
+  await reloadTo("max_pending: 64MB, max_connections: 5");
+  expect(reloads.last?.error).toBeNull();
+});
