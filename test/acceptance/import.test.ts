@@ -136,14 +136,26 @@ test("a cluster's import stops if an acknowledged message is only in the Raft lo
 
 // The consumer had acknowledged 2 and 4 when its filter was widened to match 1 and 3. nats-server
 // removes those at its next start.
-test("the check names the messages that a replicated work queue will lose", async () => {
-  await using old = unpacked("2.15-replica-skipped-jobs");
+test("a replicated work queue keeps the jobs that were skipped, and the check names them", async () => {
+  await using old = unpacked("2.15-replica-skipped-jobs", { servers: 3 });
   const { stdout } = await runProgram(["import", "--check", old.store], old.root, limitMillis);
   expect(stdout).toContain(
     "EDIT': its consumers have acknowledged or skipped 2 messages that this replica still has (1, 3)",
   );
   expect(stdout).toContain("0 errors, 1 warning\n");
-});
+  const { deployment } = old;
+  for (const index of [1, 2]) {
+    cpSync(old.store, deployment.storeOf(index), { recursive: true });
+  }
+  await deployment.start();
+  await deployment.replicated();
+  await deployment.stop();
+  await deployment.start();
+  await using session = await ApiSession.open(deployment.url, "a");
+  await session.require("CONSUMER.RESET.EDIT.c", { seq: 1 });
+  const jobs = [await session.next("EDIT", "c"), await session.next("EDIT", "c")];
+  expect(jobs.map((job) => job?.reply?.split(".")[5])).toEqual(["1", "3"]);
+}, 120_000);
 
 test("an import that is killed starts over, and a changed original stops a later start", async () => {
   await using old = unpacked("2.15");

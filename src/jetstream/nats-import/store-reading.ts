@@ -278,7 +278,8 @@ function replayedConsumers(
 
 /**
  * A nats-server cluster removes the messages that the consumers of a replicated work queue have
- * passed, when it elects leaders or within a few minutes. An unreplicated work queue keeps them.
+ * passed, when it elects leaders or within a few minutes. Some may be unprocessed jobs, so the
+ * import keeps them, and reports that difference.
  */
 function removesPassed(deps: StoreReadingDeps, { description: { config } }: NatsStream): boolean {
   return config.retention === "workqueue" && config.replicas > 1 && isJoining(deps);
@@ -298,11 +299,6 @@ async function consumersOf(
       : one,
   );
   const isQueue = stream.description.config.retention === "workqueue";
-  if (removesPassed(deps, stream)) {
-    return stored.map((one) =>
-      encodeConsumer(deps, { ...one, state: one.state && { ...one.state, trackedFrom: 1 } }),
-    );
-  }
   if (writer === null || !isQueue) {
     return stored.map((one) => encodeConsumer(deps, one));
   }
@@ -338,7 +334,7 @@ class Tally {
   /** The stored messages that the Raft log removes. A current index still counts them. */
   removedByLog = 0;
   readonly #stream: NatsStream;
-  /** Null unless the cluster will remove such messages. */
+  /** Null unless nats-server would remove such messages. */
   readonly #passed: PassedMessages | null;
   #passedCount = 0;
   readonly #firstPassed: number[] = [];
@@ -412,7 +408,7 @@ class Tally {
       const more = this.#passedCount > maxNamedSequences ? ", ..." : "";
       report(
         "warning",
-        `its consumers have acknowledged or skipped ${plural(this.#passedCount, "message")} that this replica still has (${this.#firstPassed.join(", ")}${more}), which the cluster will remove, as nats-server would`,
+        `its consumers have acknowledged or skipped ${plural(this.#passedCount, "message")} that this replica still has (${this.#firstPassed.join(", ")}${more}), which stay in the queue until you delete them or reset the consumer`,
       );
     }
     if (this.#endsInBatch) {
