@@ -7,15 +7,37 @@ import { Query } from "./query.ts";
 const detailFlags = ["auth", "subs", "config", "consumers", "direct-consumers", "accs"];
 /** A filter reveals whether its value is in use. */
 const detailFilters = ["user", "filter_subject", "test", "mqtt_client"];
-/** Every response of these endpoints names users or subjects. */
-const detailPaths = /\/(?:loadz|debug\/vars|dashboard\/(?:connections|streams?))$/;
+/** Without those parameters, these paths show no details. An unlisted path counts as a detail. */
+const summaryPaths: ReadonlySet<string> = new Set([
+  "",
+  "/",
+  "/accountz",
+  "/accstatz",
+  "/connz",
+  "/gatewayz",
+  "/healthz",
+  "/ipqueuesz",
+  "/jsz",
+  "/leafz",
+  "/metrics",
+  "/raftz",
+  "/routez",
+  "/stacksz",
+  "/subscriptionsz",
+  "/subsz",
+  "/varz",
+]);
 
-export function asksForDetails({ path, query: text }: HttpRequestHead): boolean {
+export function asksForDetails(
+  { path: full, query: text }: HttpRequestHead,
+  basePath: string,
+): boolean {
+  const path = full.slice(basePath.length);
   const query = new Query(new URLSearchParams(text));
-  const isAccountInfo = path.endsWith("/accountz") && query.text("acc") !== "";
-  const isGatewayInterest = path.endsWith("/gatewayz") && query.text("acc_name") !== "";
+  const isAccountInfo = path === "/accountz" && query.text("acc") !== "";
+  const isGatewayInterest = path === "/gatewayz" && query.text("acc_name") !== "";
   return (
-    detailPaths.test(path) ||
+    !summaryPaths.has(path) ||
     isAccountInfo ||
     isGatewayInterest ||
     query.text("subs").toLowerCase() === "detail" ||

@@ -64,6 +64,14 @@ describe("the monitoring port", () => {
       expect(await statuses(all, host)).toEqual([200]);
     }
   });
+
+  test("tells the views apart under a base path", async () => {
+    await using server = await createServer({ httpPort: 0, config: 'http_base_path: "/a/b"' });
+    const host = `site.example:${new URL(server.monitorUrl ?? "").port}`;
+    const paths = ["/a/b", "/a/b/varz", "/a/b/connz?auth=1", "/a/b/dashboard/streams"];
+    const responses = await Promise.all(paths.map((path) => get(server, path, { host })));
+    expect(responses.map(({ status }) => status)).toEqual([200, 200, 403, 403]);
+  });
 });
 
 describe("a WebSocket listener", () => {

@@ -32,6 +32,10 @@ function isValid(verdict: string): boolean {
 /** Intentional differences. */
 const meant: readonly (readonly [string, (verdicts: Verdicts) => boolean])[] = [
   ["not supported yet", ({ ours }) => ours.includes("not supported yet")],
+  [
+    "an ambiguous list is refused",
+    ({ ours }) => /an empty allow list would|deny_imports does not keep/.test(ours),
+  ],
   ["what is left open is refused", ({ ours }) => ours.includes("Unexpected EOF.")],
   [
     "a key without a value in a map is refused",
