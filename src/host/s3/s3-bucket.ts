@@ -37,6 +37,8 @@ interface S3Request {
   readonly body?: Uint8Array;
   /** How much data the request moves, which extends its deadline. */
   readonly bytes?: number;
+  /** Multiplies the deadline. */
+  readonly patience?: number;
 }
 
 const maxListingBytes = 4 * 1024 * 1024;
@@ -47,6 +49,13 @@ const maxReplyBytes = 64 * 1024;
  */
 const millisPerByte = 1000 / 2 ** 20;
 const maxSlowdown = 32;
+/**
+ * A listing must skip the delete markers of a versioned bucket, which can take minutes. Each
+ * timeout multiplies the deadline for its prefix by the first factor, up to the second.
+ */
+const listingPatienceStep = 4;
+const maxListingPatience = 64;
+const maxSlowPrefixes = 4096;
 const crcHeader = "x-amz-checksum-crc32";
 const staleKeyCodes: ReadonlySet<string> = new Set([
   "ExpiredToken",
@@ -69,6 +78,8 @@ export class S3Bucket implements OpenBucket {
    */
   #checksum: "both" | "crc32" | "md5" = "both";
   #slowdown = 1;
+  /** The deadline factors of the prefixes whose listing is slow, oldest first. */
+  readonly #slowPrefixes: Map<string, number> = new Map();
 
   constructor(deps: S3Deps, settings: () => BucketSettings) {
     this.#deps = deps;
@@ -176,12 +187,22 @@ export class S3Bucket implements OpenBucket {
       ...(isShallow ? [["delimiter", "/"] as const] : []),
       ...(continuation === null ? [] : [["continuation-token", continuation] as const]),
     ];
-    const result = await this.#send({ method: "GET", key: null, query }, async (response) => {
-      const xml = await bodyWithin(response, maxListingBytes);
-      const listing = xml && listingIn(utf8Text(xml), root, prefix);
-      const isStuck = continuation !== null && listing?.next === continuation;
-      return listing === null || isStuck ? unreachable("the listing is malformed") : listing;
-    });
+    const { clock, timeoutMillis } = this.#deps;
+    const [began, patience] = [clock.monotonicMillis(), this.#slowPrefixes.get(prefix) ?? 1];
+    const result = await this.#send(
+      { method: "GET", key: null, query, patience },
+      async (response) => {
+        const xml = await bodyWithin(response, maxListingBytes);
+        const listing = xml && listingIn(utf8Text(xml), root, prefix);
+        const isStuck = continuation !== null && listing?.next === continuation;
+        return listing === null || isStuck ? unreachable("the listing is malformed") : listing;
+      },
+    );
+    if (result === timedOut) {
+      await this.#noteSlow(prefix, patience);
+    } else if (continuation === null && clock.monotonicMillis() - began < timeoutMillis / 2) {
+      this.#slowPrefixes.delete(prefix);
+    }
     return "failure" in result ? plain(result) : result;
   }
 
@@ -198,13 +219,26 @@ export class S3Bucket implements OpenBucket {
     this.#checksums[Symbol.dispose]();
   }
 
+  /** In an outage, a longer deadline would only delay the recovery. */
+  async #noteSlow(prefix: string, patience: number): Promise<void> {
+    const found = await this.head(`${prefix}-`);
+    if ("failure" in found && found.failure === "unreachable") {
+      return;
+    }
+    this.#slowPrefixes.set(prefix, Math.min(patience * listingPatienceStep, maxListingPatience));
+    if (this.#slowPrefixes.size > maxSlowPrefixes) {
+      const [oldest = ""] = this.#slowPrefixes.keys();
+      this.#slowPrefixes.delete(oldest);
+    }
+  }
+
   async #send<T>(
     request: S3Request,
     read: (response: Response) => Promise<T | ObjectFailure>,
   ): Promise<T | ObjectFailure | ServiceFailure> {
     const { environment, clock } = this.#deps;
     const settings = this.#settings();
-    const { method, body = null, bytes = 0 } = request;
+    const { method, body = null, bytes = 0, patience = 1 } = request;
     try {
       const url = urlOf(bucketUrl(settings, environment), settings.prefix, request);
       const keys = await this.#credentials.keys(settings);
@@ -214,7 +248,7 @@ export class S3Bucket implements OpenBucket {
       const headers = await this.#headersOf(settings, request, url, keys);
       headers.set("accept-encoding", "identity");
       const transferMillis = bytes * millisPerByte;
-      const timeoutMillis = this.#deps.timeoutMillis + transferMillis * this.#slowdown;
+      const timeoutMillis = this.#deps.timeoutMillis * patience + transferMillis * this.#slowdown;
       const began = clock.monotonicMillis();
       const result = await this.#http.send({ method, url, headers, body, timeoutMillis }, read);
       if (isServiceFailure(result)) {

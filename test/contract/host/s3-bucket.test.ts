@@ -277,6 +277,21 @@ describe("failures", () => {
     });
   });
 
+  test("a listing that times out gets more time, unless all requests time out", async () => {
+    using s3 = new MockS3();
+    using client = new Client(s3, {}, 250);
+    const slow = async (): Promise<Response> => {
+      await Bun.sleep(300);
+      return new Response("<ListBucketResult/>");
+    };
+    const timedOut = { failure: "unreachable", reason: "the request timed out" } as const;
+    s3.intercept = slow;
+    expect(await client.bucket.list("a/", firstPage)).toEqual(timedOut);
+    s3.intercept = ({ url }) => (url.searchParams.has("prefix") ? slow() : null);
+    expect(await client.bucket.list("a/", firstPage)).toEqual(timedOut);
+    expect(await client.bucket.list("a/", firstPage)).toMatchObject({ objects: [] });
+  });
+
   test("a response that never ends is cut off by the size limit or the deadline", async () => {
     using s3 = new MockS3();
     using patient = new Client(s3);
