@@ -10,6 +10,7 @@ import { KeyedSealers, type KeyedSealersOptions } from "../../storage/crypto/key
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { Archive } from "../store/store-tier.ts";
 import type { ObjectFormatDeps } from "./format/object-format.ts";
+import { Inquiries } from "./inquiries.ts";
 import { UploadSlots } from "./upload-slots.ts";
 
 export interface StreamName {
@@ -44,8 +45,8 @@ const idBytes = 8;
  * begins with the rest.
  */
 const lineageDigits = 8;
-/** No account has this prefix, because a dot in a name is escaped. */
-const unusedPrefix = "midge.probe/";
+/** No account has this key, because a dot in a name is escaped. */
+const unusedKey = "midge.probe";
 const noKey = new Uint8Array(0);
 
 export class TieredStorage {
@@ -55,6 +56,7 @@ export class TieredStorage {
   readonly url: string;
   readonly formatDeps: ObjectFormatDeps;
   readonly uploads: UploadSlots = new UploadSlots();
+  readonly inquiries: Inquiries;
   readonly #deps: TieredStorageDeps;
   readonly #sealers: KeyedSealers;
 
@@ -63,6 +65,7 @@ export class TieredStorage {
     this.budget = deps.budget ?? new MemoryBudget();
     this.url = deps.url;
     this.formatDeps = deps.formatDeps;
+    this.inquiries = new Inquiries(deps.bucket);
     this.#deps = deps;
     this.#sealers = new KeyedSealers(deps.sealing);
   }
@@ -99,8 +102,8 @@ export class TieredStorage {
 
   /** Resolves to whether the bucket serves this server. It changes nothing in the bucket. */
   async probe(): Promise<boolean> {
-    const listing = await this.bucket.list(unusedPrefix, { isShallow: true, continuation: null });
-    return !("failure" in listing);
+    const found = await this.bucket.head(unusedKey);
+    return !("failure" in found) || found.failure === "missing";
   }
 
   /** Returns a random ID for an archive or an owner. */

@@ -59,6 +59,8 @@ export class SimulatedObjectStore {
    * left out.
    */
   hidesEntry: (key: string, prefix: string) => boolean = () => false;
+  /** Called for each request. It takes this much longer. */
+  extraMillis: (request: ObjectRequest) => number = () => 0;
   /** Called as each request is sent. A fault that it returns is injected. */
   onRequest: (request: ObjectRequest) => ObjectFault | null = () => null;
   readonly #time: Timers;
@@ -162,7 +164,7 @@ export class SimulatedObjectStore {
   ): void {
     this.requests.push(request);
     const fault = this.#faultOf(request);
-    const half = this.latencyMillis / 2;
+    const half = (this.latencyMillis + this.extraMillis(request)) / 2;
     if (fault === null || fault === "lost reply") {
       this.#time.after(half, () => {
         const result = execute(request.key);

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { copies, fill, loseAll, start, tier } from "./tier-operator.ts";
-import { keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
+import { inquiryMillis, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
 
 function play(servers: number, story: (world: TierWorld) => Promise<void>): Promise<void> {
   const world = TierWorld.of(servers, 1, { key: "secret" });
@@ -84,7 +84,7 @@ describe.each([1, 3])("with %i servers", (servers) => {
       expect(await tier(world, "restore --all")).toStartWith("0 S exists already\nT exists");
 
       // The restored streams save their consumers too.
-      await cluster.pause(3000);
+      await cluster.pause(inquiryMillis + 3000);
       await loseAll(world);
       expect(await tier(world, "restore --all")).toMatch(/^1 .*--latest.*2 of 2 streams/s);
       expect(await tier(world, "restore --all --latest")).toStartWith("0 ");

@@ -6,7 +6,14 @@ import type { ObjectFault, ObjectRequest } from "../host/simulated-object-store.
 import { lead, succeeded } from "../streams/support/stored-files.ts";
 import { copyDirectory } from "./store-copy.ts";
 import { copies, fill, findings, loseAll, restart, tier } from "./tier-operator.ts";
-import { bodyOf, keepNothing, numbers, TierWorld, tierOptions } from "./tier-world.ts";
+import {
+  bodyOf,
+  inquiryMillis,
+  keepNothing,
+  numbers,
+  TierWorld,
+  tierOptions,
+} from "./tier-world.ts";
 
 const keepAll = { "midge.tier.local_bytes": "1GB" };
 const deletionDelayMillis = 100_000;
@@ -84,7 +91,7 @@ describe.each([1, 3])("with %i replicas", (replicas) => {
       await world.until("the object is rewritten", () => world.objectsWith(bodyOf(9)).length === 2);
       await world.cluster.pause(3000);
       await world.restartAll();
-      await world.cluster.pause(3000);
+      await world.cluster.pause(inquiryMillis + 3000);
       expect(world.objectsWith(bodyOf(9))).toHaveLength(2);
       await world.api("STREAM.MSG.DELETE.S", { seq: 9 });
       await world.cluster.pause(replicas === 1 ? 0 : 2500);

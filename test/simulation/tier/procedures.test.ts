@@ -13,7 +13,7 @@ import {
   start,
   tier,
 } from "./tier-operator.ts";
-import { numbers, TierWorld } from "./tier-world.ts";
+import { inquiryMillis, numbers, TierWorld } from "./tier-world.ts";
 
 function play(servers: number, story: (world: TierWorld) => Promise<void>): Promise<void> {
   const world = TierWorld.of(servers, 1, { key: "secret" });
@@ -221,6 +221,6 @@ test("a stream that is deleted while the server stops leaves the bucket", () =>
     await stopped;
     bucket.onRequest = () => null;
     start(world, 0);
-    await cluster.pause(4000);
+    await cluster.pause(inquiryMillis + 4000);
     expect([world.replicas.size, bucket.keys()]).toEqual([0, []]);
   }));

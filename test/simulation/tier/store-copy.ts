@@ -2,14 +2,21 @@
 
 import type { TierWorld } from "./tier-world.ts";
 
-/** Copies the files of the server. The result crashes the server and puts them back. */
-export function copyDirectory({ cluster }: TierWorld): () => void {
-  const copy = [...cluster.machine(0).disk.files()].map(
+/**
+ * Copies the files of a server. The result crashes that server, or its counterpart in another
+ * world, and puts them there.
+ */
+export function copyDirectory(
+  world: TierWorld,
+  at = 0,
+  { cluster }: TierWorld = world,
+): () => void {
+  const copy = [...world.cluster.machine(at).disk.files()].map(
     ([path, bytes]) => [path, bytes.slice()] as const,
   );
   return () => {
-    cluster.wipe(0);
-    const { disk } = cluster.machine(0);
+    cluster.wipe(at);
+    const { disk } = cluster.machine(at);
     for (const [path, bytes] of copy) {
       disk.makeDirectory(path.slice(0, path.lastIndexOf("/")));
       using file = disk.openFile(path, "create");

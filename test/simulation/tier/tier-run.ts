@@ -355,8 +355,10 @@ export class TierRun {
       this.faults.note("delete the stream");
       await this.#pair.deleteStream("tiered");
       await this.#cluster.pause(bucket.latencyMillis);
-      await this.#until("the bucket is empty", () => bucket.objects.size === 0).catch(() => {
-        expectSame("the bucket after the deletion", bucket.keys(), []);
+      // An interrupted inquiry stays in its file until the next one.
+      const left = (): string[] => bucket.keys().filter((key) => key !== "p/midge.inquiries");
+      await this.#until("the bucket is empty", () => left().length === 0).catch(() => {
+        expectSame("the bucket after the deletion", left(), []);
       });
     });
     const downloads = bucket.requests.filter(({ method }) => method === "getRange");

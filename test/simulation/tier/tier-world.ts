@@ -29,6 +29,9 @@ export function tierOptions(change: Partial<TieredStorageOptions> = {}): JetStre
 /** With these settings, no uploaded message keeps its local copy. */
 export const keepNothing: Readonly<Record<string, string>> = { "midge.tier.local_bytes": "1" };
 
+/** After a crash, a server waits this long for another uploader to object. */
+export const inquiryMillis = 10_000;
+
 /** The body that `TierWorld.publish` gives to the message with this number. */
 export function bodyOf(number: number): string {
   return `<message ${number}>`.padEnd(200, ".");

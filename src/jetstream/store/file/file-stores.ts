@@ -159,8 +159,8 @@ class FileStores implements Stores {
         this.#removeDirectory(path);
       }
     });
-    const bucket = options.tieredStorage?.bucket ?? null;
-    this.archiveDeletions = new ArchiveDeletions(this.#deps, directory, bucket);
+    const { tieredStorage = null } = options;
+    this.archiveDeletions = new ArchiveDeletions(this.#deps, directory, tieredStorage);
     this.archiveDeletions.recover((location) => this.#keepIfDescribed(location));
     this.#releaseTimer =
       options.pages && releaseIdleBlocks(this.#deps, options.pages, idleBlockMillis);

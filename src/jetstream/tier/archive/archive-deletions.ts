@@ -8,15 +8,15 @@
 import { backoffMillis } from "../../../base/backoff.ts";
 import { failureOf, messageOrRethrow } from "../../../base/server-error.ts";
 import { Timer } from "../../../base/timer.ts";
-import type { ObjectStore } from "../../../ports/object-store.ts";
 import { readWhole, replaceFileNow } from "../../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { configuredName, decode, encode, flag, list, record, text } from "../../codec.ts";
 import type { DeletionStatus, PendingDeletions } from "../../store/pending-deletions.ts";
-import type { StreamName } from "../tiered-storage.ts";
+import type { StreamName, TieredStorage } from "../tiered-storage.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis } from "./archive-sweeper.ts";
 import { BucketRequests } from "./bucket-requests.ts";
 import type { ManifestLocation } from "./manifest.ts";
+import { hasOtherUploader } from "./other-uploader.ts";
 
 /** The account and stream say where its files are stored. */
 interface Entry extends ManifestLocation, StreamName {
@@ -42,6 +42,7 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   readonly #deps: LogDeps;
   readonly #directory: string;
   /** Null on a server without `tiered_storage`, which only records deletions. */
+  readonly #storage: TieredStorage | null;
   readonly #requests: BucketRequests | null;
   /** By owner. */
   readonly #entries: Map<string, Entry> = new Map();
@@ -54,10 +55,11 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
   #running = 0;
   #isDisposed = false;
 
-  constructor(deps: LogDeps, directory: string, bucket: ObjectStore | null) {
+  constructor(deps: LogDeps, directory: string, storage: TieredStorage | null) {
     this.#deps = deps;
     this.#directory = directory;
-    this.#requests = bucket && new BucketRequests(bucket, deps.timers);
+    this.#storage = storage;
+    this.#requests = storage && new BucketRequests(storage.bucket, deps.timers);
   }
 
   get status(): DeletionStatus {
@@ -139,7 +141,36 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
 
   #begin(entry: Entry): void {
     this.#entries.set(entry.owner, { ...entry, isConfirmed: true });
-    this.#enqueue(entry, new Timer(), 0);
+    void this.#check(entry, new Timer());
+  }
+
+  /**
+   * A server that runs on a copy of a store directory must leave the original's objects alone. An
+   * operator who releases a copy has decided that it is unused.
+   */
+  async #check(entry: Entry, timer: Timer): Promise<void> {
+    const [storage, requests] = [this.#storage, this.#requests];
+    const { owner, account, stream } = entry;
+    const isInUse =
+      storage !== null &&
+      requests !== null &&
+      stream !== "" &&
+      (await hasOtherUploader(storage, requests, entry).catch(messageOrRethrow));
+    if (this.#isDisposed) {
+      return;
+    }
+    if (typeof isInUse === "string") {
+      this.#report(entry, isInUse);
+      this.#timers.set(owner, timer);
+      timer.retry(this.#deps.timers, () => void this.#check(entry, timer));
+    } else if (isInUse) {
+      this.#deps.log.warn(
+        `JetStream stream '${account} > ${stream}' is deleted, but its copy ${owner} stays in the bucket, because another server may be using it`,
+      );
+      this.#end(owner);
+    } else {
+      this.#enqueue(entry, timer, 0);
+    }
   }
 
   #enqueue(entry: Entry, timer: Timer, sweeps: number): void {
@@ -169,24 +200,15 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
     timer: Timer,
     sweeps: number,
   ): Promise<void> {
-    const { timers, log } = this.#deps;
-    const { owner, directory } = entry;
+    const { timers } = this.#deps;
+    const { owner } = entry;
     const sweeper = new ArchiveSweeper(requests, entry);
     const result = await sweeper.deleteOwner().catch(messageOrRethrow);
     const problem = typeof result === "string" ? result : (result?.reason ?? null);
     if (this.#isDisposed) {
       return;
     }
-    if (problem !== null && this.#problems.size === 0) {
-      log.warn(
-        `JetStream cannot yet delete ${directory} from the bucket, and keeps trying: ${problem}`,
-      );
-    }
-    if (problem === null) {
-      this.#problems.delete(owner);
-    } else {
-      this.#problems.set(owner, problem);
-    }
+    this.#report(entry, problem);
     const pauseMillis = backoffMillis(firstSweepMillis, maxSweepMillis, sweeps);
     const again = (): void => this.#enqueue(entry, timer, sweeps + 1);
     this.#timers.set(owner, timer);
@@ -199,10 +221,29 @@ export class ArchiveDeletions implements PendingDeletions, Disposable {
       timer.succeeded();
       timer.start(timers, pauseMillis, again);
     } else {
-      this.#timers.delete(owner);
-      this.#entries.delete(owner);
-      this.#save();
+      this.#end(owner);
     }
+  }
+
+  #report({ owner, directory }: Entry, problem: string | null): void {
+    if (problem !== null && this.#problems.size === 0) {
+      this.#deps.log.warn(
+        `JetStream cannot yet delete ${directory} from the bucket, and keeps trying: ${problem}`,
+      );
+    }
+    if (problem === null) {
+      this.#problems.delete(owner);
+    } else {
+      this.#problems.set(owner, problem);
+    }
+  }
+
+  #end(owner: string): void {
+    this.#timers.delete(owner);
+    this.#problems.delete(owner);
+    this.#entries.delete(owner);
+    this.#storage?.inquiries.exclusiveOwners.delete(owner);
+    this.#save();
   }
 
   #save(): string | null {

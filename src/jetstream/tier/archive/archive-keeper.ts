@@ -14,6 +14,7 @@ import type { Timers } from "../../../ports/timers.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import type { Archive, RemoteObject, StoreTier } from "../../store/store-tier.ts";
 import { objectsPrefix, type TieredStorage } from "../tiered-storage.ts";
+import { type ArchiveListing, listArchive } from "./archive-listing.ts";
 import { registerOwners } from "./archive-owners.ts";
 import { ArchiveSweeper, firstSweepMillis, maxSweepMillis, uploaderOf } from "./archive-sweeper.ts";
 import { readFormerManifest, readMissedManifest, type TakeoverDeps } from "./archive-takeover.ts";
@@ -28,6 +29,7 @@ import {
 import { BucketError, BucketRequests } from "./bucket-requests.ts";
 import { epochOfFile, type ManifestSummary, ManifestWriter, ownerPrefix } from "./manifest.ts";
 import { ObjectLedger } from "./object-ledger.ts";
+import { hasOtherUploader, writeObjection, writeStopNote } from "./other-uploader.ts";
 
 export interface ArchiveKeeperDeps {
   readonly tieredStorage: TieredStorage;
@@ -49,17 +51,19 @@ export interface ArchiveKeeperDeps {
   readonly mayEndAnywhere: (isHeadRemoved: boolean) => boolean;
   /** Whether a replica still has the messages of the stream's newest object. */
   readonly hasNewestObject: () => Promise<boolean>;
+  /** Resolves to true once a quorum has confirmed this server as the leader. */
+  readonly confirmLeadership: () => Promise<boolean>;
   readonly timers: Timers;
   readonly clock: Clock;
   readonly log: Log;
   /** "account > stream", for the log. */
   readonly name: string;
   /**
-   * Called when another server has written this owner's manifest; the keeper then stops. Unless
+   * Called when another server writes this owner's manifest; the keeper then stops. Unless
    * that server is a newer leader, one of the two runs on a copy of the store directory, and the
    * stream must continue with a new owner.
    */
-  readonly onDiverged: () => void;
+  readonly onDiverged: (reason: string) => void;
   /**
    * Called once, when the bucket is known to be the stream's, and to contain no newer manifest of
    * its owner.
@@ -99,10 +103,12 @@ const changeIntervalMillis = 10_000;
 /** The shortest time between manifest writes while local copies wait for one. */
 const minIntervalMillis = 100;
 /**
- * A sweep collects at most this many outdated manifest files. They pile up in a bucket that refuses
+ * A sweep collects about this many outdated manifest files. They pile up in a bucket that refuses
  * deletions.
  */
 const maxOutdatedFiles = 65_536;
+/** A round waits this long for a sweep's listing. A slower one is left to a later round. */
+const maxListingWaitMillis = 2000;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class ArchiveKeeper implements Disposable {
@@ -162,6 +168,10 @@ export class ArchiveKeeper implements Disposable {
   /** The sweeps since late writes were last expected. */
   #sweeps = 0;
   #isSweepDue = true;
+  /** The listing of the sweep in progress. `result` is the reason if it has failed. */
+  #listing: { result: ArchiveListing | string | null } | null = null;
+  /** Objects to inquiries about this owner, after the takeover. */
+  #watch: Disposable | null = null;
   /**
    * Set by a sweep, and by a root whose write has failed: that root may exist, and must be
    * superseded before its files are deleted.
@@ -318,8 +328,16 @@ export class ArchiveKeeper implements Disposable {
     return this.#nextFlush.promise;
   }
 
+  /** Tells the next uploader that it need not wait for this one to object. Never rejects. */
+  async announceStop(): Promise<void> {
+    if (this.#written !== null && !this.#isDisposed) {
+      await writeStopNote(this.#deps.tieredStorage, this.#deps.archive, this.#written.key);
+    }
+  }
+
   [Symbol.dispose](): void {
     this.#isDisposed = true;
+    this.#watch?.[Symbol.dispose]();
     this.#requests[Symbol.dispose]();
     this.#retry.stop();
     this.#timer.close();
@@ -480,7 +498,7 @@ export class ArchiveKeeper implements Disposable {
 
   /**
    * Resolves to false if the manifest still lacks a root, or lists a condemned object, because
-   * there is a backlog.
+   * there is a backlog, or if a sweep is still listing the archive.
    */
   async #round(): Promise<boolean> {
     const writer = this.#writer ?? (await this.#takeOver());
@@ -489,11 +507,44 @@ export class ArchiveKeeper implements Disposable {
     if (this.problem !== null) {
       await this.#checkOwnRoot();
     }
-    const isSweep = this.#isSweepDue;
+    const listing = await this.#takeListing();
+    const isSweep = listing !== null && typeof listing !== "string";
     if (isSweep) {
-      await this.#findLeftovers(writer);
+      await this.#findLeftovers(writer, listing);
       [this.#isSweepDue, this.#isRootDue, this.#isRegistrationDue] = [false, true, true];
     }
+    const isComplete = await this.#update(writer, isSweep);
+    if (typeof listing === "string") {
+      throw new BucketError("unreachable", listing);
+    }
+    return isComplete && this.#listing === null;
+  }
+
+  /** Begins a listing if a sweep is due. Returns null unless one has ended. */
+  async #takeListing(): Promise<ArchiveListing | string | null> {
+    if (this.#isSweepDue && this.#listing === null) {
+      const listing: { result: ArchiveListing | string | null } = { result: null };
+      this.#listing = listing;
+      const ended = listArchive(this.#requests, this.#deps.archive, maxOutdatedFiles)
+        .catch(messageOrRethrow)
+        .then((found) => {
+          listing.result = found;
+        }, this.#deps.onBroken);
+      await this.#requests.until<void>((timers, done) => {
+        void ended.then(done);
+        return timers.after(maxListingWaitMillis, done);
+      });
+      if (listing.result === null) {
+        void ended.then(() => this.#schedule(0));
+      }
+    }
+    const result = this.#listing?.result ?? null;
+    this.#listing = result === null ? this.#listing : null;
+    return result;
+  }
+
+  /** Writes the manifest, and deletes what it no longer needs. Resolves as `#round` does. */
+  async #update(writer: ManifestWriter, isSweep: boolean): Promise<boolean> {
     const ledger = this.#ledger;
     if (isSweep || this.#runningFlush !== null) {
       for (const name of this.#refused) {
@@ -538,7 +589,16 @@ export class ArchiveKeeper implements Disposable {
   async #takeOver(): Promise<ManifestWriter> {
     const { archive, tier, tieredStorage, clock, hasNewestObject, onTakenOver } = this.#deps;
     const deps = this.#takeoverDeps;
-    const former = await readFormerManifest(deps);
+    let former = await readFormerManifest(deps);
+    const { inquiries } = tieredStorage;
+    const isExclusive = former.kind === "none" || inquiries.exclusiveOwners.has(archive.owner);
+    if (former.kind !== "ahead" && !isExclusive) {
+      if (await hasOtherUploader(tieredStorage, this.#requests, archive)) {
+        throw this.#diverged("another server may be using its copy in the bucket");
+      }
+      // An uploader that has begun meanwhile could not object yet.
+      former = await readFormerManifest(deps);
+    }
     if (former.kind === "ahead") {
       throw this.#diverged();
     }
@@ -563,8 +623,19 @@ export class ArchiveKeeper implements Disposable {
       this.#ledger.inherit(former.state.objects, former.retired);
       this.#state ??= former.state;
     }
+    inquiries.exclusiveOwners.add(archive.owner);
+    if (!this.#isDisposed) {
+      this.#watch = inquiries.watch(this.#deps.timers, archive.owner, (id) => this.#object(id));
+    }
     onTakenOver();
     return new ManifestWriter(this.#requests, archive, deps.sealer);
+  }
+
+  /** A leader that is cut off from its cluster must not object to its own successor. */
+  async #object(id: string): Promise<boolean> {
+    const { archive, confirmLeadership } = this.#deps;
+    const write = (): Promise<void> => writeObjection(this.#requests, archive, id);
+    return (await confirmLeadership()) && (await write().catch(() => false)) !== false;
   }
 
   async #checkOwnRoot(): Promise<void> {
@@ -573,19 +644,19 @@ export class ArchiveKeeper implements Disposable {
     }
   }
 
-  #diverged(): BucketError {
+  #diverged(reason = "its copy in the bucket has changes that this server lacks"): BucketError {
     this[Symbol.dispose]();
-    this.#deps.onDiverged();
+    this.#deps.onDiverged(reason);
     return new BucketError("cancelled", "another server has written the manifest");
   }
 
   /** A listing only adds candidates. What it lacks is looked up by its key. */
-  async #findLeftovers(writer: ManifestWriter): Promise<void> {
+  async #findLeftovers(writer: ManifestWriter, { files, objects }: ArchiveListing): Promise<void> {
     const { archive, tier, onUnlisted } = this.#deps;
-    await this.#findOutdatedFiles(writer);
+    await this.#findOutdatedFiles(writer, files);
     const unlisted = new Map(tier.objects.map((object) => [object.name, object]));
     const ledger = this.#ledger;
-    await this.#requests.eachName(objectsPrefix(archive), (name) => {
+    for (const name of objects) {
       const uploader = unlisted.delete(name) || ledger.isKept(name) ? null : uploaderOf(name);
       const isEarlier = uploader?.owner === archive.owner && uploader.epoch < archive.epoch;
       if (isEarlier && this.#isFormerUnknown && !ledger.suspects.has(name)) {
@@ -598,30 +669,30 @@ export class ArchiveKeeper implements Disposable {
           ledger.suspects.add(name);
         }
       }
-    });
+    }
     onUnlisted([...unlisted.values()]);
   }
 
-  async #findOutdatedFiles(writer: ManifestWriter): Promise<void> {
+  async #findOutdatedFiles(writer: ManifestWriter, files: readonly string[]): Promise<void> {
     const { archive } = this.#deps;
     const prefix = ownerPrefix(archive);
     const unlisted = new Set(this.#written?.pageKeys);
     const outdated: string[] = [];
     let formerRoot = this.#formerRoot;
-    await this.#requests.eachName(prefix, (name) => {
+    for (const name of files) {
       // A server that started at the same time from a copy of the store directory has written it.
       if (writer.isAhead(name)) {
         throw this.#diverged();
       }
       const [key, epoch] = [`${prefix}${name}`, epochOfFile(name) ?? Number.POSITIVE_INFINITY];
       const isCurrent = unlisted.delete(key) || key === this.#written?.key;
-      if (epoch <= archive.epoch && !isCurrent && outdated.length < maxOutdatedFiles) {
+      if (epoch <= archive.epoch && !isCurrent) {
         outdated.push(key);
       }
       if (epoch < archive.epoch && name.startsWith("root-") && key > formerRoot) {
         formerRoot = key;
       }
-    });
+    }
     if (formerRoot !== this.#formerRoot) {
       if ((await readMissedManifest(this.#takeoverDeps, formerRoot)).kind === "ahead") {
         throw this.#diverged();

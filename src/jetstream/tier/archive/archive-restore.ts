@@ -137,7 +137,8 @@ function synced(store: MessageStore): Promise<void> {
 async function claimObjects(
   deps: ArchiveRestoreDeps,
 ): Promise<{ readonly archive: Archive; readonly manifest: Manifest }> {
-  const { source, owner, progress } = deps;
+  const { source, owner, progress, tieredStorage } = deps;
+  tieredStorage.inquiries.exclusiveOwners.add(owner);
   let claimed = await readManifest(deps);
   for (let epoch = 1; epoch <= maxClaims; epoch++) {
     const archive = { directory: source.directory, owner, epoch, wrappedKey: claimed.wrappedKey };

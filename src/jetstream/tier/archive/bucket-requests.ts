@@ -21,7 +21,7 @@ export class BucketRequests implements Disposable {
   readonly #bucket: ObjectStore;
   readonly #timers: Timers;
   readonly #maxAttempts: number;
-  /** Each function ends one wait between two attempts. */
+  /** Each function ends one wait. */
   readonly #waits: Set<() => void> = new Set();
   #isDisposed = false;
 
@@ -75,6 +75,20 @@ export class BucketRequests implements Disposable {
   }
 
   /**
+   * Waits for a callback, or for the task's end. What `begin` returns is disposed of afterwards.
+   */
+  async until<T>(begin: (timers: Timers, done: (result: T) => void) => Disposable): Promise<T> {
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const cancel = (): void => reject(cancelled());
+    if (this.#isDisposed) {
+      throw cancelled();
+    }
+    using _waiting = begin(this.#timers, resolve);
+    this.#waits.add(cancel);
+    return await promise.finally(() => this.#waits.delete(cancel));
+  }
+
+  /**
    * Ends the task: no further request is sent, and the results of those in flight are discarded.
    */
   [Symbol.dispose](): void {
@@ -111,22 +125,15 @@ export class BucketRequests implements Disposable {
       if (result.failure !== "unreachable" || attempt === this.#maxAttempts) {
         throw new BucketError(result.failure, `cannot ${verb} ${key}: ${result.reason}`);
       }
-      await this.#wait(backoffMillis(firstRetryMillis, maxRetryMillis, attempt - 1));
+      const pauseMillis = backoffMillis(firstRetryMillis, maxRetryMillis, attempt - 1);
+      await this.until<void>((timers, done) => timers.after(pauseMillis, done));
     }
-    throw new BucketError("cancelled", "the operation was cancelled");
+    throw cancelled();
   }
+}
 
-  #wait(millis: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const end = (): void => {
-      timer[Symbol.dispose]();
-      this.#waits.delete(end);
-      resolve();
-    };
-    const timer = this.#timers.after(millis, end);
-    this.#waits.add(end);
-    return promise;
-  }
+function cancelled(): BucketError {
+  return new BucketError("cancelled", "the operation was cancelled");
 }
 
 /**

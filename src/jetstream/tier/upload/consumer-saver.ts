@@ -124,18 +124,35 @@ export class ConsumerSaver implements Disposable {
       return;
     }
     const key = consumerFileKey(archive, ++this.#serial);
-    const now = stream.clock.monotonicMillis();
-    const isSearch = now >= this.#searchMillis;
-    const older = isSearch ? await consumerFileKeys(this.#requests, archive) : [former];
-    this.#searchMillis = isSearch ? now + leftoverSearchMillis : this.#searchMillis;
     // A write that fails may take effect nevertheless.
     this.#saved = null;
     // A stream that has never had a durable consumer needs no file.
-    if (consumers.length > 0 || older.length > 0 || this.#serial > 1) {
+    const isNeeded =
+      consumers.length > 0 ||
+      this.#serial > 1 ||
+      (await consumerFileKeys(this.#requests, archive)).length > 0;
+    if (isNeeded) {
       await writeConsumerFile(this.#requests, key, storage.sealerOf(archive, "s2"), consumers);
     }
     [this.#saved, this.#checkedAt] = [consumers, summary];
-    await this.#deleteAll(older.filter((one) => one < key));
+    if (isNeeded) {
+      await this.#deleteAll(async () => (this.#serial > 1 ? [former] : []));
+      this.#searchLeftovers(archive, key);
+    }
+  }
+
+  /**
+   * No save waits for the listing, which is slow among the delete markers of a versioned bucket.
+   */
+  #searchLeftovers(archive: Archive, current: string): void {
+    const { stream } = this.#deps;
+    const now = stream.clock.monotonicMillis();
+    if (now >= this.#searchMillis) {
+      this.#searchMillis = now + leftoverSearchMillis;
+      const older = async (): Promise<readonly string[]> =>
+        (await consumerFileKeys(this.#requests, archive)).filter((one) => one < current);
+      this.#deleteAll(older).catch((error: unknown) => stream.halt(error));
+    }
   }
 
   /**
@@ -205,9 +222,9 @@ export class ConsumerSaver implements Disposable {
   }
 
   /** A file that cannot be deleted does no harm. */
-  async #deleteAll(keys: readonly string[]): Promise<void> {
+  async #deleteAll(find: () => Promise<readonly string[]>): Promise<void> {
     try {
-      for (const key of keys) {
+      for (const key of await find()) {
         await this.#requests.delete(key);
       }
     } catch (failure) {

@@ -152,9 +152,9 @@ export class StreamTiering implements Disposable {
         onProgress: () => this.#checkErasures(),
         onPublished: () => this.#guard?.wake(),
         onUnused: () => this.stop(),
-        onDiverged: () => {
+        onDiverged: (reason) => {
           stream.log.warn(
-            `JetStream stream '${stream.account} > ${stream.name}': its copy in the bucket has changes that this server lacks, so it continues as a new copy`,
+            `JetStream stream '${stream.account} > ${stream.name}': ${reason}, so it continues as a new copy`,
           );
           this.stop();
           this.start(true);
@@ -164,6 +164,9 @@ export class StreamTiering implements Disposable {
   }
 
   stop(): void {
+    if (this.#deps.stream.isReplicated) {
+      void this.#uploader?.keeper?.announceStop();
+    }
     for (const part of [this.#uploader, this.#consumers, this.#copies]) {
       part?.[Symbol.dispose]();
     }
@@ -209,7 +212,8 @@ export class StreamTiering implements Disposable {
       if (!stream.isReplicated) {
         stream.ingest.listenTo(stream.accountClient, []);
       }
-      return this.#uploader.finish()?.then(() => this.#consumers?.flush()) ?? null;
+      const uploaded = this.#uploader.finish()?.then(() => this.#consumers?.flush());
+      return uploaded?.then(() => this.#uploader?.keeper?.announceStop()) ?? null;
     }
     const { lastSequence } = stream.store.state;
     const isUploaded = (): boolean =>

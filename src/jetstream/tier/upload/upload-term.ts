@@ -64,6 +64,19 @@ export class UploadTerm {
     return this.until((done) => this.#stream.timers.after(millis, done));
   }
 
+  /**
+   * Resolves to true when a quorum has confirmed the leadership, by committing an entry without an
+   * effect. It may stay pending if the leadership ends.
+   */
+  confirm(): Promise<boolean> {
+    const stream = this.#stream;
+    const { refusal } = stream.committer;
+    if (this.isOver || refusal === "leaving" || refusal === "replaced") {
+      return Promise.resolve(false);
+    }
+    return new Promise((resolve) => stream.propose({ kind: "skip", next: 1 }, () => resolve(true)));
+  }
+
   /** Resolves when the entry is applied. */
   async commit(entry: TierEntry): Promise<void> {
     const stream = this.#stream;

@@ -83,7 +83,7 @@ export interface UploaderDeps extends Pick<UploadDeps, "stream" | "storage" | "l
   /** Called when tiered storage is disabled and the stream's last object is deleted. */
   readonly onUnused: () => void;
   /** The bucket shows that another copy of this stream writes as the same owner. */
-  readonly onDiverged: () => void;
+  readonly onDiverged: (reason: string) => void;
   /** Whether the first epoch takes a new owner ID, after `onDiverged`. */
   readonly isDiverged: boolean;
 }
@@ -322,6 +322,7 @@ export class Uploader implements Disposable {
         const newest = tier.objects.at(-1);
         return newest === undefined || (await hasLocalCopy(stream, tier, newest));
       },
+      confirmLeadership: () => term.confirm(),
       timers,
       clock,
       log,

@@ -1,0 +1,88 @@
+// Finds out whether another server uploads as the same owner. A copy of a store directory looks
+// like the original after a crash, so a server asks before it first changes an owner's files, and a
+// running uploader objects. An uploader that stops leaves a note, which spares the next one the
+// wait.
+
+import { equalBytes } from "../../../base/bytes.ts";
+import { utf8Bytes } from "../../../base/text.ts";
+import type { ObjectFailure } from "../../../ports/object-store.ts";
+import type { TieredStorage } from "../tiered-storage.ts";
+import { markerKey } from "./archive-owners.ts";
+import { BucketError, type BucketRequests } from "./bucket-requests.ts";
+import { currentRootKey, type ManifestLocation, ownerPrefix } from "./manifest.ts";
+
+const maxNoteBytes = 4096;
+
+function noteKey(at: ManifestLocation): string {
+  return `${ownerPrefix(at)}stopped`;
+}
+
+function objectionKey(at: ManifestLocation, id: string): string {
+  return `${ownerPrefix(at)}objection-${id}`;
+}
+
+/** The note is valid until a later root is written. A failure only makes the next uploader wait. */
+export async function writeStopNote(
+  { bucket }: TieredStorage,
+  at: ManifestLocation,
+  rootKey: string,
+): Promise<void> {
+  await bucket.put(noteKey(at), noteOf(at, rootKey));
+}
+
+/** Rejects with BucketError. */
+export function writeObjection(
+  requests: BucketRequests,
+  at: ManifestLocation,
+  id: string,
+): Promise<void> {
+  return requests.put(objectionKey(at, id), utf8Bytes(`${id}\n`));
+}
+
+/** Also true if the bucket does not let this server ask. Rejects with BucketError. */
+export async function hasOtherUploader(
+  storage: TieredStorage,
+  requests: BucketRequests,
+  at: ManifestLocation,
+): Promise<boolean> {
+  const { inquiries } = storage;
+  if (inquiries.exclusiveOwners.has(at.owner) || !(await mayBeInUse(requests, at))) {
+    return false;
+  }
+  const id = storage.newId();
+  const failure = await requests.until<ObjectFailure | null>((timers, onEnded) =>
+    inquiries.ask(timers, at.owner, id, onEnded),
+  );
+  if (failure?.failure === "unreachable") {
+    throw new BucketError(failure.failure, `cannot ask for other uploaders: ${failure.reason}`);
+  }
+  if (failure !== null) {
+    // This write fails too, unless the bucket only refuses the file of inquiries.
+    await writeObjection(requests, at, id);
+  }
+  const hasObjection = await requests.exists(objectionKey(at, id));
+  if (hasObjection) {
+    // An objection that stays is deleted with the manifest.
+    await requests.delete(objectionKey(at, id)).catch(() => undefined);
+  }
+  return hasObjection;
+}
+
+async function mayBeInUse(requests: BucketRequests, at: ManifestLocation): Promise<boolean> {
+  const rootKey = await currentRootKey(requests, at);
+  if (rootKey === null) {
+    return requests.exists(markerKey(at));
+  }
+  try {
+    return !equalBytes(await requests.get(noteKey(at), maxNoteBytes), noteOf(at, rootKey));
+  } catch (failure) {
+    if (failure instanceof BucketError && failure.code === "missing") {
+      return true;
+    }
+    throw failure;
+  }
+}
+
+function noteOf(at: ManifestLocation, rootKey: string): Uint8Array {
+  return utf8Bytes(`${rootKey.slice(ownerPrefix(at).length)}\n`);
+}

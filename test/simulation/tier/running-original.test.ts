@@ -1,0 +1,137 @@
+// Servers that start from copies of store directories leave the objects of the running original
+// alone, and a restart is not taken for a copy.
+
+import { describe, expect, test } from "bun:test";
+import { copyDirectory } from "./store-copy.ts";
+import { numbers, TierWorld } from "./tier-world.ts";
+
+const stepMillis = 20;
+
+async function uploaded(servers: number): Promise<TierWorld> {
+  const world = TierWorld.of(servers);
+  await world.cluster.play(async () => {
+    await world.create({ num_replicas: servers });
+    await world.publish(5);
+    await world.untilRemote(servers);
+    await world.cluster.pause(2000);
+  });
+  return world;
+}
+
+/** The copy has its own network and the same bucket. The original runs whenever the copy does. */
+function startCopy(original: TierWorld): TierWorld {
+  const { alive } = original.cluster;
+  const copy = TierWorld.of(alive.length, 2);
+  Object.assign(copy.bucket, { objects: original.bucket.objects });
+  copy.published = original.published;
+  for (const at of alive) {
+    copyDirectory(original, at, copy)();
+    copy.cluster.start(at);
+  }
+  const { time } = original.cluster.simulation;
+  copy.cluster.simulation.time.every(stepMillis, () => time.advance(stepMillis));
+  return copy;
+}
+
+const complaints = ({ cluster }: TierWorld): string =>
+  cluster.alive.flatMap((at) => cluster.complaintsOf(at)).join("\n");
+const ownerOf = ({ tiers }: TierWorld): string | undefined => tiers[0]?.archive?.owner;
+
+describe.each([1, 3])("with %i servers", (servers) => {
+  test.each([
+    ["at once", 0, "stays in the bucket, because another server may be using it"],
+    ["later", 30_000, "so it continues as a new copy"],
+  ])(
+    "a stream that is deleted on a copy %s stays whole in the original",
+    async (_, millis, log) => {
+      const original = await uploaded(servers);
+      const [objects, owner] = [original.objectKeys, ownerOf(original)];
+      const copy = startCopy(original);
+      await copy.cluster.play(async () => {
+        await copy.cluster.pause(millis);
+        await copy.api("STREAM.DELETE.S");
+        await copy.cluster.pause(60_000);
+      });
+      expect(complaints(copy)).toContain(log);
+      expect(original.objectKeys).toEqual(objects);
+      await original.cluster.play(async () => {
+        await original.publish(5);
+        await original.untilRemote(servers);
+        await original.expectMessages(numbers(1, 10));
+      });
+      expect(ownerOf(original)).toBe(owner);
+    },
+  );
+
+  test("a copy that erases and purges messages forks, and uploads its own", async () => {
+    const original = await uploaded(servers);
+    const copy = startCopy(original);
+    await copy.cluster.play(async () => {
+      await copy.refusal("STREAM.MSG.DELETE.S", { seq: 2 });
+      await copy.api("STREAM.PURGE.S");
+      await copy.publish(2);
+      await copy.untilRemote(servers);
+      await copy.cluster.pause(60_000);
+      await copy.expectMessages([6, 7]);
+    });
+    expect(ownerOf(copy)).not.toBe(ownerOf(original));
+    await original.cluster.play(() => original.expectMessages(numbers(1, 5)));
+  });
+
+  test("after a crash, the stream continues as the same copy and can be deleted", async () => {
+    const world = await uploaded(servers);
+    const owner = ownerOf(world);
+    await world.cluster.play(async () => {
+      await world.restartAll();
+      await world.publish(5);
+      await world.untilRemote(servers);
+      expect(ownerOf(world)).toBe(owner);
+      await world.restartAll();
+      await world.api("STREAM.DELETE.S");
+      await world.until("the bucket is empty", () => world.bucket.objects.size === 0);
+    });
+  });
+});
+
+test.each([
+  ["a clean shutdown", 1],
+  ["a transfer of leadership", 3],
+])("after %s, uploads resume without an inquiry", async (_, servers) => {
+  const world = await uploaded(servers);
+  await world.cluster.play(async () => {
+    if (servers === 1) {
+      await world.cluster.stop(0);
+      world.cluster.start(0);
+    } else {
+      await world.api("STREAM.LEADER.STEPDOWN.S");
+    }
+    await world.publish(5);
+    await world.untilRemote(servers);
+  });
+  const writes = world.bucket.requests.filter(({ method }) => method === "put");
+  expect(writes.filter(({ key }) => key.endsWith("inquiries"))).toEqual([]);
+});
+
+test("a leader that is cut off from its cluster does not make its successor fork", async () => {
+  const world = await uploaded(3);
+  const owner = ownerOf(world);
+  await world.cluster.play(async () => {
+    world.cluster.cutOffUnaware(world.leader[0]);
+    await world.cluster.pause(40_000);
+    expect(world.leader[1].store.tier?.archive).toMatchObject({ owner, epoch: 2 });
+  });
+});
+
+test("a server that may not ask for other uploaders forks", async () => {
+  const world = await uploaded(1);
+  const owner = ownerOf(world);
+  world.bucket.onRequest = ({ method, key }) =>
+    method === "put" && key.endsWith("inquiries") ? "denied" : null;
+  await world.cluster.play(async () => {
+    await world.restartAll();
+    await world.publish(5);
+    await world.untilRemote(1);
+    await world.expectMessages(numbers(1, 10));
+  });
+  expect(ownerOf(world)).not.toBe(owner);
+});
