@@ -1,6 +1,7 @@
 // Saves one stream: only its new messages if it continues an earlier copy, and otherwise all of
 // them.
 
+import { utf8Text } from "../base/bytes.ts";
 import { SequenceSet } from "../base/sequence-set.ts";
 import { fieldsIn } from "../client/account-survey.ts";
 import { archiveMagic, writeArchiveEntry } from "../formats/archive-head.ts";
@@ -168,7 +169,7 @@ export class StreamCopier {
       ),
     };
     const keepsMessages = snapshot.config["retention"] === "limits" || trailer?.wasPaused === true;
-    const hasEarlyConsumers = positions !== null || snapshot.consumers.length === 0;
+    const hasEarlyConsumers = positions !== null || !snapshot.consumers.some(isDurable);
     return { saved, fitsPositions: trailer !== null && keepsMessages && hasEarlyConsumers };
   }
 
@@ -195,4 +196,9 @@ export class StreamCopier {
     }
     return this.#packs.add("state", out.bytes, base?.consumers);
   }
+}
+
+/** Other consumers, such as those of watchers, come and go too often to start again for them. */
+function isDurable({ content }: ArchiveEntry): boolean {
+  return utf8Text(content).includes('"durable_name":');
 }

@@ -14,6 +14,7 @@ import {
 } from "@nats-io/jetstream";
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
 import { backUp, restore } from "../support/jetstream/backup-client.ts";
+import { runProgram } from "../support/server-process.ts";
 import { type Both, hasReference, skipNote, startBoth } from "./both-servers.ts";
 
 const config = 'jetstream { store_dir: "js", max_mem: 1G, max_file: 1G }\n';
@@ -135,6 +136,36 @@ describe.skipIf(!hasReference)(`backups${skipNote}`, () => {
     const next = await jetstream(to).publish(`${name}.next`, "next");
     expect(next.seq).toBe((before as { state: { last_seq: number } }).state.last_seq + 1);
   }
+
+  test.each([
+    ["reference", "midge"],
+    ["midge", "reference"],
+  ] as const)(
+    "`midge backup` restores two points of %s on %s",
+    async (from, to) => {
+      const connections = { midge, reference };
+      const name = `P-${from}`;
+      const source = await jetstreamManager(connections[from]);
+      const run = async (server: typeof from | typeof to, ...words: string[]): Promise<string> => {
+        const args = ["backup", ...words, "-s", both[server].url, "--no-context"];
+        const { code, stderr } = await runProgram(args, both.midge.directory, 60_000);
+        expect(`${code} ${stderr}`).toStartWith("0 ");
+        return stderr;
+      };
+      await source.streams.add({ name, subjects: [`${name}.>`], max_msgs_per_subject: 30 });
+      await fill(connections[from], name);
+      await run(from, "create", name, "--streams", name);
+      await jetstream(connections[from]).publish(`${name}.new`, "new");
+      await consume(connections[from], source, name);
+      await source.streams.deleteMessage(name, 50);
+      const warnings = await run(from, "create", name, "--streams", name);
+      expect(warnings.includes("only full transfers")).toBe(from === "reference");
+      await run(to, "restore", name, name);
+      const target = await jetstreamManager(connections[to]);
+      expect(await described(target, name)).toEqual(await described(source, name));
+    },
+    120_000,
+  );
 
   for (const kind of Object.keys(kinds)) {
     test(`from nats-server are restored by Midge: ${kind}`, async () => {

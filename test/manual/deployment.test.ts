@@ -143,7 +143,7 @@ describe.if(canRun)("the deployment guide", () => {
       const restore = indexOf("backup restore");
       await shell.run(steps.slice(0, restore));
       // A reader who tests a backup later has a new shell, with only the definitions of site.sh.
-      await run("unset backup name names user hash leader");
+      await run("unset name names user hash leader");
       await shell.run(steps.slice(restore, -1));
       expect(violations()).toEqual([expect.stringContaining("jobs.forged")]);
       const later = ["n1", "n2", "n3", "password", "restore"].map((event) => `after-${event}`);

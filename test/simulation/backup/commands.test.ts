@@ -2,11 +2,19 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { BackupApi } from "../../../src/backup/backup-api.ts";
+import { bytesAsLatin1 } from "../../../src/base/latin1-text.ts";
 import { keyValueConfig } from "../../../src/client/bucket-config.ts";
 import { backupDirectory } from "../../support/release-stores/backup-format-1.ts";
+import { commandResult } from "../../support/run-command.ts";
+import { fill } from "../tier/tier-operator.ts";
+import { numbers, TierWorld } from "../tier/tier-world.ts";
 import { BackupWorld, directory, jsonIn, spare } from "./backup-world.ts";
 
 const limitMillis = 60_000;
+const formatOneFiles = new Map<string, Uint8Array>();
+for (const [path, file] of await new Bun.Archive(Uint8Array.fromBase64(backupDirectory)).files()) {
+  formatOneFiles.set(path, await file.bytes());
+}
 
 function scenario(name: string, story: (world: BackupWorld) => Promise<void>, replicas = 1): void {
   test(name, () => BackupWorld.play(replicas, 1, story), limitMillis);
@@ -32,42 +40,47 @@ scenario("an increment stores only the new messages, and an idle one is silent",
   expect(events.filter((event) => /snapshot/i.test(event))).toEqual([]);
 });
 
-scenario("a point of a bucket that changes too fast is inexact, and not the only one kept", async (world) => {
-  const { cluster, machine } = world;
-  await world.addStream("KV_b", keyValueConfig("b"));
-  const fill = (): Promise<unknown> =>
-    Promise.all([0, 1, 2, 3, 4, 5, 6, 7].map((key) => world.put(`$KV.b.${key}`, world.noise(40_000))));
-  await world.put("$KV.b.0", "exact");
-  const exact = await world.create();
-  await fill();
-  cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
-  // With the usual window, the bucket would have to be a hundred times as large.
-  const { request } = BackupApi.prototype;
-  using _window = spyOn(BackupApi.prototype, "request").mockImplementation(function (
-    this: BackupApi,
-    name,
-    body,
-    headers,
-  ) {
-    const window = name.includes("SNAPSHOT") && { window_size: 65_536, chunk_size: 65_536 };
-    return request.call(this, name, { ...body, ...window }, headers);
-  });
-  let isRunning = true;
-  const writer = (async (): Promise<void> => {
-    while (isRunning) {
-      await Promise.all([fill(), cluster.pause(400)]);
-    }
-  })();
-  const point = await world.create();
-  isRunning = false;
-  await writer;
-  expect(point.streams).toMatchObject([{ exact: false }]);
-  expect(point.warnings.join()).toContain("KV_b is inexact");
-  expect(await world.failed("rollback b --at 0s")).toContain(`try --at ${exact.time}`);
-  await world.done("prune --keep 0s");
-  expect((await world.points()).map(({ time }) => time)).toEqual([exact.time, point.time]);
-  expect(await world.done("restore", spare)).toContain("KV_b is inexact");
-});
+scenario(
+  "a point of a bucket that changes too fast is inexact, and not the only one kept",
+  async (world) => {
+    const { cluster, machine } = world;
+    await world.addStream("KV_b", keyValueConfig("b"));
+    const replaceAll = (): Promise<unknown> =>
+      Promise.all(
+        [0, 1, 2, 3, 4, 5, 6, 7].map((key) => world.put(`$KV.b.${key}`, world.noise(40_000))),
+      );
+    await world.put("$KV.b.0", "exact");
+    const exact = await world.create();
+    await replaceAll();
+    cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
+    // With the usual window, the bucket would have to be a hundred times as large.
+    const { request } = BackupApi.prototype;
+    using _window = spyOn(BackupApi.prototype, "request").mockImplementation(function (
+      this: BackupApi,
+      name,
+      body,
+      headers,
+    ) {
+      const window = name.includes("SNAPSHOT") && { window_size: 65_536, chunk_size: 65_536 };
+      return request.call(this, name, { ...body, ...window }, headers);
+    });
+    let isRunning = true;
+    const writer = (async (): Promise<void> => {
+      while (isRunning) {
+        await Promise.all([replaceAll(), cluster.pause(400)]);
+      }
+    })();
+    const point = await world.create();
+    isRunning = false;
+    await writer;
+    expect(point.streams).toMatchObject([{ exact: false }]);
+    expect(point.warnings.join()).toContain("KV_b is inexact");
+    expect(await world.failed("rollback b --at 0s")).toContain(`try --at ${exact.time}`);
+    await world.done("prune --keep 0s");
+    expect((await world.points()).map(({ time }) => time)).toEqual([exact.time, point.time]);
+    expect(await world.done("restore", spare)).toContain("KV_b is inexact");
+  },
+);
 
 scenario(
   "a stream that is down is reported, and the others are saved",
@@ -87,21 +100,26 @@ scenario(
   3,
 );
 
-scenario("a restore replaces no stream, and names the last point that has a missing one", async (world) => {
-  await world.addStream("A");
-  await world.addStream("B");
-  await world.put("a.a", "saved");
-  const whole = await world.create();
-  await world.put("a.a", "newer");
-  await world.api("STREAM.DELETE.B");
-  await world.done("create --streams A");
-  expect(await world.failed("create --streams A,C")).toContain("the account has no stream C");
-  expect(await world.failed("restore B")).toContain(`try --at ${whole.time}`);
-  expect(await world.failed("restore --at 1h")).toContain(`the oldest is from ${whole.time}`);
-  await world.done("prune --keep 0s");
-  expect(await world.failed(`restore --at ${whole.time}`)).toMatch(/stream A: it exists.*restored B/s);
-  expect(await valuesOf(world, "A")).toEqual(["a.a=newer", "a.a=saved"]);
-});
+scenario(
+  "a restore replaces no stream, and names the last point that has a missing one",
+  async (world) => {
+    await world.addStream("A");
+    await world.addStream("B");
+    await world.put("a.a", "saved");
+    const whole = await world.create();
+    await world.put("a.a", "newer");
+    await world.api("STREAM.DELETE.B");
+    await world.done("create --streams A");
+    expect(await world.failed("create --streams A,C")).toContain("the account has no stream C");
+    expect(await world.failed("restore B")).toContain(`try --at ${whole.time}`);
+    expect(await world.failed("restore --at 1h")).toContain(`the oldest is from ${whole.time}`);
+    await world.done("prune --keep 0s");
+    expect(await world.failed(`restore --at ${whole.time}`)).toMatch(
+      /stream A: it exists.*restored B/s,
+    );
+    expect(await valuesOf(world, "A")).toEqual(["a.a=newer", "a.a=saved"]);
+  },
+);
 
 scenario("a restore warns of expired messages and schedules, and can keep both", async (world) => {
   await world.addStream("OLD", { max_age: 60e9, duplicate_window: 1e9 });
@@ -160,12 +178,16 @@ scenario("a rollback reports a key that changes meanwhile, and keeps its value",
   cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
   using _race = cluster
     .client(0)
-    .subscribe("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.*", () => world.put("$KV.b.raced", "new"));
+    .subscribe("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.*", () =>
+      world.put("$KV.b.raced", "new"),
+    );
   expect(await world.failed(`rollback b --at ${time}`)).toContain(
     "cannot put key raced: it was changed during the rollback",
   );
   expect(await valuesOf(world, "KV_b")).toEqual(
-    ["added=", "changed=good", "gone=", "purged=good", "raced=new", "same=good"].map((one) => `$KV.b.${one}`),
+    ["added=", "changed=good", "gone=", "purged=good", "raced=new", "same=good"].map(
+      (one) => `$KV.b.${one}`,
+    ),
   );
 });
 
@@ -183,7 +205,12 @@ scenario("a clock that is set back does not reorder the points", async (world) =
 scenario("a directory of a later format is neither read nor changed", async (world) => {
   const bytes = Bun.zstdCompressSync('{"version":2}');
   const path = `points/00000001-1-${Bun.SHA256.hash(bytes, "hex")}.point`;
-  world.setFiles(new Map([[path, bytes], [`packs/${"0".repeat(32)}.pack`, bytes]]));
+  world.setFiles(
+    new Map([
+      [path, bytes],
+      [`packs/${"0".repeat(32)}.pack`, bytes],
+    ]),
+  );
   for (const words of ["create", "prune --keep 0s", "restore"]) {
     expect(await world.failed(words)).toContain("format version 2");
   }
@@ -191,18 +218,39 @@ scenario("a directory of a later format is neither read nor changed", async (wor
 });
 
 scenario("a directory of format 1 is verified, restored and pruned", async (world) => {
-  const archive = await new Bun.Archive(Uint8Array.fromBase64(backupDirectory)).files();
-  const files = await Promise.all([...archive].map(async ([path, file]) => [path, await file.bytes()] as const));
-  world.setFiles(new Map(files));
+  world.setFiles(formatOneFiles);
   await world.done("verify");
   const [first, second] = await world.points();
-  expect(await world.restore(first?.time ?? "")).toEqual(["JOBS", "KV_b", "名前"]);
+  expect(await world.restore(first?.time ?? "")).toEqual(["JOBS", "KV_b", bytesAsLatin1("名前")]);
   expect(await valuesOf(world, "KV_b", spare)).toEqual(["$KV.b.a=1", "$KV.b.b=1", "$KV.b.c=1"]);
   world.machine.wallOffsetMillis = Date.parse(second?.time ?? "");
   await world.done("prune --keep 0s");
   await world.restore(second?.time ?? "");
   expect(await valuesOf(world, "KV_b", spare)).toEqual(["$KV.b.a=1", "$KV.b.b=2", "$KV.b.c=1"]);
-  expect(await valuesOf(world, "名前", spare)).toEqual(["name.a=one", "name.a=two"]);
+  expect(await valuesOf(world, bytesAsLatin1("名前"), spare)).toEqual(["name.a=one", "name.a=two"]);
   const worker = await world.api("CONSUMER.INFO.JOBS.W", "", spare);
   expect(worker).toMatchObject({ ack_floor: { stream_seq: 1 }, num_pending: 1 });
 });
+
+test(
+  "the remote messages of a tiered stream are saved and restored",
+  async () => {
+    const world = TierWorld.of(1);
+    const { cluster } = world;
+    const run = (action: string): Promise<unknown> => {
+      const args = ["backup", action, directory, "-s", cluster.machine(0).address];
+      return commandResult(cluster.simulation.machine("10.0.9.9").begin(), args);
+    };
+    await cluster.play(async () => {
+      await world.create();
+      for (let round = 0; round < 2; round++) {
+        await fill(world, 2);
+        expect(await run("create")).toEqual({ code: 0, text: expect.stringMatching(/^created/) });
+      }
+      await world.api("STREAM.DELETE.S");
+      expect(await run("restore")).toMatchObject({ code: 0 });
+      await world.expectMessages(numbers(1, 40));
+    });
+  },
+  limitMillis,
+);

@@ -1,5 +1,5 @@
-// Interrupts `create` and `prune` at each of their disk operations, and damages each file. No earlier
-// point may be lost, and no damage may go unnoticed.
+// Interrupts `create` and `prune` at each of their disk operations, and damages each file. No
+// earlier point may be lost, and no damage may go unnoticed.
 
 import { expect, test } from "bun:test";
 import { BackupWorld, directory, jsonIn, type StoredMessage, spare } from "./backup-world.ts";
@@ -23,7 +23,12 @@ async function history(world: BackupWorld): Promise<Map<string, readonly StoredM
 }
 
 /** Returns false if the command has ended before this disk operation. */
-async function interrupt(world: BackupWorld, words: string, step: number, ending: Ending): Promise<boolean> {
+async function interrupt(
+  world: BackupWorld,
+  words: string,
+  step: number,
+  ending: Ending,
+): Promise<boolean> {
   const { machine } = world;
   const killed = Promise.withResolvers<null>();
   let operations = 0;
@@ -39,7 +44,9 @@ async function interrupt(world: BackupWorld, words: string, step: number, ending
     return "ENOSPC";
   };
   const running = world.run(words);
-  const result = await (ending === "full disk" ? running : Promise.race([killed.promise, running.catch(() => null)]));
+  const result = await (ending === "full disk"
+    ? running
+    : Promise.race([killed.promise, running.catch(() => null)]));
   machine.disk.fault = (): null => null;
   if (ending === "full disk") {
     expect(result?.code).toBe(operations < step ? 0 : 1);
@@ -64,7 +71,7 @@ test.each<[string, Ending]>([
       const needed = [...points.keys()].slice(words === "create" ? 0 : 1);
       let step = 1;
       for (; await interrupt(world, words, step, ending); step++) {
-        const times = (await world.points()).map(({ time }) => time);
+        const times = (await world.points()).map((point) => point.time);
         expect(times).toEqual(expect.arrayContaining(needed));
         await world.done("verify");
         // The next commands must cope with the remains.
@@ -82,59 +89,77 @@ test.each<[string, Ending]>([
   300_000,
 );
 
-test("a prune frees the old points on a full disk", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    await world.addStream("S");
-    await world.put("s.a", "<old>");
-    await world.create();
-    await world.api("STREAM.PURGE.S");
-    await world.create();
-    world.machine.disk.fault = (action): string | null => (action === "write" ? "ENOSPC" : null);
-    await world.done("prune --keep 0s");
-    expect(world.storedText()).not.toContain("<old>");
-  }), 60_000);
+test(
+  "a prune frees the old points on a full disk",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      await world.addStream("S");
+      await world.put("s.a", "<old>");
+      await world.create();
+      await world.api("STREAM.PURGE.S");
+      await world.create();
+      world.machine.disk.fault = (action): string | null => (action === "write" ? "ENOSPC" : null);
+      await world.done("prune --keep 0s");
+      expect(world.storedText()).not.toContain("<old>");
+    }),
+  60_000,
+);
 
-test("a second command cannot change the directory, but can read it", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    await history(world);
-    const running = world.run("create");
-    while (![...world.files().keys()].some((path) => path.endsWith(".tmp"))) {
-      await world.cluster.pause(0);
-    }
-    const others = await Promise.all(["prune --keep 0s", "list"].map((words) => world.run(words)));
-    expect(others.map(({ code }) => code)).toEqual([1, 0]);
-    expect(others[0]?.text).toContain(`another command is changing ${directory}`);
-    expect((await running).code).toBe(0);
-    expect(await world.points()).toHaveLength(4);
-  }), 60_000);
+test(
+  "a second command cannot change the directory, but can read it",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      await history(world);
+      const running = world.run("create");
+      while (![...world.files().keys()].some((path) => path.endsWith(".tmp"))) {
+        await world.cluster.pause(0);
+      }
+      const others = await Promise.all(
+        ["prune --keep 0s", "list"].map((words) => world.run(words)),
+      );
+      expect(others.map(({ code }) => code)).toEqual([1, 0]);
+      expect(others[0]?.text).toContain(`another command is changing ${directory}`);
+      expect((await running).code).toBe(0);
+      expect(await world.points()).toHaveLength(4);
+    }),
+  60_000,
+);
 
-test("verify names each damaged file, and exactly the points that cannot be restored", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    const points = await history(world);
-    const files = world.files();
-    for (const [path, bytes] of [...files].filter(([name]) => name !== "lock")) {
-      for (const at of [0, bytes.length >> 2, bytes.length - 1]) {
-        world.setFiles(new Map([...files, [path, bytes.with(at, (bytes[at] ?? 0) ^ 1)]]));
-        const { damaged } = jsonIn(await world.failed("verify --json"));
-        expect(damaged).toMatchObject([{ file: path }]);
-        for (const time of points.keys()) {
-          const { code, text } = await world.run(`restore --at ${time}`, spare);
-          const isAffected = damaged[0].points.includes(time);
-          expect([code, text.includes(path)]).toEqual([Number(isAffected), isAffected]);
-          const deletion = await world.cluster.client(spare).request("$JS.API.STREAM.DELETE.S");
-          expect(deletion?.body).toContain(isAffected ? "stream not found" : "success");
+test(
+  "verify names each damaged file, and exactly the points that cannot be restored",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      const points = await history(world);
+      const files = world.files();
+      for (const [path, bytes] of [...files].filter(([name]) => name !== "lock")) {
+        for (const at of [0, bytes.length >> 2, bytes.length - 1]) {
+          world.setFiles(new Map([...files, [path, bytes.with(at, (bytes[at] ?? 0) ^ 1)]]));
+          const { damaged } = jsonIn(await world.failed("verify --json"));
+          expect(damaged).toMatchObject([{ file: path }]);
+          for (const time of points.keys()) {
+            const { code, text } = await world.run(`restore --at ${time}`, spare);
+            const isAffected = damaged[0].points.includes(time);
+            expect([code, text.includes(path)]).toEqual([Number(isAffected), isAffected]);
+            const deletion = await world.cluster.client(spare).request("$JS.API.STREAM.DELETE.S");
+            expect(deletion?.body).toContain(isAffected ? "stream not found" : "success");
+          }
         }
       }
-    }
-  }), 120_000);
+    }),
+  120_000,
+);
 
-test("after any file is deleted, the next point is whole", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    await history(world);
-    const files = world.files();
-    for (const path of files.keys()) {
-      world.setFiles(new Map([...files].filter(([name]) => name !== path)));
-      await world.restore((await world.create()).time);
-      expect(await world.messages("S", spare)).toEqual(await world.messages("S"));
-    }
-  }), 120_000);
+test(
+  "after any file is deleted, the next point is whole",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      await history(world);
+      const files = world.files();
+      for (const path of files.keys()) {
+        world.setFiles(new Map([...files].filter(([name]) => name !== path)));
+        await world.restore((await world.create()).time);
+        expect(await world.messages("S", spare)).toEqual(await world.messages("S"));
+      }
+    }),
+  120_000,
+);

@@ -45,7 +45,10 @@ class ModelRun {
       await this.#create(name);
     }
     const changes: readonly ((name: string) => Promise<void>)[] = [
-      ...Array.from({ length: 6 }, () => (name: string) => this.#publish(name, 1 + random.below(8))),
+      ...Array.from(
+        { length: 6 },
+        () => (name: string) => this.#publish(name, 1 + random.below(8)),
+      ),
       (name) => this.#purge(name),
       (name) => this.#erase(name),
       (name) => this.#erase(name),
@@ -141,7 +144,10 @@ class ModelRun {
     const { cluster } = this.#world;
     const image = this.#image;
     await cluster.stop(0);
-    this.#image = image ?? { files: cluster.machine(0).disk.files(), streams: new Map(this.#streams) };
+    this.#image = image ?? {
+      files: cluster.machine(0).disk.files(),
+      streams: new Map(this.#streams),
+    };
     if (image !== null) {
       cluster.wipe(0);
       const { disk } = cluster.machine(0);
@@ -195,7 +201,11 @@ class ModelRun {
       expect(await world.restore(time)).toEqual(names.toSorted());
       for (const [name, { messages, last, maxMessages }] of streams) {
         const restored = await world.messages(name, spare);
-        const plain = restored.map(({ seq, subject, data }) => ({ seq, subject, data: atob(data ?? "") }));
+        const plain = restored.map(({ seq, subject, data }) => ({
+          seq,
+          subject,
+          data: atob(data ?? ""),
+        }));
         expect(plain).toEqual([...messages]);
         expect(restored).toEqual(stored.get(name) ?? []);
         expect(await world.api(`STREAM.INFO.${name}`, "", spare)).toMatchObject({

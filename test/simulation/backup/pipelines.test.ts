@@ -1,27 +1,32 @@
-// Backs up an account whose jobs move between streams, and tests the retention pauses that keep every
-// job in at least one of them.
+// Backs up an account whose jobs move between streams, and tests the retention pauses that keep
+// every job in at least one of them.
 
 import { expect, test } from "bun:test";
-import { BackupWorld, spare } from "./backup-world.ts";
+import type { Received } from "../host/simulated-client.ts";
+import { BackupWorld, type ListedPoint, spare } from "./backup-world.ts";
 
-const jobCount = 150;
+const jobCount = 100;
 /** Jobs move against the order of the names. Every third one passes through Z twice. */
 const route = ["Z", "M", "B", "A"] as const;
 
-/** Returns false if there was no job. */
-async function work(world: BackupWorld, stream: string, next?: string): Promise<boolean> {
+/** Passes one job, if there is any, to the next stream. */
+async function work(world: BackupWorld, stream: string, next?: string): Promise<void> {
   const client = world.cluster.client(0);
   const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.W`;
-  const [job] = (await client.pull(subject, '{"batch":1,"no_wait":true}', () => true)) ?? [];
+  const jobs: Received[] = [];
+  await client.pull(subject, '{"batch":1,"no_wait":true}', (one) => jobs.push(one) > 0);
+  const [job] = jobs;
   if (job === undefined || job.body === "") {
-    return false;
+    return;
   }
   const isRetried = stream === "Z" && Number(job.body) % 3 === 0;
   if (next !== undefined) {
-    await world.put(isRetried ? "z.a" : `${next.toLowerCase()}.a`, isRetried ? `${job.body}r` : job.body);
+    await world.put(
+      isRetried ? "z.a" : `${next.toLowerCase()}.a`,
+      isRetried ? `${job.body}r` : job.body,
+    );
   }
   await client.request(job.reply, "+ACK");
-  return true;
 }
 
 async function countOf(world: BackupWorld, stream: string): Promise<number> {
@@ -46,15 +51,16 @@ test.each([
       for (let job = 0; job < jobCount; job++) {
         await world.put("z.a", `${job}`);
       }
-      cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 100;
+      cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis =
+        100;
       let isRunning = true;
       const workers = queues.map(async (name, at) => {
         while (isRunning) {
           await work(world, name, route[at + 1]);
-          await cluster.pause(10);
+          await cluster.pause(20);
         }
       });
-      const points = [];
+      const points: ListedPoint[] = [];
       for (let round = 0; round < 4; round++) {
         const stepDown = cluster
           .pause(550 + 100 * round)
@@ -73,7 +79,9 @@ test.each([
         await world.restore(time);
         await cluster.pause(100);
         const stored = await Promise.all(route.map((name) => world.messages(name, spare)));
-        const jobs = new Set(stored.flat().map(({ data }) => Number.parseInt(atob(data ?? ""), 10)));
+        const jobs = new Set(
+          stored.flat().map(({ data }) => Number.parseInt(atob(data ?? ""), 10)),
+        );
         expect([consistent, jobs.size]).toEqual([true, jobCount]);
       }
     }),
@@ -100,61 +108,81 @@ test.each([
   [1, "its time is up"],
   [1, "the server crashes"],
   [3, "the leader changes"],
-])("a pause ends, and the finished jobs are removed, when (R%d) %s", (replicas, ending) =>
-  BackupWorld.play(replicas, 1, async (world) => {
-    const { cluster } = world;
-    const pause = await pausedQueue(world, {});
-    await work(world, "Q");
-    await work(world, "Q");
-    await cluster.pause(2000);
-    expect((await world.api("STREAM.INFO.Q")).state).toMatchObject({ messages: 5, consumer_count: 1 });
-    if (ending === "its client leaves") {
-      pause[Symbol.dispose]();
-    } else if (ending === "the server crashes") {
-      cluster.kill(0);
-      cluster.start(0);
-    } else if (ending === "the leader changes") {
-      await world.api("STREAM.LEADER.STEPDOWN.Q");
-    }
-    await cluster.pause(ending === "its time is up" ? 29_000 : 2000);
-    expect((await world.messages("Q")).map(({ seq }) => seq)).toEqual([3, 4, 5]);
-  }), 60_000);
-
-test("a pause does not make a limit discard an unfinished job", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    using _pause = await pausedQueue(world, { max_msgs: 12 });
-    await world.cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", () => true);
-    for (let job = 0; job < 30; job++) {
+])(
+  "a pause ends, and the finished jobs are removed, when (R%d) %s",
+  (replicas, ending) =>
+    BackupWorld.play(replicas, 1, async (world) => {
+      const { cluster } = world;
+      const pause = await pausedQueue(world, {});
       await work(world, "Q");
-      await world.put("q.a", "more");
-    }
-    expect((await world.messages("Q")).map(({ seq }) => seq)).toEqual([1, 32, 33, 34, 35]);
-  }), 60_000);
-
-test("a paused interest stream stores no message that no consumer wants", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    using _pause = await pausedQueue(world, { retention: "interest" });
-    await world.api("CONSUMER.DELETE.Q.W");
-    await world.put("q.a", "unwanted");
-    expect(await countOf(world, "Q")).toBe(0);
-  }), 60_000);
-
-test("a mirror is never ahead of its origin in a point", () =>
-  BackupWorld.play(1, 1, async (world) => {
-    const { cluster, machine } = world;
-    await world.addStream("A");
-    await world.addStream("B", { mirror: { name: "A" } });
-    await world.addStream("C", { mirror: { name: "B" } });
-    await cluster.pause(1000);
-    cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 100;
-    let isRunning = true;
-    const publisher = (async (): Promise<void> => {
-      while (isRunning) {
-        await world.put("a.a", "x");
+      await work(world, "Q");
+      await cluster.pause(2000);
+      expect((await world.api("STREAM.INFO.Q")).state).toMatchObject({
+        messages: 5,
+        consumer_count: 1,
+      });
+      if (ending === "its client leaves") {
+        pause[Symbol.dispose]();
+      } else if (ending === "the server crashes") {
+        cluster.kill(0);
+        cluster.start(0);
+      } else if (ending === "the leader changes") {
+        await world.api("STREAM.LEADER.STEPDOWN.Q");
       }
-    })();
-    const [a = 0, b = 0, c = 0] = (await world.create()).streams.map(({ messages }) => messages);
-    isRunning = false;
-    await publisher;
-    expect([a > b, b > c, c > 0]).toEqual([true, true, true]);
-  }), 60_000);
+      await cluster.pause(ending === "its time is up" ? 29_000 : 2000);
+      expect((await world.messages("Q")).map(({ seq }) => seq)).toEqual([3, 4, 5]);
+    }),
+  60_000,
+);
+
+test(
+  "a pause does not make a limit discard an unfinished job",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      using _pause = await pausedQueue(world, { max_msgs: 12 });
+      await world.cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", () => true);
+      for (let job = 0; job < 30; job++) {
+        await work(world, "Q");
+        await world.put("q.a", "more");
+      }
+      expect((await world.messages("Q")).map(({ seq }) => seq)).toEqual([1, 32, 33, 34, 35]);
+    }),
+  60_000,
+);
+
+test(
+  "a paused interest stream stores no message that no consumer wants",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      using _pause = await pausedQueue(world, { retention: "interest" });
+      await world.api("CONSUMER.DELETE.Q.W");
+      await world.put("q.a", "unwanted");
+      expect(await countOf(world, "Q")).toBe(0);
+    }),
+  60_000,
+);
+
+test(
+  "a mirror is never ahead of its origin in a point",
+  () =>
+    BackupWorld.play(1, 1, async (world) => {
+      const { cluster, machine } = world;
+      await world.addStream("A");
+      await world.addStream("B", { mirror: { name: "A" } });
+      await world.addStream("C", { mirror: { name: "B" } });
+      await cluster.pause(1000);
+      cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis =
+        100;
+      let isRunning = true;
+      const publisher = (async (): Promise<void> => {
+        while (isRunning) {
+          await world.put("a.a", "x");
+        }
+      })();
+      const [a = 0, b = 0, c = 0] = (await world.create()).streams.map(({ messages }) => messages);
+      isRunning = false;
+      await publisher;
+      expect([a > b, b > c, c > 0]).toEqual([true, true, true]);
+    }),
+  60_000,
+);

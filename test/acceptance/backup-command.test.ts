@@ -1,0 +1,117 @@
+// Runs `midge backup` against server processes: over TLS with a JWT, through a leaf node's domain,
+// and with the buckets of the official client.
+
+import { expect, test } from "bun:test";
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { jetstream } from "@nats-io/jetstream";
+import { Kvm } from "@nats-io/kv";
+import { Objm } from "@nats-io/obj";
+import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
+import { authority } from "../contract/host/certificates.ts";
+import { certificateFiles, serverFiles } from "../support/certificate-files.ts";
+import { startJetStream } from "../support/jetstream-server.ts";
+import { startLeafnodePair } from "../support/leafnode-pair.ts";
+import { runProgram, ServerProcess } from "../support/server-process.ts";
+import { TestOperator } from "../support/tokens.ts";
+
+const limitMillis = 120_000;
+
+/** Returns a function that runs one action in the server's directory, and expects no complaint. */
+function commandAt(
+  server: ServerProcess,
+  ...flags: readonly string[]
+): (words: string) => Promise<void> {
+  return async (words) => {
+    const [action = "", ...rest] = words.split(" ");
+    const args = ["backup", action, "backups", ...rest, "-s", server.url, "--no-context", ...flags];
+    expect(await runProgram(args, server.directory, limitMillis)).toMatchObject({
+      code: 0,
+      stderr: "",
+    });
+  };
+}
+
+/** The bucket is larger than one chunk, so the transfers need their acknowledgements. */
+async function expectRecoveries(
+  connection: NatsConnection,
+  run: (words: string) => Promise<void>,
+): Promise<void> {
+  const buckets = new Kvm(jetstream(connection, { timeout: limitMillis }));
+  const bucket = await buckets.create("b");
+  for (let key = 0; key < 12; key++) {
+    await bucket.put(
+      `large${key}`,
+      Buffer.concat(
+        Array.from({ length: 8 }, () => crypto.getRandomValues(new Uint8Array(60_000))),
+      ),
+    );
+  }
+  await run("create");
+  await bucket.put("key", "good");
+  await run("create");
+  await bucket.put("key", "bad");
+  await run("rollback b --at 0s");
+  expect(await bucket.get("key")).toMatchObject({ revision: 15 });
+  await bucket.destroy();
+  await run("restore");
+  const entry = await (await buckets.open("b")).get("key");
+  expect([entry?.string(), entry?.revision]).toEqual(["good", 13]);
+}
+
+test(
+  "it works over TLS with a JWT, and its files are private",
+  async () => {
+    const operator = new TestOperator();
+    const account = operator.account("A");
+    const token = account.token({
+      limits: { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 },
+    });
+    const credentials = account.credentials();
+    await using server = await ServerProcess.start({
+      config: `${operator.config({ [account.id]: token })}jetstream { store_dir: js }\ntls { ${serverFiles} }`,
+      files: { ...certificateFiles, "user.creds": new TextDecoder().decode(credentials) },
+    });
+    const authenticator = credsAuthenticator(credentials);
+    await using connection = await connect({
+      servers: server.url,
+      authenticator,
+      tls: { ca: authority },
+    });
+    await expectRecoveries(connection, commandAt(server, "--creds=user.creds", "--tlsca=ca.pem"));
+    const root = join(server.directory, "backups");
+    const paths = [".", ...readdirSync(root, { recursive: true, encoding: "utf8" })];
+    const shared = paths.filter((path) => (statSync(join(root, path)).mode & 0o077) !== 0);
+    expect(process.platform === "win32" ? [] : shared).toEqual([]);
+  },
+  limitMillis,
+);
+
+test(
+  "it reaches the domain of a leaf node from the hub",
+  async () => {
+    await using pair = await startLeafnodePair({
+      hubConfig: "jetstream { store_dir: js, domain: hub }",
+      leafConfig: "jetstream { store_dir: js, domain: edge }",
+    });
+    await expectRecoveries(pair.atLeaf, commandAt(pair.hub, "--js-domain=edge"));
+  },
+  limitMillis,
+);
+
+test(
+  "the copy of an object store is an object store",
+  async () => {
+    await using running = await startJetStream();
+    const stores = new Objm(running.connection);
+    const data = new TextEncoder().encode("content".repeat(50_000));
+    const store = await stores.create("files");
+    await store.putBlob({ name: "report" }, data);
+    const run = commandAt(running.server);
+    await run("create");
+    await store.delete("report");
+    await run("restore OBJ_files --as OBJ_old");
+    expect(await (await stores.open("old")).getBlob("report")).toEqual(data);
+  },
+  limitMillis,
+);
