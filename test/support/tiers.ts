@@ -70,6 +70,7 @@ export const sampleFiles: readonly string[] = [
   "test/acceptance/jetstream-streams.test.ts",
   "test/faults/malformed-input.test.ts",
   "test/simulation/api/imported-writes.test.ts",
+  "test/simulation/backup/commands.test.ts",
   "test/simulation/cluster/access.test.ts",
   "test/simulation/cluster/monitoring.test.ts",
   "test/simulation/cluster/silent-peers.test.ts",
