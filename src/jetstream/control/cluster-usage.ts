@@ -102,11 +102,13 @@ export class ClusterUsage implements Disposable {
       reservedStorage: reservedOf(some, "file"),
       streams: some.length,
     });
+    const byReplicas = Map.groupBy(streams, ({ replicas }) => replicas);
+    const tiers = new Set([...Object.keys(usage).map(Number), ...byReplicas.keys()]);
     const byTier = new Map(
-      [...Object.keys(usage), ...streams.map((one) => `${one.replicas}`)].map((replicas) => {
-        const some = streams.filter((one) => `${one.replicas}` === replicas);
-        return [`R${replicas}`, shown(usage[replicas] ?? noUsage, some)];
-      }),
+      Array.from(tiers, (replicas) => [
+        `R${replicas}`,
+        shown(usage[replicas] ?? noUsage, byReplicas.get(replicas) ?? []),
+      ]),
     );
     const total = Object.values(usage).reduce(added, noUsage);
     return { ...shown(total, streams), limits: granted, byTier };
