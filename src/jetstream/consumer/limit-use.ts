@@ -16,6 +16,14 @@ import type { ConsumerCore } from "./consumer-core.ts";
 /** A longer search continues in the background, and a later diagnosis uses its result. */
 const maxSearchSteps = 32;
 
+/**
+ * Each search that needs more than two steps may read the whole stream, so a stream starts only
+ * this many of them per period. The other consumers get their turn in later diagnoses.
+ */
+const maxLongSearches = 8;
+const searchPeriodMillis = 10_000;
+const longSearches: WeakMap<StreamAccess, { sinceMillis: number; count: number }> = new WeakMap();
+
 const none: number = Number.POSITIVE_INFINITY;
 
 export interface LimitUse {
@@ -90,7 +98,8 @@ export class LimitMeter {
       const known = this.#searched;
       const start = known?.filter === filter && known.from <= from ? known.below : from;
       const upTo = store.state.lastSequence;
-      const search = store.search.seekNext(filter, Math.max(from, start), upTo);
+      const earliest = deps.stream.earliestFor(owner, Math.max(from, start));
+      const search = store.search.seekNext(filter, Math.min(earliest, upTo + 1), upTo);
       const onDone = (found: number | "unavailable"): void => {
         this.#search = null;
         if (found !== "unavailable") {
@@ -99,11 +108,24 @@ export class LimitMeter {
         }
       };
       this.#search = scans.run(search, onDone, true);
+      if (this.#search?.advance() === true && !this.#admitsLongSearch()) {
+        this.stop();
+      }
       for (let step = 0; step < maxSearchSteps && this.#search?.advance() === true; step++) {
         yield;
       }
     }
     return match;
+  }
+
+  #admitsLongSearch(): boolean {
+    const { stream, clock } = this.#core.deps;
+    const now = clock.monotonicMillis();
+    const known = longSearches.get(stream);
+    const isCurrent = known !== undefined && now - known.sinceMillis < searchPeriodMillis;
+    const period = isCurrent ? known : { sinceMillis: now, count: 0 };
+    longSearches.set(stream, period);
+    return ++period.count <= maxLongSearches;
   }
 }
 

@@ -245,6 +245,27 @@ test("other subjects push a filtered consumer's message towards the limit", asyn
   ]);
 });
 
+test("long searches for many absent readers are spread over several diagnoses", async () => {
+  const world = await World.with({ subjects: ["t.>"], max_msgs: 100_000, storage: "memory" });
+  const readers = Array.from({ length: 20 }, (_, at) => `r${at}`);
+  for (const name of readers) {
+    await world.consumer(name, { filter_subject: `t.*.${name}` });
+  }
+  const client = world.client(0, "a");
+  await world.run(20);
+  const others = (count: number) => Array.from({ length: count }, (_, at) => `t.${at}.other`);
+  const own = readers.flatMap((name) => [`t.a.${name}`, `t.b.${name}`]);
+  client.publishAll([...others(19_000), ...own, ...others(80_900)], "x");
+  await world.run(2000);
+  const counts: number[] = [];
+  for (let round = 0; round < 4; round++) {
+    counts.push((await world.problems("consumer_near_limit")).length);
+    await world.run(11_000);
+  }
+  expect(counts[0]).toBeLessThan(readers.length);
+  expect(counts.at(-1)).toBe(readers.length);
+}, 60_000);
+
 test("the warning and the count for a tiered stream need no download", () => {
   const world = TierWorld.of(1);
   const { cluster } = world;
