@@ -22,7 +22,14 @@ import {
   setOp,
 } from "../protocol/op";
 import { Account } from "../subject/account";
-import { findListeners, findMatch, matchItems, releaseMatch } from "../subject/match";
+import { noteSpent, removeSpent } from "../subject/interest";
+import {
+  clearCollector,
+  findListeners,
+  findMatch,
+  matchItems,
+  releaseMatch,
+} from "../subject/match";
 import { contains, mayPublish } from "../subject/permission";
 import { PatternSet } from "../subject/permission-set";
 import { isAcknowledgement } from "../subject/prefix-match";
@@ -292,6 +299,13 @@ export function sendNoResponders(
   const listener = listenerOf(slot, record);
   if (listener != null) {
     writeNoResponders(slot, listener, reply, replyLength, subject, subjectLength);
+    // The client counts the status towards the limit of its UNSUB, and sends no further one.
+    listener.delivered++;
+    if (listener.max != 0 && listener.delivered >= <u64>listener.max) {
+      clearCollector();
+      noteSpent(listener);
+      removeSpent(changetype<Match>(record));
+    }
   }
   releaseMatch(record);
 }

@@ -8,16 +8,17 @@ import { subjectScratch } from "../memory/layout";
 import { Account, firstAccount } from "./account";
 import { writeSubject } from "./interest";
 import {
-  countFor,
   countOf,
   isFor,
   originOf,
   SOURCE_LEAF,
   SOURCE_LOCAL,
   SOURCE_SERVICE_IMPORT,
+  sourceOf,
+  weightOf,
 } from "./interest-weight";
 import { advertisesLeafOrigin, carries, isOfAll, sourcesFor, writeLine } from "./link-advertising";
-import { QueueName } from "./queue-name";
+import { MIXED_ORIGINS, QueueName } from "./queue-name";
 import { allEntries, SubjectEntry } from "./subject-table";
 import { Subscription } from "./subscription";
 import { allNodes, TrieNode } from "./trie";
@@ -55,6 +56,33 @@ function advertiseImportGroup(slot: Slot, account: Account, first: usize, length
   }
 }
 
+/** Sums the weights of all queue groups of a list in one pass, because it may have thousands. */
+function weighGroups(slot: Slot, first: usize): void {
+  const sources = sourcesFor(slot);
+  const namesOrigins = advertisesLeafOrigin(slot);
+  lists++;
+  for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
+    const subscription = changetype<Subscription>(record);
+    const queue = subscription.queue;
+    if (queue == null || !isFor(subscription, slot, sources)) {
+      continue;
+    }
+    const origin = namesOrigins ? changetype<usize>(originOf(subscription)) : 0;
+    if (queue.advertisedIn != lists) {
+      queue.advertisedIn = lists;
+      queue.weight = 0;
+      queue.leafWeight = 0;
+    }
+    if (origin != 0) {
+      const isSame = queue.leafWeight == 0 || queue.leafOrigin == origin;
+      queue.leafOrigin = isSame ? origin : MIXED_ORIGINS;
+      queue.leafWeight += weightOf(subscription);
+    } else if (!namesOrigins || sourceOf(subscription) == SOURCE_LOCAL) {
+      queue.weight += weightOf(subscription);
+    }
+  }
+}
+
 /** Advertises all interest in one subject, whose subscriptions start at `first`. */
 function advertiseList(slot: Slot, account: Account, first: usize): void {
   if (first == 0) {
@@ -64,7 +92,7 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
   const sources = sourcesFor(slot);
   const namesOrigins = advertisesLeafOrigin(slot);
   let isPlainAdvertised = false;
-  lists++;
+  weighGroups(slot, first);
   advertiseImportGroup(slot, account, first, length);
   for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
     const subscription = changetype<Subscription>(record);
@@ -72,23 +100,21 @@ function advertiseList(slot: Slot, account: Account, first: usize): void {
     const origin: QueueName | null = namesOrigins ? originOf(subscription) : null;
     if (
       !isFor(subscription, slot, sources) ||
-      (origin == null && queue == null && isPlainAdvertised)
+      (origin == null && (queue == null ? isPlainAdvertised : queue.advertisedIn != lists))
     ) {
       continue;
     }
-    const max: u32 = queue == null ? 1 : u32.MAX_VALUE;
     let weight: u32 = 1;
-    if (origin != null) {
-      weight = countOf(first, queue, SOURCE_LEAF, origin, max);
-    } else if (queue == null) {
-      isPlainAdvertised = true;
-    } else if (queue.advertisedIn == lists) {
-      continue;
+    if (queue == null) {
+      isPlainAdvertised = isPlainAdvertised || origin == null;
+    } else if (origin == null) {
+      queue.advertisedIn = 0;
+      weight = queue.weight;
     } else {
-      queue.advertisedIn = lists;
-      weight = namesOrigins
-        ? countOf(first, queue, SOURCE_LOCAL, null, max)
-        : countFor(first, queue, slot, sources, max);
+      weight =
+        queue.leafOrigin == MIXED_ORIGINS
+          ? countOf(first, queue, SOURCE_LEAF, origin, u32.MAX_VALUE)
+          : queue.leafWeight;
     }
     writeLine(slot, account, subjectScratch, length, queue, weight, origin);
   }

@@ -226,9 +226,13 @@ export function writeNoResponders(
       subscription.account === slot.options.account &&
       matches(subscription.subject, reply),
   );
-  if (listener !== undefined && !state.refusesFrames(slot)) {
+  if (listener === undefined) {
+    return;
+  }
+  if (!state.refusesFrames(slot)) {
     const block = `NATS/1.0 503\r\nNats-Subject: ${subject}\r\n\r\n`;
     const frame = `HMSG ${reply} ${listener.sid} ${block.length} ${block.length}\r\n${block}\r\n`;
     state.write(slot, frame);
   }
+  countDelivered(state, listener);
 }

@@ -63,15 +63,23 @@ describeFabrics("no responders", (implementation) => {
     expect(client.received()).toBe(frame("2"));
   });
 
-  test("the 503 does not count as a delivered message", () => {
+  test("the 503 counts towards the limit of UNSUB, but not in the statistics", () => {
     const here = stage();
     const client = here.client();
     client.send(
-      `SUB inbox.* 1\r\nUNSUB 1 1\r\n${request}${request}PUB inbox.1 1\r\nx\r\n${request}`,
+      `SUB inbox.* 1\r\nUNSUB 1 3\r\n${request}${request}PUB inbox.1 1\r\nx\r\n${request}`,
     );
     expect(client.received()).toBe(`${frame("1").repeat(2)}MSG inbox.1 1 1\r\nx\r\n`);
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ outMessages: 1, outBytes: 1 });
     expect(here.fabric.totals()).toMatchObject({ outMessages: 1, outBytes: 1 });
+  });
+
+  test("a 503 that reaches the limit ends the subscription", () => {
+    const here = stage();
+    const client = here.client();
+    client.send(`SUB inbox.1 1\r\nUNSUB 1 1\r\n${request}${request}PUB inbox.1 1\r\nx\r\n`);
+    expect(client.received()).toBe(frame("1"));
+    expect(here.fabric.subscriptionsOf(client.slot)).toEqual([]);
   });
 
   test("a publisher without echo that is the only subscriber has no responders", () => {
