@@ -143,14 +143,21 @@ export async function runLinkCell(cell: LinkCell): Promise<string[]> {
   publisher.line.send(publisher.burst("data", burst.count, burst.size));
   await publisher.flush();
   const hasBacklog = (receiver.received.get("data")?.length ?? 0) < burst.count;
-  line.onStop();
+  const mustMove = isTwoWay && link === "hub";
+  if (mustMove) {
+    // The line stays blocked, so that the backlog outlasts the steps before the close.
+    const timer = setInterval(() => receiver.line.send(receiver.publication("answer", "0")), 20);
+    owned.defer(() => clearInterval(timer));
+  } else {
+    line.onStop();
+  }
   const code = await stopping.end(ending);
   const expected = [{ receiver, subject: "data", count: burst.count }];
   const faults = [
     ...(hasBacklog ? [] : ["the link had no backlog"]),
     ...(code === 0 ? [] : [`the server exited with ${code}`]),
   ];
-  if (isTwoWay && link === "hub") {
+  if (mustMove) {
     const isMoved = stopping.losses().some((loss) => loss.includes(stillPublishing));
     return isMoved ? faults : [...faults, "the leaf node stayed connected"];
   }

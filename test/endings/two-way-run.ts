@@ -120,12 +120,11 @@ export async function runTwoWayCell(cell: TwoWayCell): Promise<string[]> {
     const isKept = peer.received.get("data")?.length === count;
     return isKept ? [`${peer.name} stayed connected while its answers were ignored`] : [];
   };
-  const faults = (await Promise.all(clients.map(follow))).flat();
-  const code = await exited;
+  const [code, ...faults] = await Promise.all([exited, ...clients.map(follow)]);
   const moved = site.losses().filter((loss) => loss.includes(stillPublishing)).length;
   const wanted = clients.filter(({ role }) => role.mustMove).length;
   return [
-    ...faults,
+    ...faults.flat(),
     ...(moved === wanted ? [] : [`the log names ${moved} of ${wanted}`, ...site.losses()]),
     ...(code === 0 ? [] : [`the server exited with ${code}`]),
   ];

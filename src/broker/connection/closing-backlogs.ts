@@ -88,7 +88,7 @@ class ClosingBacklog implements SocketHandlers {
       this.#idleMillis = 0;
     }
     if (this.#state !== "ended" && this.#hasPublish?.(chunk)) {
-      this.#end("the receiver is still publishing, and must reconnect");
+      this.#abandon("the receiver is still publishing, and must reconnect");
       // A FIN or a close frame would wait behind the bytes that the socket has accepted.
       this.#socket.terminate();
     }
@@ -141,10 +141,14 @@ class ClosingBacklog implements SocketHandlers {
   }
 
   giveUp(cause: string): void {
+    this.#abandon(cause);
+    this.#socket.end(closedReason.serverShutdown);
+  }
+
+  #abandon(cause: string): void {
     if (!this.#end(cause) && this.#isLink) {
       this.#deps.log.warn(`${this.#label} - The last messages were not confirmed: ${cause}`);
     }
-    this.#socket.end(closedReason.serverShutdown);
   }
 
   /** Returns whether it has reported a loss. */
