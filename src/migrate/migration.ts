@@ -24,6 +24,7 @@ import {
   closedMarkerOf,
   copyMarkerOf,
   growsWhileClosed,
+  isMirror,
   localInputNames,
   originalConfig,
   subjectPrefix,
@@ -198,7 +199,10 @@ async function switchOver(
     }
     await each(closing, (move) => move.reserve());
     report("recording the move at the origin");
-    await each(closing, (move) => move.commit());
+    // A mirror of a mirror inherits `mirror_direct`, so it must follow that mirror's update.
+    for (const wave of readOrder(plan, closing, isMirror)) {
+      await each(wave, (move) => move.commit());
+    }
     await each(moves, (move) => move.requireComplete());
   } catch (failure) {
     // An earlier command may have begun to open the copies that it committed.
