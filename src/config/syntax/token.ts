@@ -73,7 +73,9 @@ export class SourceLines {
   }
 
   #bytesBetween(start: number, end: number): number {
-    this.#byteOffsets ??= byteOffsetsOf(this.#text);
+    if (this.#byteOffsets === undefined) {
+      this.#byteOffsets = byteOffsetsOf(this.#text);
+    }
     const offsets = this.#byteOffsets;
     return (offsets?.[end] ?? end) - (offsets?.[start] ?? start);
   }
