@@ -159,3 +159,25 @@ test("a long stream's MIX2 checkpoint loads without totals, and later messages g
   source.expectExact(90_000);
   source.expectExact(120_000);
 }, 60_000);
+
+/** The compressed index that commit a1602891 wrote for the same messages. */
+const thirdFormatIndex = `
+H4sIAAAAAAACA5XWP2gTUQDH8RfPS4U6XKdMrbWIQgohKYJditdWioWIUBAiQqdAIS7RQqZQL0FKHIwZMmWxOOgidrCgKGKlqASVpv+0Wv+0am2q
+JtYm1atLvWsu0ZPfb/CF+/M+9728ZHtCaFf3Xc92CnOEdNV2FWuH/8wP7t84vbtbWKN9j31eGc2qgONf/8/5+JXa74HrHr2kQj9yGfvZa9i7RrFf
+uIn9zC3sJ+9i77wPXUs/wJ6YwB59iD38GHswiz3wBLv/GXZ1ErqayWFPT2FPTmNPzGCPz2KPzmGPPMcefoE9NI89+BJ7/yvsgQXsfa+x+99g73mL
+XX0HvblxEXuGuGsJe5p4w3vsSeL1H7AniMsfsceJbxGPLmPfJB75hL1EPLyCvUA8lMe+Qjy4in2JeP9n7AvEA1+wzxHv+4p9kri/gD1LvKeIfYK4
++g37PexK4xr01CnsSob086R3fcf9CexKmvTTpG9Yx/1x7EqS9E9JX1/CfS92JUH6R6SXy7jvxq7EST9O+i3Sd2zgPoo9dYf0m6Q/9AP3EeypMdKX
+SO/7ifsw9tQN0hdI36rj/Ylor+6zztm9Oj+mSvKgp83jNc7e7bPP4439cmhlyam7dbdyIFaWtKLsNG91d6woj1x0OvNSri4vVbYQXdYKu6yrx77T
+FAO1nZ/5hsO6Vsf2qtb9DuNTMSG8PuPfGvcu49hrHLnzlXdHhh21d80XzWd5TYhV4ztzQ/jZVJ0Qt+P2Zy3GVRI7/1qvrbZek9X9BmlYJvdKCwAA
+
+`;
+
+test("a long stream's MIX3 checkpoint loads with its totals", () => {
+  const source = new Source();
+  for (let run = 0; run < 100; run++) {
+    source.add(`s.${run % 3}.0`, 1000);
+  }
+  source.reload(Bun.gunzipSync(Buffer.from(thirdFormatIndex, "base64")));
+  expect([source.index.state.messages, source.index.ranges.isEmpty]).toEqual([100_000, false]);
+  source.expectExact(40_000);
+}, 60_000);
