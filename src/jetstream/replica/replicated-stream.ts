@@ -596,11 +596,7 @@ export class ReplicatedStream implements ReplicatedState {
     this.#reads.stop();
     const space = this.isVolatile ? null : this.group?.space;
     const wasWaiting = Boolean(space?.shortage);
-    const receiver = new SnapshotReceiver(
-      stream,
-      (first, end) => this.#repair?.confirmRemoval(first, end),
-      space,
-    );
+    const receiver = new SnapshotReceiver(stream, space);
     const consumersIndex = (): number => Math.max(index, receiver.consumersIndex);
     const last: Uint8Array[] = [];
     let terms = new TermHistory();

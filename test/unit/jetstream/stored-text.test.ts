@@ -157,7 +157,7 @@ test("runs, separate entries and a snapshot store the same subjects, headers and
   endFollowing(shared.stream);
   endFollowing(copy.stream);
   copy.stream.stop();
-  const receiver = new SnapshotReceiver(copy.stream, () => undefined);
+  const receiver = new SnapshotReceiver(copy.stream);
   const snapshot = new StreamSnapshot(shared.stream, []);
   for (let chunk = snapshot.next(); chunk !== null; chunk = snapshot.next()) {
     eachEntry(chunk, (entry) => receiver.take(entry));

@@ -58,8 +58,7 @@ interface Round {
   readonly id: number;
   readonly pass: Pass;
   readonly own: Inventory;
-  /** Null for a peer that runs a release before 1.0, and cannot compare. */
-  readonly replies: Map<ReplicaId, Compared | null>;
+  readonly replies: Map<ReplicaId, Compared>;
   readonly beganMillis: number;
 }
 
@@ -143,10 +142,9 @@ export class DigestComparison {
     }
   }
 
-  /** `reply` is null for a peer that runs a release before 1.0. */
-  take(peer: ReplicaId, reply: Compared | null): void {
-    if (reply === null || reply.round === this.#round?.id) {
-      this.#round?.replies.set(peer, reply);
+  take(peer: ReplicaId, reply: Compared): void {
+    if (reply.round === this.#round?.id) {
+      this.#round.replies.set(peer, reply);
     }
   }
 
@@ -219,7 +217,7 @@ export class DigestComparison {
     const replies = this.#context.peers().map((peer) => round.replies.get(peer));
     const ready = replies.filter((reply) => reply !== undefined);
     const now = this.#context.stream.clock.monotonicMillis();
-    if (ready.length < replies.length || ready.some((reply) => (reply?.index ?? 0) > applied)) {
+    if (ready.length < replies.length || ready.some((reply) => reply.index > applied)) {
       const { peers, isOverdue } = this.#context;
       const isOver = (peer: ReplicaId): boolean =>
         isOverdue(peer, now - round.beganMillis, roundMillis);
@@ -230,14 +228,14 @@ export class DigestComparison {
       return;
     }
     this.#round = null;
-    const inventories = ready.map((reply) => reply && (reply.inventory ?? own));
-    let below = Math.min(own.below, ...inventories.map((one) => one?.below ?? own.below));
-    if (ready.some((reply) => reply?.inventory)) {
-      const damage = ready.map((reply) => reply?.hasSeenDamage ?? false);
+    const inventories = ready.map((reply) => reply.inventory ?? own);
+    let below = Math.min(own.below, ...inventories.map((one) => one.below));
+    if (ready.some((reply) => reply.inventory !== null)) {
+      const damage = ready.map((reply) => reply.hasSeenDamage);
       below = this.#correctPresence([own, ...inventories], damage, pass.next, below);
       this.#correctContents(own, inventories);
     }
-    const isOver = below <= pass.next || below >= pass.below || ready.every((one) => one === null);
+    const isOver = below <= pass.next || below >= pass.below || ready.length === 0;
     if (isOver && !pass.isDeep) {
       this.isVerified ||= !this.#hasUnverifiedRange && below >= pass.below;
       this.#hasUnverifiedRange = false;
@@ -255,7 +253,7 @@ export class DigestComparison {
    * dealt with.
    */
   #correctPresence(
-    inventories: readonly (Inventory | null)[],
+    inventories: readonly Inventory[],
     peerDamage: readonly boolean[],
     from: number,
     below: number,
@@ -300,8 +298,8 @@ export class DigestComparison {
     }
   }
 
-  #correctContents(own: Inventory, inventories: readonly (Inventory | null)[]): void {
-    const others = inventories.map((one) => (one === null ? null : new HashCursor(one)));
+  #correctContents(own: Inventory, inventories: readonly Inventory[]): void {
+    const others = inventories.map((one) => new HashCursor(one));
     let [replaced, undecided] = [0, 0];
     const theirs: (number | undefined)[] = [];
     const quorum = Math.floor((others.length + 1) / 2) + 1;

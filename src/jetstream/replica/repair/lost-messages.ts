@@ -3,15 +3,13 @@
 // other replica has said that it does not have it.
 
 import { SequenceSet } from "../../../base/sequence-set.ts";
-import { VarintReader } from "../../../formats/varint-reader.ts";
-import { VarintWriter } from "../../../formats/varint-writer.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { runAt, type SequenceView } from "../../store/store-integrity.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
 import { readEntry } from "../log/entry-reader.ts";
 import { EntryWriter } from "../log/entry-writer.ts";
-import { draftedFrom, eachEntry } from "../snapshot/stream-snapshot.ts";
+import { draftedFrom } from "../snapshot/stream-snapshot.ts";
 import { FetchPipeline } from "./fetch-pipeline.ts";
 import { addRun, eachRun, type Fetched, type RepairContext, type Runs } from "./repair-message.ts";
 
@@ -21,10 +19,6 @@ const maxWantedRuns = 500;
  */
 const maxReplyItems = 500;
 const maxReplyBytes = 256 * 1024;
-/** A release before 1.0 takes sequences one by one. */
-const maxLegacyWanted = 4096;
-/** Unconfirmed messages that no replica calls removed within this many ticks are kept. */
-const confirmTicks = 60;
 
 export class LostMessageRepair {
   readonly #context: RepairContext;
@@ -32,27 +26,11 @@ export class LostMessageRepair {
   readonly #lacking: Map<ReplicaId, SequenceSet> = new Map();
   /** The awaited messages that at least one peer calls removed. */
   readonly #removed: SequenceSet = new SequenceSet();
-  /**
-   * Sequences that a snapshot of a release before 1.0 called removed, although its sender may only
-   * have lost them.
-   */
-  readonly #unconfirmed: SequenceSet = new SequenceSet();
-  #confirmTicks = 0;
   readonly #pipelines: Map<ReplicaId, FetchPipeline> = new Map();
-  /**
-   * Peers before 1.0 that are partway through the list of wanted messages, and replied since the
-   * last tick.
-   */
-  readonly #busy: Set<ReplicaId> = new Set();
   #restored = 0;
 
   constructor(context: RepairContext) {
     this.#context = context;
-  }
-
-  confirmRemoval(first: number, last: number): void {
-    this.#unconfirmed.addRange(first, last);
-    this.#confirmTicks = confirmTicks;
   }
 
   /** Called once a second. */
@@ -62,10 +40,7 @@ export class LostMessageRepair {
       stream.log.notice(`${where}: restored ${this.#restored} messages from other replicas`);
       this.#restored = 0;
     }
-    if (this.#confirmTicks > 0 && --this.#confirmTicks === 0) {
-      this.#unconfirmed.clear();
-    }
-    if (integrity.awaited.size === 0 && this.#unconfirmed.size === 0) {
+    if (integrity.awaited.size === 0) {
       this.#lacking.clear();
       this.#removed.clear();
       this.#pipelines.clear();
@@ -73,9 +48,7 @@ export class LostMessageRepair {
     }
     this.#settle();
     for (const peer of this.#context.peers()) {
-      if (!this.#busy.delete(peer)) {
-        this.#pipelineTo(peer).tick();
-      }
+      this.#pipelineTo(peer).tick();
     }
   }
 
@@ -90,14 +63,14 @@ export class LostMessageRepair {
   }
 
   #wanted(from: number, count: number = Number.POSITIVE_INFINITY): Runs {
-    const sets = [this.#context.integrity.awaited, this.#unconfirmed];
+    const { awaited } = this.#context.integrity;
     const wanted: number[] = [];
     for (let next = from, left = count; left > 0 && wanted.length < maxWantedRuns * 2; ) {
-      const first = Math.min(...sets.map((set) => set.nextPresent(next)).filter((at) => at >= 0));
-      if (first === Number.POSITIVE_INFINITY) {
+      const first = awaited.nextPresent(next);
+      if (first < 0) {
         break;
       }
-      next = Math.min(first + left, Math.max(...sets.map((set) => set.nextAbsent(first))));
+      next = Math.min(first + left, awaited.nextAbsent(first));
       left -= next - first;
       addRun(wanted, first, next - 1);
     }
@@ -112,8 +85,7 @@ export class LostMessageRepair {
     this.#pipelines.get(peer)?.take(reply, isSmall);
   }
 
-  #record(peer: ReplicaId, { messages, lost, removed }: Omit<Fetched, "kind" | "next">): void {
-    const { integrity, drop } = this.#context;
+  #record(peer: ReplicaId, { messages, lost, removed }: Fetched): void {
     for (const bytes of messages) {
       this.#restore(bytes);
     }
@@ -124,27 +96,16 @@ export class LostMessageRepair {
     }
     for (const [first, last] of eachRun(removed)) {
       this.#removed.addRange(first, last);
-      for (const [from, to] of commonRuns([this.#unconfirmed], first, last)) {
-        this.#unconfirmed.removeRange(from, to);
-        for (let at = integrity.nextPresent(from); at <= to; at = integrity.nextPresent(at + 1)) {
-          drop(at);
-        }
-      }
     }
   }
 
   #restore(bytes: Uint8Array): void {
-    const { stream, integrity } = this.#context;
-    const { store, ids } = stream;
+    const { store, ids } = this.#context.stream;
     const entry = readEntry(bytes);
     if (entry?.kind !== "append" || entry.isUnwanted) {
       return;
     }
     const { sequence, timeMicros } = entry;
-    const isAbsent = sequence <= store.state.lastSequence && !store.isPresent(sequence);
-    if (isAbsent && this.#unconfirmed.has(sequence)) {
-      integrity.markLost(sequence, sequence);
-    }
     if (store.restore?.(entry)) {
       this.#restored++;
       if (entry.hasId) {
@@ -206,56 +167,6 @@ export class LostMessageRepair {
       }
     }
     return { kind: "fetched", ...reply, next: (wanted.at(-1) ?? 0) + 1 };
-  }
-
-  // --- the format before 1.0: a request lists sequences, and a reply lists log entries
-
-  /**
-   * Sends messages only, because the requester would give up a message if a single replica reported
-   * it as removed.
-   */
-  answerLegacy(question: Uint8Array): Uint8Array | null {
-    const reader = new VarintReader(question);
-    const sequences = new Set<number>();
-    while (!reader.isAtEnd && sequences.size < maxLegacyWanted) {
-      sequences.add(reader.number());
-    }
-    const wanted = [...sequences].sort((one, other) => one - other).flatMap((one) => [one, one]);
-    const answer = new VarintWriter();
-    for (const entry of this.answer(wanted).messages) {
-      answer.range(entry, 0, entry.length);
-    }
-    return answer.length === 0 ? null : answer.bytes.slice();
-  }
-
-  /** Returns the next request for that peer, if there is one. */
-  takeLegacy(peer: ReplicaId, answer: Uint8Array): Uint8Array | null {
-    const messages: Uint8Array[] = [];
-    const removed: number[] = [];
-    let last = 0;
-    eachEntry(answer, (bytes) => {
-      const entry = readEntry(bytes);
-      if (entry?.kind === "append") {
-        messages.push(bytes);
-      } else if (entry?.kind === "remove" && entry.sequence > last) {
-        addRun(removed, entry.sequence, entry.sequence);
-      }
-      last = entry?.kind === "append" || entry?.kind === "remove" ? entry.sequence : last;
-      return entry !== null;
-    });
-    this.#record(peer, { messages, lost: [], removed });
-    const question = new VarintWriter();
-    let left = maxLegacyWanted;
-    for (const [first, end] of eachRun(this.#wanted(last + 1))) {
-      for (let sequence = first; sequence <= end && left > 0; sequence++, left--) {
-        question.number(sequence);
-      }
-    }
-    if (question.length === 0) {
-      return null;
-    }
-    this.#busy.add(peer);
-    return question.bytes.slice();
   }
 }
 

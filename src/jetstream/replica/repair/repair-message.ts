@@ -2,9 +2,8 @@
 // contents, and encodes them with MessagePack. They travel as the questions and answers of a
 // replica group.
 //
-// Every message starts with eight bytes 0xff. A server before 1.0 reads a question as a list of
-// varint sequences, stops at those bytes, and answers that sequence 0 is removed. That answer is
-// harmless, and identifies the server as an old one.
+// Every message starts with eight bytes 0xff, which distinguish it from the other messages between
+// replicas.
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
 import { isJsonObject } from "../../../formats/json-fields.ts";
@@ -110,14 +109,11 @@ export function encodeRepair(message: RepairMessage): Uint8Array {
   return bytes;
 }
 
-/** False for a question or answer in the format of a release before 1.0. */
-export function isRepairMessage(bytes: Uint8Array): boolean {
-  const prefix = bytes.subarray(0, prefixBytes);
-  return prefix.length === prefixBytes && prefix.every((byte) => byte === prefixByte);
-}
-
 /** Returns null for malformed bytes and for kinds that a later release may add. */
 export function decodeRepair(bytes: Uint8Array): RepairMessage | null {
+  if (!bytes.subarray(0, prefixBytes).every((byte) => byte === prefixByte)) {
+    return null;
+  }
   let value: unknown;
   try {
     value = decoder.decode(bytes.subarray(prefixBytes));

@@ -4,17 +4,11 @@
 
 import type { ReplicaMessage } from "../../../replication/frame.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { StoreIntegrity } from "../../store/store-integrity.ts";
 import type { Stream } from "../../stream/stream.ts";
 import { DigestComparison, type LogPosition } from "./digest-comparison.ts";
 import { LostMessageRepair } from "./lost-messages.ts";
-import {
-  decodeRepair,
-  encodeRepair,
-  isRepairMessage,
-  type RepairContext,
-} from "./repair-message.ts";
+import { decodeRepair, encodeRepair, type RepairContext } from "./repair-message.ts";
 import { ReplicaTierPeers } from "./tier-peers.ts";
 
 /**
@@ -108,17 +102,8 @@ export class ReplicaRepair {
     this.#comparison.interrupt();
   }
 
-  confirmRemoval(first: number, last: number): void {
-    this.#lost.confirmRemoval(first, last);
-  }
-
-  receive(received: ReplicaMessage): void {
-    const { from, bytes } = received;
+  receive({ from, bytes }: ReplicaMessage): void {
     if (!this.#replica.stream.isAlive) {
-      return;
-    }
-    if (!isRepairMessage(bytes)) {
-      this.#receiveLegacy(received);
       return;
     }
     const message = decodeRepair(bytes);
@@ -134,21 +119,6 @@ export class ReplicaRepair {
       this.#comparison.answer(from, message, position);
     } else if (message?.kind === "compared") {
       this.#comparison.take(from, message);
-    }
-  }
-
-  #receiveLegacy({ kind, from, bytes }: ReplicaMessage): void {
-    if (kind === "request") {
-      this.#sendLegacy("response", from, this.#lost.answerLegacy(bytes));
-    } else {
-      this.#comparison.take(from, null);
-      this.#sendLegacy("request", from, this.#lost.takeLegacy(from, bytes));
-    }
-  }
-
-  #sendLegacy(kind: ReplicaMessage["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
-    if (bytes !== null) {
-      this.#replica.group?.sendToReplica(kind, to, bytes);
     }
   }
 

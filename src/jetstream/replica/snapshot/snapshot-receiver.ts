@@ -11,17 +11,10 @@ import { IdList } from "../../stream/publish/id-list.ts";
 import { MessageDraft } from "../../stream/publish/message-draft.ts";
 import { idBytesOf } from "../../stream/publish/removed-ids.ts";
 import type { Stream } from "../../stream/stream.ts";
-import type { AdoptEntry, PurgeEntry } from "../../stream/stream-entry.ts";
+import type { AdoptEntry } from "../../stream/stream-entry.ts";
 import { keepUploadedIds } from "../../tier/upload/stream-tiering.ts";
 import { readEntry } from "../log/entry-reader.ts";
 import { recordKind, snapshotTag } from "./stream-snapshot.ts";
-
-/**
- * A snapshot of a release before 1.0 calls everything before its first readable message removed,
- * including lost messages. This many sequences, the most that it could list as lost, are checked
- * with the other replicas before they are dropped.
- */
-const maxUnconfirmed = 65_536;
 
 const admissionStepBytes = 256 * 1024;
 
@@ -41,25 +34,18 @@ export class SnapshotReceiver {
   readonly #space: SnapshotSpace | null;
   /** An earlier attempt at this copy was refused, and has stored most of the IDs. */
   readonly #isRetry: boolean;
-  /** The size of the sender's messages, and their disk space. Earlier releases send neither. */
+  /** The size of the sender's messages, and their disk space. */
   #size = { bytes: 0, diskBytes: 0 };
   /** The bytes that may be stored before the disk budget is asked again. */
   #admittedBytes = 0;
-  readonly #confirmRemoval: (first: number, last: number) => void;
   readonly #draft: MessageDraft = new MessageDraft();
   /** The first sequence that the snapshot has not described yet. */
   #next = 0;
-  #listsLost = false;
 
-  constructor(
-    stream: Stream,
-    confirmRemoval: (first: number, last: number) => void,
-    space: SnapshotSpace | null = null,
-  ) {
+  constructor(stream: Stream, space: SnapshotSpace | null = null) {
     this.#space = space;
     this.#isRetry = Boolean(space?.shortage);
     this.#stream = stream;
-    this.#confirmRemoval = confirmRemoval;
   }
 
   /** Returns false if the bytes cannot be understood, or if the snapshot is refused. */
@@ -72,7 +58,8 @@ export class SnapshotReceiver {
       return false;
     }
     if (entry.kind === "purge") {
-      this.#takeHead(entry);
+      this.#stream.replay(entry);
+      this.#next = entry.below;
       return true;
     }
     if (entry.kind === "append") {
@@ -143,18 +130,6 @@ export class SnapshotReceiver {
     return !(reader.isBroken || this.isContradicted);
   }
 
-  #takeHead(entry: PurgeEntry): void {
-    const first = entry.below;
-    const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
-    // If all of its messages are removed, this replica may have missed a complete purge.
-    const erases = below > this.#stream.store.state.lastSequence;
-    this.#stream.replay({ ...entry, below, erases });
-    this.#next = first;
-    if (below < first) {
-      this.#confirmRemoval(below, first - 1);
-    }
-  }
-
   #takeRecord(kind: number | undefined, body: Uint8Array): boolean {
     if (kind === recordKind.ids) {
       this.#takeIds(body);
@@ -170,7 +145,6 @@ export class SnapshotReceiver {
       return this.#takeResumed(reader);
     }
     if (kind === recordKind.lost) {
-      this.#listsLost = true;
       const [, end] = [reader.number(), reader.number()];
       this.#reach(end);
     } else if (kind === recordKind.gap && !reader.isBroken) {

@@ -2,15 +2,6 @@
 // with exactly the acknowledged messages, without a client reading them in between.
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
-import { VarintWriter } from "../../../../src/formats/varint-writer.ts";
-import { readEntry } from "../../../../src/jetstream/replica/log/entry-reader.ts";
-import { EntryWriter } from "../../../../src/jetstream/replica/log/entry-writer.ts";
-import {
-  eachEntry,
-  recordKind,
-  StreamSnapshot,
-  snapshotTag,
-} from "../../../../src/jetstream/replica/snapshot/stream-snapshot.ts";
 import { FileStore } from "../../../../src/jetstream/store/file/file-store.ts";
 import { runOfOne } from "../../../../src/jetstream/store/message-store.ts";
 import type { Received } from "../../host/simulated-client.ts";
@@ -374,49 +365,6 @@ test("damage in an unreplicated stream is reported, and the server stays healthy
       "ok",
       "JetStream stream '$G > S' has lost 1 messages to damaged files",
     ]);
-  });
-});
-
-/**
- * Rewrites snapshots as the previous release sends them when it has lost message 17 and all
- * messages below 13.
- */
-function sendLegacySnapshots(): void {
-  const { next } = StreamSnapshot.prototype;
-  spyOn(StreamSnapshot.prototype, "next").mockImplementation(function (this: StreamSnapshot) {
-    const piece = next.call(this);
-    const legacy = new VarintWriter();
-    const add = (bytes: Uint8Array): void => legacy.range(bytes, 0, bytes.length);
-    eachEntry(piece ?? new Uint8Array(0), (bytes) => {
-      const entry = readEntry(bytes);
-      const isLost = entry?.kind === "append" && (entry.sequence < 13 || entry.sequence === 17);
-      const isGapOfHead = bytes[1] === recordKind.gap && (bytes[2] ?? 0) < 13;
-      const isOmitted = bytes[0] === snapshotTag && (bytes[1] === recordKind.lost || isGapOfHead);
-      if (entry?.kind === "purge") {
-        add(new EntryWriter(0n).write({ ...entry, below: 13 }));
-      } else if (!isLost && !isOmitted) {
-        add(bytes);
-      }
-      return true;
-    });
-    return piece && legacy.bytes.slice();
-  });
-}
-
-test("messages that a snapshot of the previous release omits are kept or fetched", async () => {
-  sendLegacySnapshots();
-  // Without the comparison of replicas, which would also repair this.
-  const cluster = new StreamCluster(56, [0, 1, 2], { scrubRate: 0 });
-  await cluster.play(async () => {
-    await create(cluster);
-    await publish(cluster, all.slice(0, 4));
-    await cluster.pause(1000);
-    cluster.kill(2);
-    await publish(cluster, all.slice(4));
-    await remove(cluster);
-    cluster.start(2);
-    await expectRepaired(cluster);
-    expect(StreamSnapshot.prototype.next).toHaveBeenCalled();
   });
 });
 

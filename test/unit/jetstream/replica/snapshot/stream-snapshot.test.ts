@@ -33,7 +33,7 @@ test("messages removed on the sender are removed on the receiver, but messages t
   endFollowing(source.stream);
   endFollowing(target.stream);
   target.stream.stop();
-  const receiver = new SnapshotReceiver(target.stream, () => undefined);
+  const receiver = new SnapshotReceiver(target.stream);
   const copy = new StreamSnapshot(source.stream, []);
   for (let chunk = copy.next(); chunk !== null; chunk = copy.next()) {
     const take = (entry: Uint8Array): boolean => receiver.take(entry);
@@ -87,7 +87,7 @@ test("a receiver that cannot read the messages in a gap removes them later", () 
   endFollowing(target.stream);
   target.stream.stop();
   target.store.isUnreadable = true;
-  const receiver = new SnapshotReceiver(target.stream, () => undefined);
+  const receiver = new SnapshotReceiver(target.stream);
   const snapshot = new StreamSnapshot(source.stream, []);
   for (let chunk = snapshot.next(); chunk !== null; chunk = snapshot.next()) {
     eachEntry(chunk, (entry) => receiver.take(entry));
