@@ -116,17 +116,8 @@ export class MqttService implements Service {
       },
       replicas: () =>
         options().streamReplicas > 0 ? [options().streamReplicas] : this.#defaultReplicas(),
-      peersKnowLimits: () => this.#peersKnowLimits(),
     };
     return new (loadMqttBroker().MqttBroker)(serverDeps, deps.tls.mqtt, () => deps.accounts.all);
-  }
-
-  #peersKnowLimits(): boolean | null {
-    const status = this.#deps.jetStream.engine?.cluster;
-    if (!status || status.serversWithout("mqttLimits")?.length === 0) {
-      return true;
-    }
-    return status.serversKnownWithout("mqttLimits").length > 0 ? false : null;
   }
 
   /** One PING on each route serves all subscriptions of this turn. */

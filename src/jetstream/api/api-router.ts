@@ -206,7 +206,7 @@ export class ApiRouter {
     if (this.#dispatch === null || scope === "each") {
       this.execute(request, { isCurrent: () => true, finish, onAbandoned: () => undefined });
     } else {
-      this.#forward(this.#dispatch, request, route, finish);
+      this.#dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
     }
   }
 
@@ -229,23 +229,6 @@ export class ApiRouter {
       this.#clients.set(headers, client);
     }
     return client;
-  }
-
-  #forward(
-    dispatch: RequestDispatch,
-    request: ApiRequest,
-    route: Route,
-    finish: (result: ExecutionResult) => void,
-  ): void {
-    const refusal = route.earlyRefusal?.(this.#context, request.operation.text) ?? null;
-    if (refusal === null) {
-      dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
-      return;
-    }
-    const operation = { ...request.operation, isRelayed: true };
-    this.#withAccount(request.account, (account) =>
-      new ApiCall(this.#context, account, route, operation, finish).refuse(refusal),
-    );
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import { apiKind, loadKind } from "../../base/load-cause.ts";
 import { zeroTime } from "../../formats/go-time.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
+import { apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
 import type { ApiCall, ReplyForm, Serve } from "./api-call.ts";
 import type { ApiContext } from "./api-context.ts";
@@ -22,12 +22,7 @@ import {
   stepDownMeta,
   stepDownStream,
 } from "./cluster.ts";
-import {
-  chooseConsumerName,
-  createConsumer,
-  createDurable,
-  refusalForOlderServers,
-} from "./consumer-create.ts";
+import { chooseConsumerName, createConsumer, createDurable } from "./consumer-create.ts";
 import {
   consumerInfo,
   consumerList,
@@ -38,14 +33,9 @@ import {
   unpinConsumer,
 } from "./consumers.ts";
 import type { ApiScope } from "./request-dispatch.ts";
-import { streamRefusalForOlderServers, tierRefusalForOlderServers } from "./server-support.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
 import { deleteMessage, getMessage } from "./stream-messages.ts";
-import {
-  restoreRefusalForOlderServers,
-  restoreStream,
-  snapshotStream,
-} from "./stream-snapshots.ts";
+import { restoreStream, snapshotStream } from "./stream-snapshots.ts";
 import {
   listTieredStreams,
   releaseTieredStream,
@@ -66,16 +56,11 @@ export interface Route extends ReplyForm {
   /** Whether a second execution of the request with these subject tokens has no further effect. */
   readonly isIdempotent?: (tokens: readonly string[]) => boolean;
   /** Returns `CreationAttempt.defaultName` for a request that is not idempotent without it. */
-  readonly chooseName?: (context: ApiContext) => string | undefined;
+  readonly chooseName?: (context: ApiContext) => string;
   /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
   readonly scope?: ApiScope;
-  /**
-   * In a cluster, runs on the server that accepts the request, because the one that executes it may
-   * be of an older release.
-   */
-  readonly earlyRefusal?: (context: ApiContext, text: string) => ApiError | null;
 }
 
 /** Replies with an error and returns false if the request must not reach its handler. */
@@ -114,13 +99,10 @@ const consumerPage: RouteOptions = { isInfo: true, always: { ...noPage, consumer
 const unchecked: RouteOptions = { checks: [] };
 const newConsumer: RouteOptions = {
   ...unchecked,
-  earlyRefusal: refusalForOlderServers,
   // The subject names the consumer.
   isIdempotent: (tokens) => tokens.length > 3,
   chooseName: chooseConsumerName,
 };
-const streamChange: RouteOptions = { scope: "change", earlyRefusal: streamRefusalForOlderServers };
-const ofBucket: RouteOptions = { earlyRefusal: tierRefusalForOlderServers };
 const admin: RouteOptions = { ...unchecked, scope: "meta" };
 const systemAdmin: RouteOptions = { ...admin, isSystem: true };
 const anyAdmin: RouteOptions = { ...admin, isSystem: "too" };
@@ -129,10 +111,10 @@ const everyServer: RouteOptions = { ...systemAdmin, scope: "each" };
 export const routes: readonly Route[] = [
   route("INFO", "account_info", accountInfo, { ...metaInfo, isSystem: "too" }),
   route("STREAM.CREATE.*", "stream_create", createStream, {
-    ...streamChange,
+    scope: "change",
     isIdempotent: () => true,
   }),
-  route("STREAM.UPDATE.*", "stream_update", updateStream, streamChange),
+  route("STREAM.UPDATE.*", "stream_update", updateStream, { scope: "change" }),
   route("STREAM.NAMES", "stream_names", streamNames, { ...metaInfo, always: noNames }),
   route("STREAM.LIST", "stream_list", streamList, { ...metaInfo, always: noStreams }),
   route("STREAM.INFO.*", "stream_info", streamInfo, {
@@ -159,23 +141,15 @@ export const routes: readonly Route[] = [
     ...withBody,
     scope: "meta",
     always: { deliver_subject: "" },
-    earlyRefusal: restoreRefusalForOlderServers,
     isAnnounced: true,
   }),
-  route("STREAM.TIER.LIST", "stream_tier_list", listTieredStreams, { ...metaInfo, ...ofBucket }),
+  route("STREAM.TIER.LIST", "stream_tier_list", listTieredStreams, metaInfo),
   route("STREAM.TIER.UPLOAD.*", "stream_tier_upload", uploadTieredStream, {
-    ...ofBucket,
     checks: [served, hasNoBody],
     isIdempotent: () => true,
   }),
-  route("STREAM.TIER.RESTORE.*", "stream_tier_restore", restoreTieredStream, {
-    ...ofBucket,
-    scope: "meta",
-  }),
-  route("STREAM.TIER.RELEASE.*", "stream_tier_release", releaseTieredStream, {
-    ...withBody,
-    ...ofBucket,
-  }),
+  route("STREAM.TIER.RESTORE.*", "stream_tier_restore", restoreTieredStream, { scope: "meta" }),
+  route("STREAM.TIER.RELEASE.*", "stream_tier_release", releaseTieredStream, withBody),
   route("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer, admin),
   route("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer, admin),
   route("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove, admin),

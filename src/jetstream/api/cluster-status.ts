@@ -1,7 +1,6 @@
 // Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { PeerFeature } from "../../formats/peer-features.ts";
 import type { Fitness } from "../../replication/fitness.ts";
 import type { AsideSize } from "../meta-group/aside-usage.ts";
 import type { UnreadyStream } from "../meta-group/cluster-health.ts";
@@ -135,16 +134,6 @@ export interface ClusterStatus {
   progressOf(account: string, stream: string): ReplicationProgress | undefined;
   /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
-  /**
-   * The names of the JetStream servers that are not known to have this feature. A server that is
-   * down counts with the level that it last reported. Null while a running server has not reported
-   * its level yet, which takes less than a second.
-   */
-  serversWithout(feature: PeerFeature): readonly string[] | null;
-  /**
-   * The names of the JetStream servers that last reported a protocol level without this feature.
-   */
-  serversKnownWithout(feature: PeerFeature): readonly string[];
   /**
    * The names of the servers that can host replicas but lack this server's bucket, or have it with
    * an unrelated JetStream key.

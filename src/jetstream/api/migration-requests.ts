@@ -15,17 +15,9 @@ import { isTimeCold } from "../store/message-reads.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiConsumer, ApiStream } from "./api-context.ts";
 
-/**
- * For `INFO`: whether a copy keeps the state of its origin, whichever server leads it. Null while
- * that is unknown.
- */
+/** For `INFO`: a copy keeps the state of its origin here, which it does not on nats-server. */
 export function accountMigrationJson(call: ApiCall): object | undefined {
-  if (call.header(migrationHeader) === null) {
-    return undefined;
-  }
-  const { cluster } = call.context;
-  const older = cluster ? cluster.status.serversWithout("migratedState") : [];
-  return { keeps_state: older === null ? null : older.length === 0 };
+  return call.header(migrationHeader) === null ? undefined : { keeps_state: true };
 }
 
 /**

@@ -12,7 +12,6 @@ import { BackupError } from "../backup/backup-error.ts";
 import { BackupReader } from "../backup/backup-reader.ts";
 import type { BackupRequest } from "../backup/restored-messages.ts";
 import type { AccountClient } from "../client/account-client.ts";
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ApiStream, StreamRestore } from "./api-context.ts";
 import { afterChunkTimeout } from "./chunk-timeout.ts";
 
@@ -25,8 +24,6 @@ export interface RestoreReceiverDeps {
   readonly wanted: BackupRequest;
   /** The subject on which chunks arrive. */
   readonly subject: string;
-  /** Returns the reason why a consumer of the backup cannot be restored, or null. */
-  readonly consumerRefusal: (config: ConsumerConfig) => string | null;
   /** Builds the final reply, as JSON, from the stream or the error. */
   readonly replyOf: (error: ApiError | null, stream: ApiStream | null) => string;
   readonly onEnd: (failure: string | null, bytes: number) => void;
@@ -38,7 +35,6 @@ export class RestoreReceiver {
   #subscription: Disposable | null = null;
   readonly #timer = new Timer();
   #bytes = 0;
-  #checkedConsumers = 0;
 
   constructor(deps: RestoreReceiverDeps) {
     this.#deps = deps;
@@ -105,28 +101,12 @@ export class RestoreReceiver {
   #attempt(action: () => void, reply: string): boolean {
     try {
       action();
-      this.#checkConsumers();
       return true;
     } catch (failure) {
       // The stream is not visible yet and is discarded, so any exception ends only this restore.
       this.#fail(failure instanceof BackupError ? failure.message : containedError(failure), reply);
       return false;
     }
-  }
-
-  /**
-   * Throws BackupError. A backup lists its consumers first, so a restore that must fail ends before
-   * its messages are sent.
-   */
-  #checkConsumers(): void {
-    const { restore, consumerRefusal } = this.#deps;
-    for (const { config } of restore.consumers.slice(this.#checkedConsumers)) {
-      const reason = consumerRefusal(config);
-      if (reason !== null) {
-        throw new BackupError(reason);
-      }
-    }
-    this.#checkedConsumers = restore.consumers.length;
   }
 
   #fail(reason: string, reply: string): void {

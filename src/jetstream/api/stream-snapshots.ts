@@ -19,19 +19,15 @@ import {
 } from "../../formats/json-kinds.ts";
 import { snapshotExtensionField, snapshotHeaders } from "../../protocol/snapshot-extension.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
+import { apiErrors } from "../api-error.ts";
 import type { IncrementRequest } from "../backup/backup-trailer.ts";
 import { BackupWriter } from "../backup/backup-writer.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
-import type { ApiContext, ApiStream, StreamRestore } from "./api-context.ts";
+import type { ApiStream, StreamRestore } from "./api-context.ts";
 import { RestoreReceiver } from "./restore-receiver.ts";
-import {
-  configRefusalForOlderServers,
-  isStreamSupported,
-  restoredConsumerRefusal,
-} from "./server-support.ts";
+import { isStreamSupported } from "./server-support.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf, pathSeparators } from "./streams.ts";
@@ -204,12 +200,6 @@ export function restoreStream(call: ApiCall): void {
   }
 }
 
-export function restoreRefusalForOlderServers(context: ApiContext, text: string): ApiError | null {
-  return configRefusalForOlderServers(context, text, () =>
-    decodeRequest(text, restoreKind, context.settings),
-  );
-}
-
 function receiveBackup(
   call: ApiCall,
   restore: StreamRestore,
@@ -233,7 +223,6 @@ function receiveBackup(
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,
-    consumerRefusal: (config) => restoredConsumerRefusal(context, config),
     replyOf: (error, stream) =>
       goJson({
         type: createdType,

@@ -34,7 +34,6 @@ export interface AccountDeps
     | "batchTotals"
     | "tieredStorage"
     | "tierObstacle"
-    | "zoneAliasObstacle"
   > {
   readonly stores: Stores;
   readonly turns: JobQueue;

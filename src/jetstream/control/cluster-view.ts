@@ -6,12 +6,6 @@ import type { Gradual } from "../../base/gradual.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { omitEmpty } from "../../formats/go-json.ts";
 import { goDuration, goTime, zeroTime } from "../../formats/go-time.ts";
-import {
-  hasFeature,
-  lacksFeature,
-  type PeerFeature,
-  protocolLevel,
-} from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import { raftTickMillis } from "../../replication/ticker.ts";
@@ -415,28 +409,6 @@ export class ClusterView implements ClusterStatus {
       this.#hashes.clear();
     }
     return this.#hashes.getOrInsertComputed(this.nameOf(id), this.#deps.hashOf);
-  }
-
-  serversWithout(feature: PeerFeature): readonly string[] | null {
-    const { meta, replicator } = this.#deps;
-    const names = new Set<string>();
-    for (const id of meta.group?.peers ?? []) {
-      const reported = peerOf(id) === replicator.peer ? protocolLevel : replicator.levelOf(id);
-      if (reported === null && !replicator.silenceOf(peerOf(id)).isSilent) {
-        return null;
-      }
-      if (!hasFeature(reported, feature)) {
-        names.add(this.nameOf(id));
-      }
-    }
-    return [...names].sort();
-  }
-
-  serversKnownWithout(feature: PeerFeature): readonly string[] {
-    const { meta, replicator } = this.#deps;
-    const older =
-      meta.group?.peers.filter((id) => lacksFeature(replicator.levelOf(id), feature)) ?? [];
-    return [...new Set(older.map((id) => this.nameOf(id)))].sort();
   }
 
   serversWithAnother(setting: "bucket" | "key"): readonly string[] {

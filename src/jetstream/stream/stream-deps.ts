@@ -175,8 +175,6 @@ export interface StreamDeps {
    * reason.
    */
   readonly tierObstacle?: () => string | null;
-  /** Returns why a schedule cannot use this alias of a time zone now, or null. */
-  readonly zoneAliasObstacle?: (alias: string) => string | null;
   readonly hashOf: HashOf;
   readonly batchTotals: BatchTotals;
 }

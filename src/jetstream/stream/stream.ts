@@ -15,7 +15,6 @@ import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore, StoreState } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { attemptRead } from "../store/unreadable.ts";
 import { StreamTiering, type TieringDeps } from "../tier/upload/stream-tiering.ts";
 import { Apply } from "./apply.ts";
 import { Batches } from "./batch/batch.ts";
@@ -77,7 +76,6 @@ export class Stream implements StreamCore {
   readonly budget: StorageBudget;
   readonly isReplicated: boolean;
   readonly configOf: StreamCore["configOf"];
-  readonly zoneAliasObstacle: StreamCore["zoneAliasObstacle"];
   readonly assignments: StreamCore["assignments"];
   /** Replaced by the stream's replica, if it has a Raft group. */
   readGate: ReadGate = unreplicatedGate(this);
@@ -149,7 +147,6 @@ export class Stream implements StreamCore {
     this.budget = deps.budget;
     this.settings = deps.settings;
     this.configOf = deps.configOf ?? ((): null => null);
-    this.zoneAliasObstacle = deps.zoneAliasObstacle ?? ((): null => null);
     this.assignments = deps.assignments ?? ((): null => null);
     this.isReplicated = deps.makeCommitter !== undefined;
     this.#followed = config;
@@ -198,7 +195,7 @@ export class Stream implements StreamCore {
     this.ingest = new Ingest(this.publishing);
     this.direct = new DirectGet(this, this.#queue);
     this.#scheduleTimes = recovered.schedules;
-    this.#recover(longWork, recovered);
+    this.#recover(recovered);
   }
 
   #guardedWork(work: JobQueue): Pick<JobQueue, "add" | "isSpent"> {
@@ -219,16 +216,9 @@ export class Stream implements StreamCore {
     };
   }
 
-  #recover(longWork: Pick<JobQueue, "add">, recovered: RecoveredStream): void {
+  #recover(recovered: RecoveredStream): void {
     this.#unfinishedRollups = recovered.unfinishedRollups;
     const { store } = this;
-    if (store.index.times.firstUnknown <= store.state.lastSequence) {
-      // After a read error, each search by time continues the survey.
-      longWork.add(
-        "time survey",
-        () => this.isAlive && attemptRead(() => store.surveyTimes?.()) === true,
-      );
-    }
     this.#openSchedules();
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);

@@ -9,7 +9,7 @@ import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { productVersion } from "../../protocol/version.ts";
-import { type QueueLimits, QueueTotals } from "../message/delivery-queue.ts";
+import { QueueTotals } from "../message/delivery-queue.ts";
 import { arrivedMessage, headerBlockOf, keptMessage, type Message } from "../message/message.ts";
 import { withDeathTime } from "../message/sparkplug.ts";
 import { type ReasonCode, reasonCode } from "../packet/codes.ts";
@@ -48,8 +48,6 @@ export const maxQuickTakeovers = 10;
 const flapMillis = 1000;
 /** The topics below $SYS/broker/ are computed no more often than this. */
 const statsMillis = 1000;
-/** A server of release 1.0.0 is assumed to follow the log for this long after its last notice. */
-const olderPeerMillis = 5 * tickMillis;
 
 /** A connection that has sent CONNECT. */
 export interface ConnectedClient extends SessionOwner {
@@ -137,7 +135,6 @@ export class MqttAccount implements Disposable {
   #logId = "";
   #isLookingUp = false;
   #grownReplicas = 1;
-  #olderPeerUntilMillis = 0;
   /** The number of messages that this server has dropped outside the session log. */
   #lost = 0;
   #stats: { readonly atMillis: number; readonly messages: readonly Message[] } | null = null;
@@ -220,18 +217,6 @@ export class MqttAccount implements Disposable {
     this.warn(text);
   }
 
-  /**
-   * While a peer has not reported its level, for example because it is down, the last entry of the
-   * log decides.
-   */
-  #entryLimits(): QueueLimits | undefined {
-    const deps = this.#deps;
-    const isKnown =
-      deps.clock.monotonicMillis() >= this.#olderPeerUntilMillis &&
-      (deps.peersKnowLimits() ?? this.store?.state.hadLimits);
-    return isKnown ? queueLimitsOf(deps) : undefined;
-  }
-
   // --- clients
 
   /** Registers a client in place of any other with its id, and calls its `onOpened`. */
@@ -308,10 +293,7 @@ export class MqttAccount implements Disposable {
    * The session log settles which of two connections that it knows stays. Otherwise the later
    * CONNECT wins.
    */
-  #onNotice({ server, applied, arrivals, knowsLimits }: Notice): void {
-    if (!knowsLimits) {
-      this.#olderPeerUntilMillis = this.#deps.clock.monotonicMillis() + olderPeerMillis;
-    }
+  #onNotice({ server, applied, arrivals }: Notice): void {
     this.store?.timers.onHeartbeat(server);
     this.store?.writer.follow(applied);
     for (const { client, atMillis } of arrivals) {
@@ -413,7 +395,7 @@ export class MqttAccount implements Disposable {
         !deps.hasStreamsOnHub(this.#account) || deps.mayReachHub(this.#account, subject),
       isConnectedHere: (client) => this.clients.has(client),
       onWill: (will, onDone) => this.publishWill(will, onDone),
-      entryLimits: () => this.#entryLimits(),
+      entryLimits: () => queueLimitsOf(deps),
       configuredExpiry: () => configuredExpiry(deps),
       takeTurn: (queue, persistentMembers) => this.groups.takeTurn(queue, persistentMembers),
       mayIgnoreRows: (queue) => this.groups.mayIgnoreRows(queue),

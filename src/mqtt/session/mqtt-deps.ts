@@ -49,11 +49,6 @@ export interface MqttServerDeps extends Pick<Host, "clock" | "timers" | "random"
   flushRoutes(onDone: () => void): void;
   /** The numbers of replicas to try for a new stream, in order. */
   replicas(): readonly number[];
-  /**
-   * Whether all JetStream servers of the cluster apply the `limits` of a log entry. Null if some
-   * have not reported their level.
-   */
-  peersKnowLimits(): boolean | null;
 }
 
 export interface MqttDeps extends MqttServerDeps {

@@ -62,8 +62,7 @@ export interface LogWriterDeps {
   readonly serverName: string;
   /** Whether other servers may write to the same log. */
   readonly isShared: boolean;
-  /** Returns undefined while the log may have readers that ignore the limits of an entry. */
-  entryLimits(): QueueLimits | undefined;
+  entryLimits(): QueueLimits;
   /**
    * Returns the configured expiry of sessions whose client could not choose one, if there is one.
    */
@@ -136,8 +135,7 @@ export class LogWriter {
 
   /** The default expiry that the next entry will have. */
   get defaultExpirySeconds(): number | undefined {
-    const seconds = this.#deps.configuredExpiry();
-    return seconds === undefined || this.#deps.entryLimits() === undefined ? undefined : seconds;
+    return this.#deps.configuredExpiry();
   }
 
   submit(submission: Submission): void {

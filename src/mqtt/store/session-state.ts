@@ -116,11 +116,6 @@ export class SessionState {
   dropped = 0;
   /** The number of invalid operations and snapshot records that have not been logged yet. */
   skipped = 0;
-  /**
-   * Whether the last entry had `limits`. It is not part of a snapshot, and no operation depends on
-   * it.
-   */
-  hadLimits = false;
   /** Null while the log is being loaded. */
   listener: StateListener | null = null;
   readonly #byNumber: Map<number, StoredSession> = new Map();
@@ -162,7 +157,6 @@ export class SessionState {
       this.#forgetWritersBefore(entry.atMillis - writerRetentionMillis);
     }
     this.writers.set(entry.server, { number: entry.number, atMillis: entry.atMillis });
-    this.hadLimits = entry.limits !== undefined;
     this.#space.beginEntry();
     this.skipped += Math.max(0, entry.operations.length - maxEntryOperations);
     for (const [at, operation] of entry.operations.slice(0, maxEntryOperations).entries()) {

@@ -258,7 +258,7 @@ export class SessionStore implements StateListener, Disposable {
     const onDone = (isStored: boolean): unknown =>
       isStored ||
       this.#deps.onLost("a message of a shared group could not be queued for another member");
-    if (this.writer.isFull || this.#deps.entryLimits() === undefined) {
+    if (this.writer.isFull) {
       onDone(false);
     } else {
       this.writer.submit({

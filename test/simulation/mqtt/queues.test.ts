@@ -2,12 +2,6 @@
 // are applied and reported.
 
 import { describe, expect, test } from "bun:test";
-import { encode } from "@msgpack/msgpack";
-import {
-  featureLevels,
-  lacksFeature,
-  type PeerFeature,
-} from "../../../src/formats/peer-features.ts";
 import { publishPacket as publish, subscribePacket as subscribe } from "../../support/raw-mqtt.ts";
 import { ack, type Hello, MqttWorld, shapes, type Wire } from "./mqtt-world.ts";
 
@@ -133,35 +127,6 @@ test("a reload changes the limit of a queue, and servers with different limits a
   const logged = world.servers.complaints(0).join("\n");
   const counts = logged.matchAll(/session "away" is full; dropped messages: (\d+)/g);
   expect(Array.from(counts, ([, count]) => count)).toEqual(["1", "2"]);
-});
-
-test("configured limits do not apply while a JetStream peer has an earlier release", async () => {
-  const world = await MqttWorld.start("a cluster", "max_session_queue: 1");
-  await abandon(world, "away");
-  const from = await world.connect("from", { level: 5 }, 0);
-  const older = (feature: PeerFeature): string[] =>
-    lacksFeature(featureLevels.mqttLimits - 1, feature) ? ["old"] : [];
-  const status = world.servers.at(0).jetStream.engine?.cluster ?? {};
-  Object.assign(status, { serversWithout: older, serversKnownWithout: older });
-  expect(await fill(world, from, "away", 2)).toEqual([0, 0]);
-  expect(queuesOf(world, "away")).toEqual(Array(3).fill([2, 0]));
-});
-
-test("configured limits do not apply for a while after a notice of an earlier release", async () => {
-  const world = await MqttWorld.start("leaf nodes without JetStream", "max_session_queue: 1");
-  await abandon(world, "away");
-  const from = await world.connect("from", { level: 5 }, 1);
-  const nats = await world.nats();
-  const { config } = await world.request(nats, "$JS.hub.API.STREAM.INFO.$MQTT_log");
-  const logId = (config as { subjects: string[] }).subjects[0]?.split(".")[2];
-  const { broker } = world.servers.at(1);
-  const account = broker.accountNamed("$G");
-  if (account !== null) {
-    broker.internalClient(account).publish(`$MQTT.notice.${logId}`, encode(["old", 0, []]));
-  }
-  expect(await fill(world, from, "away", 2)).toEqual([0, 0]);
-  await world.run(10_000);
-  expect(await fill(world, from, "away", 1)).toEqual([0x97]);
 });
 
 test("abandoned sessions that fill the account make way for an unrelated device", async () => {

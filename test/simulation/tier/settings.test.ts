@@ -172,19 +172,6 @@ test.each([
   });
 });
 
-test("invalid settings are not passed on to a meta leader that may be older", async () => {
-  const world = TierWorld.of(3);
-  await world.cluster.play(async () => {
-    await world.api("INFO");
-    const status = world.cluster.server(0)?.jetStream.engine?.cluster ?? {};
-    Object.assign(status, { serversKnownWithout: () => ["old"] });
-    const config = { ...stream, retention: "workqueue" };
-    expect(await world.refusal("STREAM.CREATE.S", config)).toContain(
-      "upgrade, start or remove old",
-    );
-  });
-});
-
 function keyed(
   cluster: StreamCluster,
   key: string | null,

@@ -17,7 +17,7 @@ import { type NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import { lastMessageOf, mayRollUp } from "../publish/rules/headers.ts";
 import type { StreamView } from "../stream-view.ts";
 import { nextFiring, parseSchedule, type ScheduleSpec } from "./schedule-spec.ts";
-import { isZoneAlias, ScheduleZone } from "./schedule-zone.ts";
+import { ScheduleZone } from "./schedule-zone.ts";
 
 export const endsSchedule = "purge";
 const wholeSeconds = /^\d+$/;
@@ -64,8 +64,6 @@ export interface SchedulingStream {
   readonly config: StreamConfig;
   readonly store: MessageStore;
   readonly clock: Clock;
-  /** See `StreamDeps.zoneAliasObstacle`. */
-  readonly zoneAliasObstacle: (alias: string) => string | null;
 }
 
 /**
@@ -97,7 +95,7 @@ export function scheduleRefusal(
 
 function creationRefusal(
   draft: MessageDraft,
-  { config, clock, zoneAliasObstacle }: SchedulingStream,
+  { config, clock }: SchedulingStream,
 ): ApiError | null {
   const reading = readSchedule(draft.headers);
   if (reading === "none") {
@@ -108,13 +106,6 @@ function creationRefusal(
   }
   if (!isSpec(reading)) {
     return reading;
-  }
-  // An older server would store such a schedule, but never fire it.
-  const zone = draft.headers.text(natsHeader.scheduleTimeZone);
-  const obstacle = isZoneAlias(zone) ? zoneAliasObstacle(zone) : null;
-  if (obstacle !== null) {
-    const error = apiErrors.messageSchedulesTimeZoneInvalid;
-    return { ...error, description: `${error.description}: ${obstacle}` };
   }
   const now = clock.wallNanos();
   const refusal =

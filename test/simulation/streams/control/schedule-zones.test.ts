@@ -1,4 +1,4 @@
-// A schedule is acknowledged only if every server that may come to lead its stream can fire it.
+// Schedules accept the names of time zones that Go knows besides the IANA names.
 
 import { expect, test } from "bun:test";
 import { createStream, lead } from "../support/stored-files.ts";
@@ -13,24 +13,16 @@ async function schedule(cluster: StreamCluster, zone: string): Promise<string> {
   return JSON.parse(reply?.body ?? "").error?.description ?? "stored";
 }
 
-test("a time zone alias is rejected while a server is older, or its release is unknown", () => {
+test("a cluster accepts time zone aliases, also while a server has been down since the start", () => {
   const cluster = new StreamCluster(1);
   return cluster.play(async () => {
     await createStream(cluster, "S", { ...config, num_replicas: 3 });
+    await Promise.all([0, 1, 2].map((at) => cluster.stop(at)));
+    cluster.start(0);
+    cluster.start(1);
     await lead(cluster, 0, "S");
-    // Servers report their protocol levels in heartbeats.
-    await cluster.pause(1000);
-    expect(await schedule(cluster, "Local")).toBe("stored");
-    for (const [older, reason] of [
-      [["old"], "upgrade, start or remove old"],
-      [null, "try again"],
-    ] as const) {
-      const status = cluster.server(0)?.jetStream.engine?.cluster ?? {};
-      Object.assign(status, { serversWithout: () => older });
-      for (const zone of aliases) {
-        expect(await schedule(cluster, zone)).toContain(reason);
-      }
-      expect(await schedule(cluster, "Asia/Tokyo")).toBe("stored");
+    for (const zone of aliases) {
+      expect(await schedule(cluster, zone)).toBe("stored");
     }
   });
 });
