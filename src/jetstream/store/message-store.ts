@@ -126,7 +126,7 @@ export interface LostMessages {
 
 /** The queries that a store's index answers by itself, and which therefore never fail. */
 export interface StoreIndex {
-  readonly times: Pick<TimeSpans, "firstUnknown" | "newestFrom" | "firstAfter">;
+  readonly times: Pick<TimeSpans, "newestFrom" | "firstAfter">;
   /** The stream maintains these, and a file store keeps them in its checkpoint. */
   readonly shifts: ClockShifts;
   /**
@@ -401,15 +401,9 @@ export interface MessageStore {
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
   /**
    * Returns the first message from `from` on whose timestamp is at least `timeMicros`, or
-   * `lastSequence` + 1 if there is none. Timestamps need not ascend, except among the messages that
-   * `surveyTimes` has yet to read.
+   * `lastSequence` + 1 if there is none. Timestamps need not ascend.
    */
   sequenceAt(timeMicros: number, from?: number, view?: MessageView): number;
-  /**
-   * Reads some timestamps of a store that an earlier release indexed. Returns true if more remain.
-   * Absent for a store in memory.
-   */
-  surveyTimes?(): boolean;
   /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
   /**

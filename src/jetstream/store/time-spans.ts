@@ -8,11 +8,9 @@
  */
 export const maxTimeSpans = 256;
 
-/**
- * "unknown" is for the messages of a checkpoint that an earlier release wrote, until they are
- * surveyed.
- */
-const orders = ["ascending", "mixed", "unknown"] as const;
+const orders = ["ascending", "mixed"] as const;
+/** Releases up to 1.11 stored this code for a span whose timestamps they had not read yet. */
+const unknownOrder = 2;
 type Order = (typeof orders)[number];
 
 /** A span ends where the next one begins. */
@@ -32,17 +30,14 @@ export interface SearchedSpan {
 const spanNumbers = 3;
 
 export class TimeSpans {
-  #spans: Span[] = [];
+  /** The loaded checkpoint lacks the order of some timestamps, so recovery must scan the log. */
+  isPartial = false;
+  readonly #spans: Span[] = [];
 
-  /** The first sequence whose order is unknown, or Infinity. */
-  get firstUnknown(): number {
-    return this.#spans.find(isUnknown)?.first ?? Number.POSITIVE_INFINITY;
-  }
-
-  /** An upper bound for the known timestamps from `from` on. */
+  /** An upper bound for the timestamps from `from` on. */
   newestFrom(from: number): number {
     const spans = this.#spans.slice(Math.max(0, this.#indexOf(from)));
-    return spans.reduce((max, span) => (isUnknown(span) ? max : Math.max(max, span.maxMicros)), 0);
+    return spans.reduce((max, span) => Math.max(max, span.maxMicros), 0);
   }
 
   /** The first sequence of the next span after `sequence`, or Infinity. */
@@ -59,7 +54,7 @@ export class TimeSpans {
     for (const [at, span] of this.#spans.entries()) {
       const end = Math.min(this.#spans[at + 1]?.first ?? below, below);
       const start = Math.max(span.first, from);
-      if (start < end && (isUnknown(span) || span.maxMicros >= timeMicros)) {
+      if (start < end && span.maxMicros >= timeMicros) {
         found.push({ from: start, below: end, isMixed: span.order === "mixed" });
       }
     }
@@ -81,9 +76,6 @@ export class TimeSpans {
   restored(sequence: number, timeMicros: number): void {
     const at = this.#indexOf(sequence);
     const span = this.#spans[at];
-    if (span !== undefined && isUnknown(span)) {
-      return;
-    }
     const rest = span !== undefined && this.firstAfter(sequence) > sequence + 1 ? [span] : [];
     const isReplaced = span?.first === sequence;
     const next = isReplaced ? at : at + 1;
@@ -91,26 +83,6 @@ export class TimeSpans {
     this.#spans.splice(next, isReplaced ? 1 : 0, ...copies);
     this.#extend(next, sequence, timeMicros, timeMicros);
     this.#limit();
-  }
-
-  /**
-   * Records the first message at or after `firstUnknown`. A `sequence` beyond the unknown span ends
-   * the survey.
-   */
-  surveyed(sequence: number, timeMicros: number): void {
-    const at = this.#spans.findIndex(isUnknown);
-    const span = this.#spans[at];
-    if (span === undefined) {
-      return;
-    }
-    const below = this.#spans[at + 1]?.first ?? Number.POSITIVE_INFINITY;
-    span.first = sequence + 1;
-    if (span.first >= below) {
-      this.#spans.splice(at, 1);
-    }
-    if (sequence < below) {
-      this.#extend(at, sequence, timeMicros, timeMicros);
-    }
   }
 
   /** Drops the spans that end before `sequence`. */
@@ -122,11 +94,6 @@ export class TimeSpans {
 
   clear(): void {
     this.#spans.length = 0;
-  }
-
-  /** Replaces the spans with an unknown one for the messages from `first` to `last`. */
-  setUnknown(first: number, last: number): void {
-    this.#spans = first > last ? [] : [{ first, maxMicros: 0, order: "unknown" }];
   }
 
   dump(): Uint8Array {
@@ -148,10 +115,13 @@ export class TimeSpans {
     for (let at = 0; at < numbers.length; at += spanNumbers) {
       const [first = 0, maxMicros = 0, code = -1] = numbers.subarray(at, at + spanNumbers);
       const order = orders[code];
-      if (order === undefined) {
+      if (order !== undefined) {
+        this.#spans.push({ first, maxMicros, order });
+      } else if (code === unknownOrder) {
+        this.isPartial = true;
+      } else {
         return false;
       }
-      this.#spans.push({ first, maxMicros, order });
     }
     return true;
   }
@@ -175,8 +145,8 @@ export class TimeSpans {
     while (spans.length > maxTimeSpans) {
       let [best, shortest] = [0, Number.POSITIVE_INFINITY];
       for (let at = 0; at + 2 < spans.length; at++) {
-        const [one, two, after] = [spans[at], spans[at + 1], spans[at + 2]] as [Span, Span, Span];
-        if (after.first - one.first < shortest && !isUnknown(one) && !isUnknown(two)) {
+        const [one, after] = [spans[at], spans[at + 2]] as [Span, Span];
+        if (after.first - one.first < shortest) {
           [best, shortest] = [at, after.first - one.first];
         }
       }
@@ -190,8 +160,4 @@ export class TimeSpans {
   #indexOf(sequence: number): number {
     return this.#spans.findLastIndex(({ first }) => first <= sequence);
   }
-}
-
-function isUnknown({ order }: Span): boolean {
-  return order === "unknown";
 }

@@ -141,7 +141,7 @@ export class MessageAges {
   }
 
   /**
-   * Returns the first sequence that ages from `micros` or later, or that has not been surveyed yet.
+   * Returns the first sequence that ages from `micros` or later.
    * Throws UnreadableError.
    */
   firstSince(micros: number): number {
@@ -152,11 +152,11 @@ export class MessageAges {
       const period = this.agingPeriodOf(from);
       const found = store.sequenceAt(timestampIn(period, micros), from);
       if (found < period.below) {
-        return Math.min(found, store.index.times.firstUnknown);
+        return found;
       }
       from = period.below;
     }
-    return Math.min(lastSequence + 1, store.index.times.firstUnknown);
+    return lastSequence + 1;
   }
 
   /**

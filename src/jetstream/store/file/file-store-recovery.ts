@@ -125,7 +125,8 @@ function* recoverFileStore(
   const stored = yield* readKnown(context, progress);
   const known = stored !== null && isWithin(stored.checkpoint, end) ? stored : null;
   const found = { context, tier, lost: LostList.read(deps, directory), progress };
-  const resumed = known === null ? null : yield* resume(found, known);
+  const resumed =
+    known === null || known.index.times.isPartial ? null : yield* resume(found, known);
   if (resumed !== null) {
     return resumed;
   }

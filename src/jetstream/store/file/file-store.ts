@@ -19,7 +19,7 @@ import type { OpenedTier } from "../../tier/local/tier-recovery.ts";
 import type { MessageIndex } from "../index/message-index.ts";
 import { MessageSearch } from "../index/message-search.ts";
 import type { RecordPass } from "../index/record-pass.ts";
-import { sequenceAtTime, surveyTimes } from "../index/time-search.ts";
+import { sequenceAtTime } from "../index/time-search.ts";
 import { type CostKind, runCost } from "../message-cost.ts";
 import type {
   LostMessages,
@@ -491,10 +491,6 @@ export class FileStore implements MessageStore {
 
   sequenceAt(timeMicros: number, from = 0, view?: MessageView): number {
     return sequenceAtTime(this, timeMicros, from, view);
-  }
-
-  surveyTimes(): boolean {
-    return surveyTimes(this);
   }
 
   saveShifts(): void {

@@ -133,9 +133,7 @@ export function* loadIndex(source: ByteSource, into: IndexParts): Gradual<boolea
   }
   into.deletes = deletes;
   into.tagged = tagged;
-  if (version === 1) {
-    into.times.setUnknown(into.state.firstSequence, into.state.lastSequence);
-  }
+  into.times.isPartial = version === 1;
   const laterParts = [
     ...(version >= 2 ? [into.times, into.shifts] : []),
     ...(version >= 3 ? [into.ranges] : []),

@@ -5,10 +5,6 @@ import { MessageView } from "../message-view.ts";
 import type { SearchedSpan } from "../time-spans.ts";
 import type { MessageSource } from "./message-source.ts";
 
-/** The limits of one step of a survey. */
-const maxSurveyedMessages = 8192;
-const maxSurveyedBytes = 8 * 1024 * 1024;
-
 /** See `MessageStore.sequenceAt`. */
 export function sequenceAtTime(
   source: MessageSource,
@@ -17,7 +13,6 @@ export function sequenceAtTime(
   view: MessageView = new MessageView(),
 ): number {
   const { state, times } = source.index;
-  surveyTimes(source);
   const start = Math.max(from, state.firstSequence);
   for (const span of times.candidates(timeMicros, start, state.lastSequence + 1)) {
     // A search starts again after a cold read, which a linear one cannot afford.
@@ -27,31 +22,6 @@ export function sequenceAtTime(
     }
   }
   return state.lastSequence + 1;
-}
-
-/** See `MessageStore.surveyTimes`. */
-export function surveyTimes(source: MessageSource): boolean {
-  const { index } = source;
-  const { state, times } = index;
-  const view = new MessageView();
-  let bytesLeft = maxSurveyedBytes;
-  for (let left = maxSurveyedMessages; left > 0 && bytesLeft > 0; left--) {
-    const { firstUnknown } = times;
-    if (firstUnknown === Number.POSITIVE_INFINITY) {
-      return false;
-    }
-    const sequence = index.nextPresent(firstUnknown);
-    if (sequence > state.lastSequence) {
-      times.surveyed(Number.POSITIVE_INFINITY, 0);
-    } else if (source.describePresent(sequence, view)) {
-      times.surveyed(sequence, view.timeMicros);
-      bytesLeft -= view.headerLength + view.bodyLength;
-    } else if (index.isPresent(sequence)) {
-      // The store has failed.
-      return false;
-    }
-  }
-  return true;
 }
 
 /** Returns a sequence of at least `below` if the span has no such message. */

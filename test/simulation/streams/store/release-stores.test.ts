@@ -54,6 +54,10 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
   expect(info).toMatchObject({ num_ack_pending: 2, num_pending: 6, ack_floor: { stream_seq: 2 } });
   const messages = await untilReplicasAgree(cluster, name);
   expect(localReplicas(cluster, name).size).toBe(replicas);
+  // A MIX1 checkpoint lacks what a search by time needs.
+  for (const { store } of localReplicas(cluster, name).values()) {
+    expect(store.sequenceAt(1)).toBe(store.state.firstSequence);
+  }
   expect(messages.map(({ sequence, body }) => [sequence, body])).toEqual(
     (name === "WORK" ? unacknowledged : all).map((at) => [at, `m${at}|${"x".repeat(2000)}`]),
   );

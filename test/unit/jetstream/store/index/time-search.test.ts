@@ -2,7 +2,6 @@
 // earlier release.
 
 import { expect, test } from "bun:test";
-import { surveyTimes } from "../../../../../src/jetstream/store/index/time-search.ts";
 import { MemoryStore } from "../../../../../src/jetstream/store/memory/memory-store.ts";
 import { emptyMessage, runOfOne } from "../../../../../src/jetstream/store/message-store.ts";
 import { maxTimeSpans, TimeSpans } from "../../../../../src/jetstream/store/time-spans.ts";
@@ -43,15 +42,14 @@ test.each([2, 50, 5000])("the search is exact if the clock steps every %i messag
   expect(store.index.times.candidates(0, 0, 9000).length).toBeLessThanOrEqual(maxTimeSpans);
 });
 
-test("an index without time spans is surveyed in steps, while messages are added", () => {
-  const times = timesOf(20_000, 900);
-  const store = storeOf(times);
-  store.index.times.setUnknown(store.state.firstSequence, store.state.lastSequence);
-  expect(surveyTimes(store)).toBe(true);
-  expect(store.index.times.firstUnknown).toBeLessThan(10_000);
-  store.append(runOfOne({ ...emptyMessage(), subject: "a", sequence: 20_001, timeMicros: 5 }));
-  expect([surveyTimes(store), surveyTimes(store)]).toEqual([true, false]);
-  expectExact(store, [...times, 5]);
+test("spans that release 1.11 stored before it had read all timestamps are loaded as partial", () => {
+  const load = (rows: readonly number[]): readonly boolean[] => {
+    const spans = new TimeSpans();
+    return [spans.load(new Uint8Array(Float64Array.from(rows).buffer)), spans.isPartial];
+  };
+  expect(load([1, 100, 0, 50, 900, 1])).toEqual([true, false]);
+  expect(load([1, 100, 0, 50, 0, 2])).toEqual([true, true]);
+  expect(load([1, 100, 3])[0]).toBe(false);
 });
 
 test("a restored message is searched apart from neighbours with other timestamps", () => {
