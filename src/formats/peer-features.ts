@@ -2,11 +2,6 @@
 // ask for a feature by its name, and compare no version numbers. docs/internals/older-peers.md
 // describes the fallbacks.
 
-/**
- * JetStream servers send this in their heartbeats. Releases before 1.0 send none, and have level 0.
- */
-export const protocolLevel = 16;
-
 /** The protocol level from which a server has each feature. */
 export const featureLevels = {
   /** Responds to a follower's request for the read index. */

@@ -1,6 +1,7 @@
 // Manages a server's leaf node connections: it accepts them on the leaf node port and dials the
 // configured hubs. The protocol is implemented in src/links/leafnode/.
 
+import type { UnsupportedPeers } from "./unsupported-peers.ts";
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { AuthRefusal } from "../auth/auth-result.ts";
@@ -85,6 +86,7 @@ export interface LeafnodeServiceDeps {
   readonly tls: ServerTls;
   readonly clusterName: ClusterName;
   readonly cluster: Cluster;
+  readonly unsupported: UnsupportedPeers;
   readonly options: () => Options;
   readonly jetStream: LeafnodeJetStream;
   /** The addresses at which WebSocket clients reach this server. */
@@ -125,6 +127,7 @@ export class LeafnodeService {
       ...host,
       broker,
       leafnodes: this.leafnodes,
+      unsupported: server.unsupported,
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),
       hasGateways: server.options().gateway !== null,

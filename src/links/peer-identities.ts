@@ -11,6 +11,7 @@ import type { LinkInfo } from "../protocol/server-info.ts";
 import { LeafnodeSession } from "./leafnode/leafnode-session.ts";
 import { MeshSession } from "./mesh-session.ts";
 import { areRivalGroups } from "./store-conflict.ts";
+import type { UnsupportedPeers } from "./unsupported-peers.ts";
 
 /**
  * If a copy and its original start together, the server with the registered name gets this long to
@@ -53,6 +54,7 @@ export interface PeerIdentitiesDeps {
   readonly pausedPeer: () => string | null;
   /** Stops JetStream without deleting anything. */
   readonly withdraw: (reason: string) => void;
+  readonly unsupported: UnsupportedPeers;
 }
 
 export interface DuplicatePeer {
@@ -181,6 +183,9 @@ export class PeerIdentities {
    * closed, and redialled.
    */
   admits(link: MeshSession, info: LinkInfo): boolean {
+    if (!this.#deps.unsupported.admits(link, info, info.gitCommit)) {
+      return false;
+    }
     const registry = this.#deps.registry();
     if (info.peer === this.#deps.pausedPeer()) {
       // The store has moved off a full disk. A restart here would keep the links, so no server

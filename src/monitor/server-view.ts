@@ -27,6 +27,7 @@ import type {
 import type { Stores } from "../jetstream/public/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { PeerIdentities } from "../links/peer-identities.ts";
+import type { UnsupportedPeers } from "../links/unsupported-peers.ts";
 import type { MqttAccountStatus } from "../mqtt/mqtt-broker.ts";
 import type { DiskSpace } from "../ports/disk.ts";
 import type { OcspCacheStats } from "../ports/ocsp.ts";
@@ -211,6 +212,8 @@ export interface ServerView extends SystemView {
   missingLinks(): readonly MissingLink[];
   /** The host names in `cluster.routes` whose latest lookup failed. */
   unresolvedRoutes(): readonly string[];
+  /** The servers that are refused because of their release. */
+  unsupportedPeers(): Pick<UnsupportedPeers, "names" | "isOutnumbered">;
   peerIdentities(): Pick<
     PeerIdentities,
     "duplicates" | "foreignServers" | "rivalClusters" | "obstacle" | "withdrawal"

@@ -6,7 +6,8 @@
 // The leader therefore hides the commit index from it until it has installed a snapshot that covers
 // them.
 
-import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
+import { hasFeature } from "../formats/peer-features.ts";
+import { protocolLevel } from "../formats/protocol-level.ts";
 import { entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { MemberId } from "../raft/members.ts";

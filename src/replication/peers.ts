@@ -3,7 +3,8 @@
 
 import { FreezeDetector, missedElection, missedHeartbeats } from "../base/freeze-detector.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
-import { hasFeature, protocolLevel } from "../formats/peer-features.ts";
+import { hasFeature } from "../formats/peer-features.ts";
+import { isSupportedLevel, protocolLevel } from "../formats/protocol-level.ts";
 import type { ServerFitness } from "./fitness.ts";
 import type { Heartbeat, NotLeading } from "./frame.ts";
 import { PeerChannel } from "./peer-channel.ts";
@@ -33,6 +34,11 @@ interface Peer {
   readonly channel: PeerChannel;
   incarnation: number;
   level: number | null;
+  /**
+   * Only heartbeats are exchanged with a peer until one has shown a supported protocol level. It is
+   * "unknown" again after the connection has closed, because another release may connect next.
+   */
+  admission: "unknown" | "admitted" | "refused";
   /**
    * False from the time the peer was down until its next heartbeat, because it may have come back
    * with another release.
@@ -69,6 +75,8 @@ export interface PeersOwner {
    */
   silent(peer: PeerId, mayReturn: boolean): void;
   onPeerActive(peer: PeerId): void;
+  /** The items that were posted to the peer before this call have been dropped. */
+  onAdmitted(peer: PeerId): void;
 }
 
 export class Peers {
@@ -126,6 +134,7 @@ export class Peers {
       channel,
       incarnation: 0,
       level: null,
+      admission: "unknown",
       isLevelCurrent: false,
       lastSeenMillis: this.#tickMillis,
       lastFrameMillis: this.#tickMillis,
@@ -147,6 +156,10 @@ export class Peers {
       max = Math.max(max, isSilent ? 0 : channel.delayMillis);
     }
     return max;
+  }
+
+  isAdmitted(id: PeerId): boolean {
+    return this.#peers.get(id)?.admission === "admitted";
   }
 
   isSilent(id: PeerId): boolean {
@@ -233,8 +246,12 @@ export class Peers {
   }
 
   postHeartbeat(id: PeerId): void {
+    const peer = this.#peers.get(id);
+    if (peer === undefined || peer.admission === "refused") {
+      return;
+    }
     const notLeading = this.#owner.notLeadingAt(id);
-    this.#peers.get(id)?.channel.postHeartbeat({
+    peer.channel.postHeartbeat({
       kind: "heartbeat",
       incarnation: this.#incarnation,
       level: protocolLevel,
@@ -243,6 +260,36 @@ export class Peers {
       fitness: this.#owner.fitness.encodeFor(id),
       notLeading,
     });
+  }
+
+  /**
+   * Checks the protocol level of a known peer's heartbeat. A refused peer counts as down, and gets
+   * no frames. Returns whether the peer is admitted.
+   */
+  admit(id: PeerId, level: number): boolean {
+    const peer = this.#peers.get(id);
+    if (peer === undefined) {
+      return false;
+    }
+    if (!isSupportedLevel(level)) {
+      peer.admission = "refused";
+      this.lose(id);
+      return false;
+    }
+    if (peer.admission !== "admitted") {
+      peer.admission = "admitted";
+      this.#owner.onAdmitted(id);
+    }
+    return true;
+  }
+
+  /** The connection to the peer has closed, and was not established again in time. */
+  disconnect(id: PeerId): void {
+    const peer = this.#peers.get(id);
+    if (peer !== undefined) {
+      peer.admission = "unknown";
+      this.lose(id);
+    }
   }
 
   /** Records a frame from a known peer. */

@@ -59,6 +59,8 @@ export interface ReplicatorOptions {
   readonly segmentBytes?: number;
   /** Whether a server is in this server's cluster. By default, all are. */
   readonly isNeighbour?: (peer: PeerId) => boolean;
+  /** Called for each heartbeat of a server whose protocol level is too low. */
+  readonly onUnsupported?: (peer: PeerId) => void;
   /**
    * Requests calls to `endTurn` and `writeJournal` at the end of this turn. If omitted, the
    * replicator schedules them itself.
@@ -142,12 +144,8 @@ export class Replicator {
     this.#snapshots = new SnapshotTransfers(this, storage);
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
-      connected: (peer) => {
-        this.#peers.postHeartbeat(peer);
-        this.#flushLater();
-        this.#peerGroups.eachMember(peer, (group, id) => group.connected(id));
-      },
-      refused: (peer) => this.#peers.lose(peer),
+      connected: (peer) => this.#greet(peer),
+      refused: (peer) => this.#peers.disconnect(peer),
     });
   }
 
@@ -414,8 +412,12 @@ export class Replicator {
   }
 
   post(to: MemberId, item: GroupItem): void {
-    this.#peers.know(this.#peerOf(to)).post(item);
-    this.#flushLater();
+    const peer = this.#peerOf(to);
+    const channel = this.#peers.know(peer);
+    if (this.#peers.isAdmitted(peer)) {
+      channel.post(item);
+      this.#flushLater();
+    }
   }
 
   pathTo(id: MemberId): PeerPath {
@@ -488,7 +490,18 @@ export class Replicator {
     );
   }
 
+  onAdmitted(peer: PeerId): void {
+    this.#greet(peer);
+  }
+
   // --- internals
+
+  /** Sends a heartbeat, and lets the groups repeat what the peer may have missed. */
+  #greet(peer: PeerId): void {
+    this.#peers.postHeartbeat(peer);
+    this.#flushLater();
+    this.#peerGroups.eachMember(peer, (group, id) => group.connected(id));
+  }
 
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
@@ -522,14 +535,17 @@ export class Replicator {
     // An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it
     // yet.
     const channel = this.#peers.know(from);
-    this.#peers.markActive(from);
+    let isAdmitted = this.#peers.isAdmitted(from);
+    if (isAdmitted) {
+      this.#peers.markActive(from);
+    }
     const items = this.#items.length === 0 ? this.#items : [];
     for (const item of this.#decode(bytes, items)) {
-      if ("group" in item) {
+      if (item.kind === "heartbeat") {
+        isAdmitted = this.#takeHeartbeat(from, item);
+      } else if (isAdmitted && "group" in item) {
         this.#deliver(from, item);
-      } else if (item.kind === "heartbeat") {
-        this.#takeHeartbeat(from, item);
-      } else {
+      } else if (isAdmitted && !("group" in item)) {
         const frame = channel.receive(item);
         if (frame !== null) {
           this.#deliverJoined(from, frame);
@@ -553,7 +569,13 @@ export class Replicator {
     }
   }
 
-  #takeHeartbeat(from: PeerId, heartbeat: Heartbeat): void {
+  /** Returns whether the peer is admitted. */
+  #takeHeartbeat(from: PeerId, heartbeat: Heartbeat): boolean {
+    if (!this.#peers.admit(from, heartbeat.level)) {
+      this.#options.onUnsupported?.(from);
+      return false;
+    }
+    this.#peers.markActive(from);
     this.#peers.takeHeartbeat(from, heartbeat);
     if (this.#journal.hasWork) {
       this.#flushLater();
@@ -561,6 +583,7 @@ export class Replicator {
     for (const { group, from: id, term } of heartbeat.notLeading) {
       this.group(group)?.withNode((node) => node.notLeading(id, term));
     }
+    return true;
   }
 
   #deliver(from: PeerId, item: GroupItem): void {

@@ -39,6 +39,7 @@ export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
     flushLinksTo: (serverName, onFlushed) =>
       deps.links === null ? onFlushed() : deps.links.flushTo(serverName, onFlushed),
     onDuplicate: (owner) => deps.identities.yieldTo(owner),
+    onUnsupportedPeer: (peer, name) => deps.links?.refuseUnsupported(peer, name),
     isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
 }

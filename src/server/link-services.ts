@@ -10,7 +10,9 @@ import { Gateways } from "../links/gateways.ts";
 import { LeafnodeService } from "../links/leafnode-service.ts";
 import { flushAll } from "../links/link-session.ts";
 import { PeerIdentities } from "../links/peer-identities.ts";
+import { UnsupportedPeers } from "../links/unsupported-peers.ts";
 import type { JetStreamInfo } from "../protocol/server-info.ts";
+import type { PeerId } from "../replication/replica-id.ts";
 import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import type { AccountSource } from "./account-source.ts";
 import type { ClientInfoService } from "./client-info.ts";
@@ -46,6 +48,7 @@ export interface LinkDeps extends ServerParts {
 
 export class Links {
   readonly holding: HoldingService;
+  readonly unsupported: UnsupportedPeers;
   readonly identities: PeerIdentities;
   readonly gateways: Gateways;
   readonly cluster: Cluster;
@@ -56,10 +59,14 @@ export class Links {
 
   constructor(deps: LinkDeps, onJetStreamStopped: () => void) {
     this.holding = new HoldingService(deps);
-    this.identities = openIdentities(deps, onJetStreamStopped);
+    this.unsupported = new UnsupportedPeers({
+      clock: deps.host.clock,
+      routedCount: () => [...this.cluster.mesh.servers].length,
+    });
+    this.identities = openIdentities(deps, this.unsupported, onJetStreamStopped);
     this.gateways = new Gateways(deps, this.identities);
     this.cluster = openCluster(deps, this.gateways, this.identities);
-    this.leafnodes = openLeafnodes(deps, this.cluster);
+    this.leafnodes = openLeafnodes(deps, this.cluster, this.unsupported);
     this.drain = new ShutdownDrain(deps);
     this.routeService = routeService(this.cluster);
     this.gatewayService = gatewayService(this.gateways);
@@ -73,6 +80,24 @@ export class Links {
     this.cluster.mesh.checkStoreConflicts();
     this.gateways.mesh.checkStoreConflicts();
     this.leafnodes.onGroupChanged();
+  }
+
+  /**
+   * Closes the links to a JetStream server whose heartbeat has a protocol level that is too low.
+   * Leaf node links carry no peer ID, so they are found by the `name` that the meta group lists.
+   */
+  refuseUnsupported(peer: PeerId, name: string | undefined): void {
+    const { cluster, gateways, leafnodes } = this;
+    const meshed = [...cluster.mesh.routes, ...gateways.mesh.inbound, ...gateways.mesh.outbound];
+    const links = [
+      ...meshed.filter(({ info }) => info.peer === peer),
+      ...[...leafnodes.leafnodes.joined].filter(
+        ({ remoteName, extension }) => remoteName === name && extension === "extended",
+      ),
+    ];
+    for (const link of links) {
+      this.unsupported.refuse(link, { serverId: link.remoteId, serverName: link.remoteName });
+    }
   }
 
   /**
@@ -90,7 +115,11 @@ export class Links {
 }
 
 /** `onChanged` is called when JetStream has stopped. */
-function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
+function openIdentities(
+  deps: LinkDeps,
+  unsupported: UnsupportedPeers,
+  onChanged: () => void,
+): PeerIdentities {
   const { name, host, broker, jetStream } = deps;
   return new PeerIdentities({
     serverName: name,
@@ -99,6 +128,7 @@ function openIdentities(deps: LinkDeps, onChanged: () => void): PeerIdentities {
     broker,
     registry: () => jetStream.engine?.cluster ?? null,
     pausedPeer: () => jetStream.pausedPeer,
+    unsupported,
     withdraw: (reason) => {
       host.log.error(
         `JetStream being DISABLED, ${reason}: its files are kept; if they are the newer ones, stop the other server and restart this one; otherwise restart this server with an empty store_dir and a name of its own`,
@@ -146,7 +176,11 @@ function isJetStreamMember({ options, jetStream }: LinkDeps): boolean {
   return jetStream.hasReplicas && (hasRoutes || voters > 1);
 }
 
-function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
+function openLeafnodes(
+  deps: LinkDeps,
+  cluster: Cluster,
+  unsupported: UnsupportedPeers,
+): LeafnodeService {
   const { id, name, host, broker, accounts, tls, clusterName, jetStream } = deps;
   return new LeafnodeService({
     id,
@@ -157,6 +191,7 @@ function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
     tls,
     clusterName,
     cluster,
+    unsupported,
     options: () => deps.options,
     jetStream: {
       isEnabled: () => jetStream.engine !== null,

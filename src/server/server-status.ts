@@ -430,6 +430,10 @@ export class ServerStatus implements ServerView {
     return this.#from.links?.cluster.unresolved ?? [];
   }
 
+  unsupportedPeers(): ReturnType<ServerView["unsupportedPeers"]> {
+    return this.#from.links?.unsupported ?? { names: [], isOutnumbered: false };
+  }
+
   peerIdentities(): ReturnType<ServerView["peerIdentities"]> {
     return (
       this.#from.links?.identities ?? {

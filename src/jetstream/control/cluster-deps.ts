@@ -22,6 +22,7 @@ export interface ClusteredEngineDeps
     | "isVotingCluster"
     | "onDismissed"
     | "onGroupChanged"
+    | "onUnsupportedPeer"
   > {
   readonly holding: Holding;
   /** Called when the named server has the better claim to this server's peer ID. */

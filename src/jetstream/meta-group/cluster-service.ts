@@ -2,6 +2,7 @@
 // the meta group assigns to it. The streams themselves are behind the ReplicaHost interface.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
 import { cachedPeerOf } from "../../replication/replica-id.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
@@ -37,6 +38,8 @@ export interface ClusterServiceDeps
   readonly onChanged: () => void;
   /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
+  /** Called for each heartbeat of a refused release, with the name that the meta group lists. */
+  readonly onUnsupportedPeer: (peer: PeerId, name: string | undefined) => void;
   readonly segmentBytes?: number;
   /** Passed on to the Replicator. */
   readonly wantTurnEnd?: () => void;
@@ -64,6 +67,8 @@ export class ClusterService {
       ...deps,
       directory: `${directory}/journal`,
       transport: frames,
+      onUnsupported: (peer) =>
+        storage.timers.endOfTurn(() => deps.onUnsupportedPeer(peer, this.meta.nameOf(peer))),
       isNeighbour: (peer) => {
         const servers = this.meta.state?.servers;
         const cluster = servers?.get(peer)?.cluster;

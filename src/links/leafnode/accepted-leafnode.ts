@@ -111,6 +111,10 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   #onAuthenticated(identity: Identity, connect: LinkConnect): void {
+    const server = { serverId: connect.serverId, serverName: connect.name };
+    if (!this.#deps.unsupported.admits(this, server)) {
+      return;
+    }
     const error = this.#errorOf(connect);
     if (error === null) {
       const account = this.admission.admit(identity);
@@ -207,6 +211,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
 
   #enter(account: Account, identity: Identity, connect: LinkConnect): void {
     this.remoteName = connect.name;
+    this.remoteId = connect.serverId;
     this.remoteCluster = connect.cluster;
     this.remoteDomain = connect.domain;
     // For other accounts, `jetstream` only reflects what the configuration allows. nats-server

@@ -251,6 +251,12 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.peerNegotiatesImports = info.negotiatesImports;
     this.hasRemoteStreams = info.jetstream;
     this.#onInfo(info);
+    if (
+      this.#context.extension() === "extended" &&
+      !this.own.unsupported.admits(this, info, info.gitCommit)
+    ) {
+      return;
+    }
     const connect = this.#context.introduce(info);
     if (!(connect instanceof Promise)) {
       this.#sendConnect(connect, info);

@@ -2,6 +2,7 @@
 // interest, enforcing permissions and detecting loops. The subclasses AcceptedLeafnode and
 // DialledLeafnode implement the handshake.
 
+import type { UnsupportedPeers } from "../unsupported-peers.ts";
 import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
@@ -88,6 +89,7 @@ const maxNoticeBytes = 8 * 1024;
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes<LeafnodeSession>;
+  readonly unsupported: UnsupportedPeers;
   /**
    * The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields.
    */
@@ -141,7 +143,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   remoteAccount = "";
   /** Whether the peer has JetStream. Null if it does not say. */
   protected hasRemoteStreams: boolean | null = null;
-  protected extension: Extension = "apart";
+  extension: Extension = "apart";
   /** The peer is this server's hub. */
   isSpoke = false;
   isIsolated = false;

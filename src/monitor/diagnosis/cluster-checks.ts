@@ -2,6 +2,7 @@
 
 import { bigNanosPerMilli, millisPerSecond } from "../../base/time-units.ts";
 import { goTime } from "../../formats/go-time.ts";
+import { unsupportedRelease, upgradeAdvice } from "../../formats/protocol-level.ts";
 import type { AsideData, LostQuorum } from "../../jetstream/public/status.ts";
 import type { DuplicatePeer } from "../../links/peer-identities.ts";
 import type { RosterEntry } from "./cluster-roster.ts";
@@ -81,6 +82,16 @@ export function duplicatePeer({ name, host, owner }: DuplicatePeer): Finding {
     subject: `server '${name}' at ${host}`,
     problem: `it was refused, because it uses a copy of the store, and so the identity, of the running server '${owner}'`,
     advice: copiedStoreAdvice,
+  };
+}
+
+export function unsupportedPeer(name: string): Finding {
+  return {
+    check: "mixed_versions",
+    severity: "error",
+    subject: `server '${name}'`,
+    problem: `it was refused, because it runs ${unsupportedRelease}`,
+    advice: upgradeAdvice,
   };
 }
 

@@ -31,6 +31,7 @@ import {
   serverDown,
   strandedServer,
   unresolvedRoute,
+  unsupportedPeer,
 } from "./cluster-checks.ts";
 import { ClusterRoster, type RosterEntry } from "./cluster-roster.ts";
 import { type ConsumerSample, checkConsumer, nearRemoval } from "./consumer-checks.ts";
@@ -227,6 +228,7 @@ export class LocalDiagnosis {
     const { name } = this.#view.identity();
     const { duplicates, foreignServers, rivalClusters } = this.#view.peerIdentities();
     yield* duplicates.map(duplicatePeer);
+    yield* this.#view.unsupportedPeers().names.map(unsupportedPeer);
     yield* rivalClusters.map(separateMetaGroup);
     if (foreignServers.length > 0) {
       yield foreignStores(name, foreignServers);

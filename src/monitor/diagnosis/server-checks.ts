@@ -7,6 +7,7 @@ import { plural } from "../../base/plural.ts";
 import type { PacingReceiver } from "../../broker/connection/pacing-report.ts";
 import { friendlyBytes } from "../../config/syntax/quantity.ts";
 import type { Fields } from "../../formats/json-fields.ts";
+import { upgradeAdvice } from "../../formats/protocol-level.ts";
 import type { ServerOnlyCertificate } from "../../ports/tls.ts";
 import { copiedStoreAdvice, foreignStoreAdvice } from "./cluster-checks.ts";
 import { type Finding, nearLimit } from "./diagnostic.ts";
@@ -20,6 +21,7 @@ type Kind = Pick<Finding, "check" | "severity" | "advice">;
 
 /** Classifies the errors of /healthz by their text. The first match applies. */
 const healthErrors: readonly (readonly [RegExp, Kind])[] = [
+  [/refused for running/, { check: "mixed_versions", severity: "error", advice: upgradeAdvice }],
   [
     missingLink,
     {

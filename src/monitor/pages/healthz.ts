@@ -5,6 +5,7 @@ import { globalAccountName } from "../../accounts/account-registry.ts";
 import { atOnce, forEachInBatches, type Gradual } from "../../base/gradual.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { hostAndPort } from "../../formats/address.ts";
+import { unsupportedRelease, upgradeAdvice } from "../../formats/protocol-level.ts";
 import {
   type ApiStream,
   type AssetFailure,
@@ -128,6 +129,19 @@ function issuersWithoutKeys(view: ServerView, options: HealthzOptions): Problem[
     }));
 }
 
+/** Names the servers that are refused because of their release; null if there are none. */
+function refusedServers(view: ServerView): string | null {
+  const { names } = view.unsupportedPeers();
+  const list = names.join(", ");
+  return list === ""
+    ? null
+    : `refused for running ${unsupportedRelease}: ${list}; ${upgradeAdvice}`;
+}
+
+function withCause(problem: string, cause: string | null): string {
+  return cause === null ? problem : `${problem}: ${cause}`;
+}
+
 /** No clients are served until the first recovery is complete. */
 function isStarting(view: ServerView): boolean {
   return view.jetStream()?.isRecovered === false && view.spaceOutage() !== "resuming";
@@ -182,7 +196,11 @@ function jetStreamProblem(options: HealthzOptions, error: string): Health {
 
 function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<Health> {
   if (!view.options().jetStream.isEnabled) {
-    return well;
+    // Without a meta group, the quorum is a majority of the servers that have tried to connect.
+    const error = withCause("No route to a quorum of the cluster", refusedServers(view));
+    return view.unsupportedPeers().isOutnumbered && !options.isEnabledOnly
+      ? unhealthy(options, serviceUnavailable, unavailable, [{ type: "CONNECTION", error }])
+      : well;
   }
   if (view.isLameDuck()) {
     // A rolling restart must not take the next server down yet.
@@ -223,8 +241,8 @@ function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Healt
   const { status = null } = jetStream.context.cluster ?? {};
   const problem = status?.problem() ?? null;
   if (problem !== null) {
-    const { obstacle } = view.peerIdentities();
-    return jetStreamProblem(options, obstacle === null ? problem : `${problem}: ${obstacle}`);
+    const cause = view.peerIdentities().obstacle ?? refusedServers(view);
+    return jetStreamProblem(options, withCause(problem, cause));
   }
   if (status !== null && options.isMetaOnly) {
     return well;
@@ -233,7 +251,7 @@ function* engineHealth(view: ServerView, options: HealthzOptions): Gradual<Healt
   if (absence !== null) {
     return unhealthy(options, notFound, unavailable, [absence]);
   }
-  const { errors, warnings } = yield* problemsOf(jetStream, options);
+  const { errors, warnings } = yield* problemsOf(jetStream, options, refusedServers(view));
   const { code, body } =
     errors.length === 0 ? well : unhealthy(options, serviceUnavailable, unavailable, errors);
   return { code, body: warnings.length === 0 ? body : { ...body, warnings } };
@@ -326,7 +344,7 @@ function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Problem |
   return null;
 }
 
-function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Gradual<Problems> {
+function* problemsOf(jetStream: JetStreamView, options: HealthzOptions, refused: string | null): Gradual<Problems> {
   const isAsked = (account: string, stream: string): boolean =>
     (options.account === "" || options.account === account) &&
     (options.stream === "" || options.stream === stream);
@@ -346,7 +364,7 @@ function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Gradual
   const lagging = status === null ? [] : yield* status.lagging();
   for (const { account, stream, reason, isForming } of lagging) {
     if (isAsked(account, stream) && !(isForming && options.stream === "")) {
-      const error = `JetStream stream '${account} > ${stream}' is not current: ${reason}`;
+      const error = `JetStream stream '${account} > ${stream}' is not current: ${withCause(reason, refused)}`;
       found.errors.push({ type: "STREAM", account, stream, error });
     }
   }

@@ -54,6 +54,7 @@ export class ClusteredServer {
       onChanged: () => undefined,
       onDismissed: () => undefined,
       onGroupChanged: () => undefined,
+      onUnsupportedPeer: () => undefined,
     });
     this.service = service;
     service.start();

@@ -153,6 +153,10 @@ export class FakeView implements ServerView {
     return [];
   }
 
+  unsupportedPeers(): ReturnType<ServerView["unsupportedPeers"]> {
+    return { names: [], isOutnumbered: false };
+  }
+
   peerIdentities(): ReturnType<ServerView["peerIdentities"]> {
     return {
       duplicates: [],

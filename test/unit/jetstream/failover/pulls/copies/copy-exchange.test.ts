@@ -2,7 +2,7 @@
 // arrives in parts.
 
 import { expect, test } from "bun:test";
-import { protocolLevel } from "../../../../../../src/formats/peer-features.ts";
+import { protocolLevel } from "../../../../../../src/formats/protocol-level.ts";
 import { CopyFetch } from "../../../../../../src/jetstream/failover/pulls/copies/copy-exchange.ts";
 import { ReceiverCopy } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-copy.ts";
 import type { CopyPart } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-report.ts";
