@@ -75,11 +75,6 @@ export class ApiCall {
   cause: LoadCause = backgroundCause;
   onAnswered: () => void = () => undefined;
   #isEnded = false;
-  /**
-   * True if a meta leader before 1.0 makes the change, and this server only reports the result.
-   * That leader sends any error reply, so `refuse` sends none.
-   */
-  isObserved = false;
   /** Whether the request may be executed again from its start, without another effect. */
   isRepeatable = false;
   /** Whether this server has lost the leadership under which it began the request. */
@@ -304,10 +299,6 @@ export class ApiCall {
   }
 
   refuse(error: ApiError, headers?: HeaderLines): void {
-    if (this.isObserved) {
-      this.drop();
-      return;
-    }
     if (error === apiErrors.clusterNotAvail && this.isRepeatable && this.isSuperseded()) {
       this.decline();
       return;

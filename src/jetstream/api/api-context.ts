@@ -327,8 +327,6 @@ export interface StreamChange {
   readonly isPedantic: boolean;
   /** Cluster names, the nearest to the client first. */
   readonly near: readonly string[];
-  /** A meta leader before 1.0 makes the change; the catalog only reports the result. */
-  readonly isObserved: boolean;
 }
 
 export type ChangeResult<T> =
@@ -336,7 +334,7 @@ export type ChangeResult<T> =
   | { readonly kind: "refused"; readonly error: ApiError }
   /** Nothing was changed, and this server is no longer the one to make the change. */
   | { readonly kind: "retry" }
-  /** A server before 1.0 replies. */
+  /** The stream's leader has executed the change, and sends no reply. */
   | { readonly kind: "none" };
 
 export type OnChange<T> = (result: ChangeResult<T>) => void;
@@ -412,9 +410,4 @@ export class ApiCounts {
 export interface CreationAttempt {
   /** For a consumer whose client gave no name. */
   readonly defaultName?: string | undefined;
-  /**
-   * An earlier attempt may have taken effect. Only servers before 1.10.0 read this: they reject a
-   * repeated creation of an ephemeral consumer without it.
-   */
-  readonly isRetry?: boolean;
 }

@@ -258,18 +258,14 @@ export class ApiRouter {
       this.#reply(request, route, result, finish);
       return;
     }
-    if (result.kind === "none" || (result.kind === "legacy" && route.scope !== "change")) {
+    if (result.kind === "none") {
       return;
     }
-    // Watchers are shown a request by the server that executes it, and older servers would execute
-    // a second copy.
+    // Watchers are shown a request only by the server that executes it.
     const operation = { ...request.operation, isRelayed: true };
     this.#withAccount(request.account, (account) => {
       const call = new ApiCall(this.#context, account, route, operation, finish);
-      if (result.kind === "legacy") {
-        call.isObserved = true;
-        route.serve(call);
-      } else if (result.kind === "offline") {
+      if (result.kind === "offline") {
         refuseOffline(call, route);
       } else {
         call.refuse(apiErrors.clusterNotAvail);

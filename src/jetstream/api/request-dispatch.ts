@@ -95,12 +95,11 @@ export type ExecutionResult =
 
 /**
  * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of
- * the stream is down. "legacy": the leader runs a release before 1.0, which receives every client
- * request directly and replies by itself.
+ * the stream is down.
  */
 export type DispatchResult =
   | Reply
-  | { readonly kind: "none" | "unavailable" | "offline" | "legacy" };
+  | { readonly kind: "none" | "unavailable" | "offline" };
 
 /** One attempt to execute a request on this server. */
 export interface Execution {

@@ -180,6 +180,6 @@ function streamRequest(call: ApiCall): StreamRequest | null {
 }
 
 export function changeOf(call: ApiCall, wanted: StreamConfig, isPedantic: boolean): StreamChange {
-  const { account, nearClusters: near, isObserved } = call;
-  return { account, config: withStreamLevel(wanted), isPedantic, near, isObserved };
+  const { account, nearClusters: near } = call;
+  return { account, config: withStreamLevel(wanted), isPedantic, near };
 }

@@ -33,7 +33,7 @@ import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";
 
-/** Followed by a peer id. Servers before 1.0 do not subscribe, which is how they are recognised. */
+/** Followed by a peer id. The subscription shows that the server takes offers. */
 const peerPrefix = "$MIDGE.API.PEER.";
 /**
  * Followed by a hash of domain and server name. Nothing is published here: the subscription is the
@@ -200,13 +200,10 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
         this.#settle(owned, response),
       );
     } else if (destination.kind === "peers") {
-      // A server before 1.0 cannot name the leader, so it is the last choice.
       const current = destination.peers.filter((one) => this.#takesOffers(one));
       const peer = current[owned.attempts++ % current.length];
       if (peer === undefined) {
-        const isLegacy =
-          !destination.isProbe && destination.peers.some((one) => this.#isLegacy(one));
-        this.#settle(owned, { kind: isLegacy ? "legacy" : "retry" });
+        this.#settle(owned, { kind: "retry" });
       } else {
         this.#offer(owned, peer, false);
       }
@@ -252,12 +249,11 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     if (response.kind === "reply") {
       routing.servedBy(owned.request, peer);
     }
-    if (leader === undefined || leader === self || !routing.isReachable(leader)) {
-      this.#settle(owned, response);
-    } else if (this.#takesOffers(leader)) {
+    const isElsewhere = leader !== undefined && leader !== self && routing.isReachable(leader);
+    if (isElsewhere && this.#takesOffers(leader)) {
       this.#offer(owned, leader, true);
     } else {
-      this.#settle(owned, this.#isLegacy(leader) ? { kind: "legacy" } : response);
+      this.#settle(owned, response);
     }
   }
 
@@ -275,10 +271,6 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
       // The margin leaves time for attempts that are marked as late.
       this.#finish(owned, { kind: "unavailable" });
     } else {
-      const { request } = owned;
-      if (request.operation.kind === "api" && !request.operation.isRetry) {
-        owned.request = { ...request, operation: { ...request.operation, isRetry: true } };
-      }
       this.#waiting.push(owned);
       const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
       this.#retryTimer.ensure(timers, Math.max(delay, this.#pauseMillis), () => this.retryNow());
@@ -339,14 +331,6 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
         this.#responded(id, { kind: "retry" });
       }
     }
-  }
-
-  /**
-   * A server whose route has closed in this turn takes no offers either, although it still counts
-   * as reachable.
-   */
-  #isLegacy(peer: PeerId): boolean {
-    return !this.#isSubscribed(peer) && this.#deps.systemClient.hasListener(framesPrefix + peer);
   }
 
   // --- as the executor

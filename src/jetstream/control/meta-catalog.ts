@@ -135,12 +135,8 @@ export class MetaCatalog implements StreamCatalog {
   // --- changes, on the meta leader
 
   create(change: StreamChange, onDone: OnChange<string>): void {
-    if (change.isObserved) {
-      this.#observe(change, "create", onDone);
-    } else {
-      const { account, config } = change;
-      this.#inOrder(account.name, config.name, onDone, (done) => this.#create(change, 0, done));
-    }
+    const { account, config } = change;
+    this.#inOrder(account.name, config.name, onDone, (done) => this.#create(change, 0, done));
   }
 
   #create(change: StreamChange, waitedMillis: number, onDone: OnChange<string>): void {
@@ -168,10 +164,6 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   update(change: StreamChange, onDone: OnChange<string>): void {
-    if (change.isObserved) {
-      this.#observe(change, "update", onDone);
-      return;
-    }
     const { account, config } = change;
     this.#inOrder(account.name, config.name, onDone, (done) => {
       const known = this.#find(account.name, config.name);
@@ -357,21 +349,6 @@ export class MetaCatalog implements StreamCatalog {
     };
   }
 
-  /** A meta leader before 1.0 leaves the reply to a successful change to the stream's leader. */
-  #observe(change: StreamChange, form: Form, onDone: OnChange<string>): void {
-    const [account, stream] = [change.account.name, change.config.name];
-    const isApplied = (): boolean => {
-      const known = this.#find(account, stream);
-      const checked = known && this.#validate(change, form === "update" ? known : null, null);
-      return (
-        known !== null && checked?.ok === true && sameStreamConfig(checked.value, known.config)
-      );
-    };
-    this.#waits.when(isApplied, (isMet) =>
-      isMet ? this.#confirm(account, stream, form, onDone) : onDone({ kind: "none" }),
-    );
-  }
-
   #confirm(account: string, stream: string, form: Form, onDone: OnChange<string>): void {
     const index = this.#waits.appliedIndex;
     this.#askLeader(account, stream, { kind: "confirm", form, index }, onDone);
@@ -503,7 +480,7 @@ export class MetaCatalog implements StreamCatalog {
 }
 
 function changeResultOf(result: DispatchResult): ChangeResult<string> {
-  if (result.kind === "legacy" || result.kind === "none") {
+  if (result.kind === "none") {
     return { kind: "none" };
   }
   if (result.kind !== "reply") {
