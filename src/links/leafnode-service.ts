@@ -1,7 +1,6 @@
 // Manages a server's leaf node connections: it accepts them on the leaf node port and dials the
 // configured hubs. The protocol is implemented in src/links/leafnode/.
 
-import type { UnsupportedPeers } from "./unsupported-peers.ts";
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { AuthRefusal } from "../auth/auth-result.ts";
@@ -54,6 +53,7 @@ import { Leafnodes } from "./leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
 import { LinkListener } from "./link-listener.ts";
 import type { ClusterName } from "./route/cluster-name.ts";
+import type { UnsupportedPeers } from "./unsupported-peers.ts";
 
 /**
  * The interval for checking whether JetStream has been without a hub for too long, or is separate

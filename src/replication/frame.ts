@@ -28,9 +28,8 @@ const maxFitnessNumbers = 32;
 const minBorrowedBytes = 32 * 1024;
 
 /**
- * A server ignores the rest of a frame after an unknown item, so newer items go only to peers that
- * have their feature. Heartbeats carry the protocol level as an entry for a group without a name,
- * which servers of level 0 skip.
+ * A server ignores the rest of a frame after an unknown item. Heartbeats carry the protocol level
+ * as an entry for a group without a name.
  */
 const itemKind = {
   heartbeat: 1,
@@ -69,13 +68,12 @@ export interface Heartbeat {
   readonly incarnation: number;
   readonly level: number;
   /**
-   * The sender's wall clock, or 0 from an earlier release. Like the level, it is encoded as a group
+   * The sender's wall clock. Like the level, it is encoded as a group
    * without a name.
    */
   readonly wallMillis: number;
   /**
-   * The sender's fitness (fitness.ts). It takes the place of the member in the level's entry, which
-   * earlier releases leave empty and ignore.
+   * The sender's fitness (fitness.ts). It takes the place of the member in the level's entry.
    */
   readonly fitness: readonly number[];
   /** Groups that the sender used to lead and whose current leader it does not know. */
@@ -113,7 +111,7 @@ export interface RaftItem extends Address {
   readonly message: Message;
 }
 
-/** Opens a pipelined snapshot transfer. */
+/** Opens a snapshot transfer. */
 export interface SnapshotRequest extends Address {
   readonly kind: "snapshotRequest";
   readonly snapshotId: number;
@@ -121,7 +119,7 @@ export interface SnapshotRequest extends Address {
   readonly position: number;
 }
 
-/** Tells a waiting receiver that its pipelined transfer is still open. */
+/** Tells a waiting receiver that its transfer is still open. */
 export interface SnapshotStatus extends Address {
   readonly kind: "snapshotStatus";
   readonly snapshotId: number;
@@ -129,7 +127,7 @@ export interface SnapshotStatus extends Address {
   readonly position: number;
 }
 
-/** Requests the next chunk of a snapshot, or the previous one again. */
+/** Confirms the chunks of a snapshot before this one. */
 export interface ChunkRequest extends Address {
   readonly kind: "chunkRequest";
   /** Chosen randomly by the requester. */

@@ -1,5 +1,5 @@
 // Receives a snapshot from another replica. Each request for a chunk confirms the earlier ones. A
-// pipelined transfer that has lost a chunk is abandoned, and the next one resumes from what the
+// transfer that has lost a chunk is abandoned, and the next one resumes from what the
 // state has by then.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
@@ -26,8 +26,6 @@ const cancellingChunk = 2 ** 30;
 export interface IncomingSnapshotDeps {
   readonly address: Address;
   readonly snapshotId: number;
-  /** False for a sender of an earlier release, which sends one chunk for each request. */
-  readonly isPipelined: boolean;
   readonly state: ReplicatedState;
   readonly continuesLog: (history: TermHistory) => boolean;
   readonly path: PeerPath;
@@ -87,9 +85,7 @@ export class IncomingSnapshot {
     this.#chunk++;
     this.#ticks = 0;
     this.isOver = chunk.isLast;
-    if (!chunk.isLast || this.deps.isPipelined) {
-      this.#request();
-    }
+    this.#request();
     return chunk.isLast ? this.#target : null;
   }
 
@@ -110,9 +106,9 @@ export class IncomingSnapshot {
   }
 
   #request(): void {
-    const { address, snapshotId, isPipelined, state, send } = this.deps;
+    const { address, snapshotId, state, send } = this.deps;
     send(
-      isPipelined && this.#chunk === 0
+      this.#chunk === 0
         ? { kind: "snapshotRequest", ...address, snapshotId, position: state.snapshotPosition ?? 0 }
         : { kind: "chunkRequest", ...address, snapshotId, chunk: this.#chunk },
     );

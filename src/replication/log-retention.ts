@@ -3,7 +3,6 @@
 import type { RaftLog } from "../raft/log.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { RaftNode } from "../raft/raft-node.ts";
-import type { PeerLevels } from "./member-levels.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /**
@@ -55,9 +54,13 @@ interface Group {
   readonly followers: RaftNode["followers"];
 }
 
+export interface MemberLiveness {
+  isUp(id: MemberId): boolean;
+}
+
 export class LogRetention {
   readonly #group: Group;
-  readonly #levels: PeerLevels;
+  readonly #liveness: MemberLiveness;
   readonly #compact: (index: number) => void;
   #idleTicks = 0;
   #ticksUntilSave = 0;
@@ -71,9 +74,9 @@ export class LogRetention {
   #expiredIndex = 0;
   #nextExpiredIndex = 0;
 
-  constructor(group: Group, levels: PeerLevels, compact: (index: number) => void) {
+  constructor(group: Group, liveness: MemberLiveness, compact: (index: number) => void) {
     this.#group = group;
-    this.#levels = levels;
+    this.#liveness = liveness;
     this.#compact = compact;
   }
 
@@ -167,7 +170,7 @@ export class LogRetention {
     const { log, peers, followers } = this.#group;
     const index = Math.max(log.indexBefore(share), this.#expiredIndex);
     const isNeeded = (id: MemberId): boolean =>
-      followers === null ? this.#levels.currentLevelOf(id) === null : followers.matchOf(id) < index;
+      followers === null ? !this.#liveness.isUp(id) : followers.matchOf(id) < index;
     return peers.some(isNeeded) ? log.indexBefore(maxBytes) : index;
   }
 

@@ -2,7 +2,7 @@
 // distance calls for.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
-import type { ChunkRequest, SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
+import type { SnapshotChunk, SnapshotRequest, SnapshotStatus } from "./frame.ts";
 import type { PeerPath } from "./peer-channel.ts";
 import type { SnapshotSource } from "./replicated-state.ts";
 
@@ -11,11 +11,6 @@ import type { SnapshotSource } from "./replicated-state.ts";
  * second.
  */
 const timeoutTicks = 100;
-/**
- * How long a transfer to an earlier release stays open after the final chunk, which may have been
- * lost.
- */
-const sentTicks = 15;
 /**
  * The chunks in flight on a local network. More would delay new entries at a receiver that is the
  * bottleneck.
@@ -30,14 +25,11 @@ const noBytes: Uint8Array = new Uint8Array(0);
 
 export class OutgoingSnapshot {
   isOver = false;
-  /**
-   * The request that opened the transfer. A `chunkRequest` comes from an earlier release, which
-   * requests every chunk.
-   */
-  readonly request: ChunkRequest | SnapshotRequest;
+  /** The request that opened the transfer. */
+  readonly request: SnapshotRequest;
   readonly snapshotPoint: SnapshotPoint;
   readonly #source: SnapshotSource;
-  #last: SnapshotChunk | null = null;
+  #hasSentLast = false;
   /** The number of chunks that were sent, and that the receiver has confirmed. */
   #sent = 0;
   #confirmed = 0;
@@ -48,26 +40,18 @@ export class OutgoingSnapshot {
    */
   readonly #remaining: number[];
 
-  constructor(
-    request: ChunkRequest | SnapshotRequest,
-    snapshotPoint: SnapshotPoint,
-    source: SnapshotSource,
-  ) {
+  constructor(request: SnapshotRequest, snapshotPoint: SnapshotPoint, source: SnapshotSource) {
     this.request = request;
     this.snapshotPoint = snapshotPoint;
     this.#source = source;
     this.#remaining = [source.remaining ?? 0];
   }
 
-  get isPipelined(): boolean {
-    return this.request.kind === "snapshotRequest";
-  }
-
   /**
    * Handles a request for this chunk. Returns the response to a receiver that has been waiting, or
    * null.
    */
-  requested(chunk: number, path: PeerPath): SnapshotChunk | SnapshotStatus | null {
+  requested(chunk: number, path: PeerPath): SnapshotStatus | null {
     if (chunk > this.#sent) {
       // The receiver has no space for the rest.
       this.close();
@@ -76,14 +60,11 @@ export class OutgoingSnapshot {
     const isRepeated = chunk === this.#confirmed;
     this.#ticks = 0;
     this.#confirmed = Math.min(this.#sent, Math.max(this.#confirmed, chunk));
-    if (this.#last?.isLast && this.#confirmed === this.#sent) {
+    if (this.#hasSentLast && this.#confirmed === this.#sent) {
       this.close();
     }
     if (!isRepeated || this.isOver) {
       return null;
-    }
-    if (!this.isPipelined) {
-      return chunk < this.#sent && path.freeBytes(this.request.group) > 0 ? this.#last : null;
     }
     const { group, from, to, snapshotId } = this.request;
     const position = path.freeBytes(group) > 0 ? this.#sent : 0;
@@ -106,11 +87,9 @@ export class OutgoingSnapshot {
   }
 
   hasNext(path: PeerPath): boolean {
-    const maxInFlight = this.isPipelined
-      ? minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis)
-      : 1;
+    const maxInFlight = minChunksInFlight + Math.floor(path.roundTripMillis / chunkMillis);
     return (
-      !(this.isOver || this.#last?.isLast) &&
+      !(this.isOver || this.#hasSentLast) &&
       this.#sent - this.#confirmed < maxInFlight &&
       path.freeBytes(this.request.group) > 0
     );
@@ -125,7 +104,8 @@ export class OutgoingSnapshot {
     }
     const { group, from, to, snapshotId } = this.request;
     this.#remaining.push(this.#source.remaining ?? 0);
-    this.#last = {
+    this.#hasSentLast = bytes === null;
+    return {
       kind: "chunk",
       group,
       from: to,
@@ -136,12 +116,11 @@ export class OutgoingSnapshot {
       snapshotPoint: this.snapshotPoint,
       bytes: bytes ?? noBytes,
     };
-    return this.#last;
   }
 
   tick(): void {
     this.#ticks++;
-    if (this.#ticks >= (this.#last?.isLast && !this.isPipelined ? sentTicks : timeoutTicks)) {
+    if (this.#ticks >= timeoutTicks) {
       this.close();
     }
   }

@@ -62,8 +62,7 @@ export interface PeerChannelDeps {
 }
 
 /**
- * What this server knows about the path to a peer. Both times are 0 until measured, and for a peer
- * of an earlier release.
+ * What this server knows about the path to a peer. Both times are 0 until measured.
  */
 export interface PeerPath {
   /** The shortest recent round trip. */
@@ -93,7 +92,7 @@ export class PeerChannel implements PeerPath {
   readonly #window: FlowWindow;
   readonly #queue: FragmentQueue;
   readonly #joiner: FragmentJoiner = new FragmentJoiner();
-  /** False unless the peer is known to support pings and fragments. Items are then sent at once. */
+  /** False while the peer is down. Items are then sent at once, instead of being queued. */
   #isPaced = false;
   /**
    * True if everything that was posted has been sent, so that a turn need not examine the frame and

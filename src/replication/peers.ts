@@ -3,7 +3,6 @@
 
 import { FreezeDetector, missedElection, missedHeartbeats } from "../base/freeze-detector.ts";
 import type { MemoryBudget } from "../base/memory-budget.ts";
-import { hasFeature } from "../formats/peer-features.ts";
 import { isSupportedLevel, protocolLevel } from "../formats/protocol-level.ts";
 import type { ServerFitness } from "./fitness.ts";
 import type { Heartbeat, NotLeading } from "./frame.ts";
@@ -33,17 +32,13 @@ const batchMillis = 10;
 interface Peer {
   readonly channel: PeerChannel;
   incarnation: number;
-  level: number | null;
   /**
    * Only heartbeats are exchanged with a peer until one has shown a supported protocol level. It is
    * "unknown" again after the connection has closed, because another release may connect next.
    */
   admission: "unknown" | "admitted" | "refused";
-  /**
-   * False from the time the peer was down until its next heartbeat, because it may have come back
-   * with another release.
-   */
-  isLevelCurrent: boolean;
+  /** False from the time the peer was down until its next heartbeat. */
+  isUp: boolean;
   /** The tick before the last frame, and the exact time of that frame. */
   lastSeenMillis: number;
   lastFrameMillis: number;
@@ -80,8 +75,6 @@ export interface PeersOwner {
 }
 
 export class Peers {
-  /** Counts the changes of any peer's protocol level. */
-  levelChanges = 0;
   /**
    * Whether a silent peer was not overdue at the last tick. The end of its grace needs every tick.
    */
@@ -133,9 +126,8 @@ export class Peers {
     this.#peers.set(id, {
       channel,
       incarnation: 0,
-      level: null,
       admission: "unknown",
-      isLevelCurrent: false,
+      isUp: false,
       lastSeenMillis: this.#tickMillis,
       lastFrameMillis: this.#tickMillis,
       isSilent: false,
@@ -306,36 +298,29 @@ export class Peers {
     }
   }
 
-  /** The protocol level of a peer, or null before its first heartbeat. */
-  levelOf(id: PeerId): number | null {
-    return this.#peers.get(id)?.level ?? null;
+  /** Whether a heartbeat of the peer has arrived since it was last down. */
+  isUp(id: PeerId): boolean {
+    return this.#peers.get(id)?.isUp === true;
   }
 
-  currentLevelOf(id: PeerId): number | null {
-    const peer = this.#peers.get(id);
-    return peer?.isLevelCurrent === true ? peer.level : null;
-  }
-
-  /** A new incarnation means that the peer has restarted, possibly with another version. */
-  takeHeartbeat(id: PeerId, { incarnation, level, wallMillis, fitness }: Heartbeat): void {
+  /** A new incarnation means that the peer has restarted. */
+  takeHeartbeat(id: PeerId, { incarnation, wallMillis, fitness }: Heartbeat): void {
     this.#owner.fitness.receive(id, fitness);
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
       this.#owner.fitness.clocks.receive(id, wallMillis, peer.channel.isInputRecent);
       const ownMillis = Math.floor(this.#owner.wallMillis);
-      peer.channel.compareClocks(wallMillis === 0 ? 0 : ownMillis - wallMillis);
+      peer.channel.compareClocks(ownMillis - wallMillis);
     }
-    if (peer === undefined || (peer.incarnation === incarnation && peer.isLevelCurrent)) {
+    if (peer === undefined || (peer.incarnation === incarnation && peer.isUp)) {
       return;
     }
     if (peer.incarnation !== 0 && peer.incarnation !== incarnation) {
       this.#owner.silent(id, false);
     }
     peer.incarnation = incarnation;
-    peer.level = level;
-    peer.isLevelCurrent = true;
-    peer.channel.restart(hasFeature(level, "pacing"));
-    this.levelChanges++;
+    peer.isUp = true;
+    peer.channel.restart(true);
     this.#owner.onPeerActive(id);
   }
 
@@ -344,7 +329,7 @@ export class Peers {
     if (peer !== undefined && (!peer.isSilent || (peer.mayReturn && !mayReturn))) {
       peer.isSilent = true;
       peer.mayReturn = mayReturn;
-      peer.isLevelCurrent = false;
+      peer.isUp = false;
       peer.channel.restart(false);
       this.#owner.fitness.receive(id, []);
       this.#owner.fitness.clocks.clock.forget(id);

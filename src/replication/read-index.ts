@@ -3,11 +3,9 @@
 // write.
 
 import type { IntegerSource } from "../base/ids.ts";
-import { hasFeature } from "../formats/peer-features.ts";
 import type { RaftLog } from "../raft/log.ts";
 import { isQuorum, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { ReadIndexItem } from "./frame.ts";
-import type { PeerLevels } from "./member-levels.ts";
 
 /** The part of a replica group that ReadIndex uses. */
 interface Group {
@@ -23,14 +21,13 @@ interface Group {
   read(onDone: (isConfirmed: boolean) => void): void;
 }
 
-interface Owner extends PeerLevels {
+interface Owner {
   readonly draw: IntegerSource;
   post(to: MemberId, item: ReadIndexItem): void;
 }
 
 interface Request {
   readonly id: number;
-  readonly allowsEstimate: boolean;
   readonly onIndex: (index: number) => void;
 }
 
@@ -47,13 +44,12 @@ export class ReadIndex {
 
   /**
    * Replaces any earlier request. `onIndex` is called at most once, and never while there is no
-   * leader with a quorum. With `allowsEstimate`, the local log's last index is used if the leader
-   * runs a release that cannot respond.
+   * leader with a quorum.
    */
-  request(allowsEstimate: boolean, onIndex: (index: number) => void): void {
+  request(onIndex: (index: number) => void): void {
     // A random start keeps a late response to an earlier process from matching.
     this.#lastId = (this.#lastId || this.#owner.draw.below(2 ** 32)) + 1;
-    this.#request = { id: this.#lastId, allowsEstimate, onIndex };
+    this.#request = { id: this.#lastId, onIndex };
     this.retry();
   }
 
@@ -76,12 +72,7 @@ export class ReadIndex {
       });
       return;
     }
-    const level = this.#owner.levelOf(leader);
-    if (hasFeature(level, "readIndex")) {
-      this.#send("askReadIndex", leader, id, 0);
-    } else if (level !== null && this.#request?.allowsEstimate) {
-      this.#finish(id, group.log.lastIndex);
-    }
+    this.#send("askReadIndex", leader, id, 0);
   }
 
   receive({ kind, from, id, term, index }: ReadIndexItem): void {

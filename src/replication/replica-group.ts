@@ -24,8 +24,7 @@ import { LeaderWait } from "./leader-wait.ts";
 import { Lease } from "./lease.ts";
 import { Linger } from "./linger.ts";
 import { LogPurge } from "./log-purge.ts";
-import { LogRetention } from "./log-retention.ts";
-import { MemberLevels, type PeerLevels } from "./member-levels.ts";
+import { LogRetention, type MemberLiveness } from "./log-retention.ts";
 import { ReadIndex } from "./read-index.ts";
 import { hasAppliedFrom } from "./recovered-log.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
@@ -34,7 +33,7 @@ import { raftTickMillis } from "./ticker.ts";
 /** A replica that lacks at most this many committed entries counts as up to date. */
 const maxLagEntries = 1000;
 
-export interface GroupOwner extends PeerLevels, MemberPaths, SpaceOwner {
+export interface GroupOwner extends MemberLiveness, MemberPaths, SpaceOwner {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
   readonly monotonicMillis: number;
@@ -87,7 +86,6 @@ export class ReplicaGroup {
   readonly #slices: ApplySlices | null;
   readonly #pace: ApplyPace | null;
   readonly #owner: GroupOwner;
-  readonly #levels: MemberLevels;
   #node: RaftNode;
   readonly #waits: JournalWaits = new JournalWaits(this);
   /** Reused by `work`. It is empty unless a call is in progress. */
@@ -134,7 +132,6 @@ export class ReplicaGroup {
     this.state = state;
     this.termAtStart = saved.state.term;
     this.#owner = owner;
-    this.#levels = new MemberLevels(this, owner);
     this.paths = new GroupPaths(this, owner);
     this.space = new GroupSpace(this, owner);
     this.retention = new LogRetention(this, owner, (index) => this.#compact(index));
@@ -329,17 +326,9 @@ export class ReplicaGroup {
     }
   }
 
-  /**
-   * The lowest protocol level among the members. The state must propose no entry that needs a
-   * higher one.
-   */
-  get commonLevel(): number {
-    return this.#levels.common;
-  }
-
-  /** A member's protocol level, or null while it is down. */
-  levelOf(id: MemberId): number | null {
-    return this.#owner.currentLevelOf(id);
+  /** Whether a heartbeat of the member's server has arrived since it was last down. */
+  isUp(id: MemberId): boolean {
+    return this.#owner.isUp(id);
   }
 
   /**
@@ -571,11 +560,6 @@ export class ReplicaGroup {
     } catch (error) {
       this.#contain(error);
     }
-    const request =
-      message.kind === "appended" ? this.#levels.responded(from, message.committed) : null;
-    if (request !== null) {
-      this.sendNow(from, request);
-    }
     this.#owner.touch(this);
   }
 
@@ -650,11 +634,6 @@ export class ReplicaGroup {
       this.#maxSendableIndex = this.log.lastIndex;
     }
     this.#hasBeenLeader ||= this.#node.isLeading;
-    this.#levels.scan();
-    const due = this.#levels.dueForCompaction;
-    if (due > Math.max(this.purge.index, this.log.snapshotPoint.index)) {
-      this.purge.upTo(due);
-    }
     const delaysCommit = mayWait && state.needsCommitAtOnce !== true;
     const mayDefer = delaysCommit && linger.isRapid;
     do {
@@ -783,11 +762,8 @@ export class ReplicaGroup {
 
   /** Sends a Raft message that depends on no unstored change. */
   sendNow(to: MemberId, message: Message): void {
-    const allowed = this.#levels.outgoing(to, message);
-    if (allowed !== null) {
-      this.state.beforeSend?.(to, allowed);
-      this.#owner.send(this, to, allowed);
-    }
+    this.state.beforeSend?.(to, message);
+    this.#owner.send(this, to, message);
   }
 
   #do(action: Action): void {

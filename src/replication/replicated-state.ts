@@ -159,8 +159,6 @@ export interface ReplicatedState {
   sliceShare?(entry: Uint8Array): number;
   /** See `EntryCosts.load`. The entry may be applied before the load has ended. */
   load?(entry: Uint8Array, onLoaded: () => void): boolean;
-  /** The protocol level that a server needs to apply this entry. */
-  levelOf?(entry: Uint8Array): number;
   /**
    * Why the state can apply no more entries, if the cause is not a malformed entry. The replica
    * halts when this is set.

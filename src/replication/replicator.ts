@@ -38,7 +38,7 @@ import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { dataEntriesOf, endsBeforeState } from "./recovered-log.ts";
 import { ReplicaGroup } from "./replica-group.ts";
-import { cachedPeerOf, newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
+import { cachedPeerOf, newReplicaId, type PeerId, type peerOf } from "./replica-id.ts";
 import { ReplicaLifecycle } from "./replica-lifecycle.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { SnapshotTransfers } from "./snapshot-transfers.ts";
@@ -365,10 +365,6 @@ export class Replicator {
     return this.#options.storage.clock.monotonicMillis();
   }
 
-  get levelChanges(): number {
-    return this.#peers.levelChanges;
-  }
-
   touch(group: ReplicaGroup): void {
     if (!group.isTouched && this.#replicas.isOpen(group)) {
       this.#turns.add(group);
@@ -435,16 +431,9 @@ export class Replicator {
     return this.#demand.notLeadingAmong(this.#peerGroups.sharedWith(peer));
   }
 
-  levelOf(id: MemberId): number | null {
-    return this.#peers.levelOf(peerOf(id));
-  }
-
-  levelOfPeer(peer: PeerId): number | null {
-    return this.#peers.levelOf(peer);
-  }
-
-  currentLevelOf(id: MemberId): number | null {
-    return this.#peers.currentLevelOf(this.#peerOf(id));
+  /** Whether a heartbeat of the member's server has arrived since it was last down. */
+  isUp(id: MemberId): boolean {
+    return this.#peers.isUp(this.#peerOf(id));
   }
 
   /**

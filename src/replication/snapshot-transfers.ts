@@ -2,7 +2,6 @@
 // not delay new entries.
 
 import type { IntegerSource } from "../base/ids.ts";
-import { hasFeature } from "../formats/peer-features.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
@@ -33,7 +32,6 @@ const maxChunksPerTurn = 4;
 
 export interface SnapshotOwner {
   readonly draw: IntegerSource;
-  levelOf(id: MemberId): number | null;
   post(to: MemberId, item: GroupItem): void;
 }
 
@@ -68,7 +66,6 @@ export class SnapshotTransfers {
       const snapshot = new IncomingSnapshot({
         address: { group: group.name, from: group.id, to: from },
         snapshotId: owner.draw.below(2 ** 32),
-        isPipelined: hasFeature(owner.levelOf(from), "pacing"),
         state: group.state,
         continuesLog: (history) => {
           group.withNode((node) => node.compareHistory(history));
@@ -115,15 +112,15 @@ export class SnapshotTransfers {
     this.#sweep();
   }
 
-  /** Ends the transfers with a server that is down, if a later transfer can resume them. */
+  /** Ends the transfers with a server that is down. A later transfer resumes them. */
   peerLost(peer: PeerId): void {
     for (const snapshot of this.#incoming.values()) {
-      if (snapshot.deps.isPipelined && peerOf(snapshot.deps.address.to) === peer) {
+      if (peerOf(snapshot.deps.address.to) === peer) {
         snapshot.abandon();
       }
     }
     for (const snapshot of this.#outgoing.keys()) {
-      if (snapshot.isPipelined && peerOf(snapshot.request.from) === peer) {
+      if (peerOf(snapshot.request.from) === peer) {
         snapshot.close();
       }
     }
@@ -183,7 +180,7 @@ export class SnapshotTransfers {
     let [snapshot] =
       this.#outgoing.entries().find(([one, of]) => of === group && one.request.from === from) ?? [];
     if (snapshot?.request.snapshotId !== request.snapshotId) {
-      if (chunk > 0) {
+      if (request.kind === "chunkRequest") {
         return;
       }
       snapshot?.close();
@@ -201,18 +198,12 @@ export class SnapshotTransfers {
     this.wake();
   }
 
-  #open(
-    group: ReplicaGroup,
-    request: ChunkRequest | SnapshotRequest,
-  ): OutgoingSnapshot | undefined {
+  #open(group: ReplicaGroup, request: SnapshotRequest): OutgoingSnapshot | undefined {
     const snapshotPoint = group.currentSnapshotPoint();
     if (snapshotPoint === null || this.#outgoing.size >= 2 * maxTransfers(group, request.from)) {
       return undefined;
     }
-    const source = group.state.openSnapshot(
-      "position" in request ? request.position : 0,
-      snapshotPoint,
-    );
+    const source = group.state.openSnapshot(request.position, snapshotPoint);
     if (source === null) {
       return undefined;
     }

@@ -3,7 +3,6 @@
 // Only digests of the same log index are compared.
 
 import { backoffMillis } from "../base/backoff.ts";
-import { hasFeature } from "../formats/peer-features.ts";
 import { isQuorum, type MemberId } from "../raft/members.ts";
 import type { DigestItem } from "./frame.ts";
 import type { GroupOwner, ReplicaGroup } from "./replica-group.ts";
@@ -75,7 +74,7 @@ export class StateComparison {
     comparison.index = group.applied;
     comparison.digests.clear();
     for (const peer of group.peers) {
-      if (hasFeature(group.levelOf(peer), "stateDigests")) {
+      if (group.isUp(peer)) {
         this.#send(group, "digestRequest", peer, 0);
       }
     }

@@ -29,7 +29,10 @@ function start(config: string, command = serverCommand()): Promise<ServerProcess
   return ServerProcess.start({ config, command, monitoring: true, limitMillis });
 }
 
-async function withClient<T>(server: ServerProcess, use: (client: Probe) => Promise<T>): Promise<T> {
+async function withClient<T>(
+  server: ServerProcess,
+  use: (client: Probe) => Promise<T>,
+): Promise<T> {
   await using connection = await connect({ servers: server.url });
   return await use(new Probe(connection));
 }
@@ -147,7 +150,9 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     using cleanup = new DisposableStack();
     const directory = mkdtempSync(join(tmpdir(), "midge-test-"));
     cleanup.defer(() => rmSync(directory, { recursive: true }));
-    const gateways = names.map((name, at) => `{ name: ${name}, url: "nats://127.0.0.1:${ports[at]}" }`);
+    const gateways = names.map(
+      (name, at) => `{ name: ${name}, url: "nats://127.0.0.1:${ports[at]}" }`,
+    );
     const config = (at: number): string => `server_name: ${names[at]}0
       jetstream { store_dir: ${JSON.stringify(`${directory}/${at}`)} }, ${systemAccount}
       cluster { name: ${names[at]}, listen: "127.0.0.1:-1" }
@@ -178,7 +183,9 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     }
     await using leaf = await start(leafConfig(port, "domain: edge"), old.command);
     await withClient(leaf, (client) => client.api("STREAM.CREATE.E", { name: "E" }));
-    const reply = await withClient(first(hub), (client) => client.request("$JS.edge.API.STREAM.INFO.E"));
+    const reply = await withClient(first(hub), (client) =>
+      client.request("$JS.edge.API.STREAM.INFO.E"),
+    );
     expect(reply.json<object>()).toMatchObject({ config: { name: "E" } });
   }, 300_000);
 

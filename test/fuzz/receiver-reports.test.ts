@@ -2,15 +2,13 @@
 // replicas.
 
 import { expect, test } from "bun:test";
-import { featureLevels } from "../../src/formats/peer-features.ts";
 import {
   decodeReport,
-  encodeOlderReport,
   encodeReport,
   type Report,
   type ReportMessage,
 } from "../../src/jetstream/failover/pulls/copies/receiver-report.ts";
-import { type ReceiverState, unknownOrigin } from "../../src/jetstream/stream/receiver-state.ts";
+import type { ReceiverState } from "../../src/jetstream/stream/receiver-state.ts";
 import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 import { scaled, seedOr } from "../support/seeds.ts";
 
@@ -75,19 +73,6 @@ function anyMessage(random: SimulatedRandom): ReportMessage {
     { kind: "copy", term, serial, isFinal: true, leaderTerm: 7, total, states },
   ]);
 }
-
-test("a report for the previous protocol level lacks only the origins of its requests", () => {
-  const random = new SimulatedRandom(seedOr(1));
-  for (let round = 0; round < scaled(300); round++) {
-    const report = anyReport(random);
-    const changes = report.changes.map(({ id, state }) => ({
-      id,
-      state: state?.kind === "pull" ? { ...state, origin: unknownOrigin } : state,
-    }));
-    const bytes = encodeOlderReport(report, featureLevels.pullOrigins - 1, now);
-    expect(decodeReport(bytes, now)).toEqual({ ...report, changes });
-  }
-});
 
 test("a report decodes to what was encoded, a truncated one is rejected, and a damaged one causes no exception", () => {
   const random = new SimulatedRandom(seedOr(1));

@@ -97,9 +97,7 @@ export type ExecutionResult =
  * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of
  * the stream is down.
  */
-export type DispatchResult =
-  | Reply
-  | { readonly kind: "none" | "unavailable" | "offline" };
+export type DispatchResult = Reply | { readonly kind: "none" | "unavailable" | "offline" };
 
 /** One attempt to execute a request on this server. */
 export interface Execution {

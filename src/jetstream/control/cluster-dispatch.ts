@@ -28,7 +28,6 @@ import {
   maxStopApiMillis,
   stoppedServerMillis,
 } from "../failover/timing.ts";
-import { framesPrefix } from "../meta-group/system-transport.ts";
 import type { ControlDeps } from "./cluster-deps.ts";
 import type { RequestPauses } from "./request-pauses.ts";
 import type { RequestRouting } from "./request-routing.ts";

@@ -6,7 +6,6 @@ import type { Gradual } from "../../base/gradual.ts";
 import { Timer } from "../../base/timer.ts";
 import { goJson, omitEmpty } from "../../formats/go-json.ts";
 import { EncodedJson, GradualList } from "../../formats/gradual-json.ts";
-import { hasFeature } from "../../formats/peer-features.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import type { ApiStream, StreamPage } from "../api/api-context.ts";
@@ -73,7 +72,7 @@ export class ClusterLists {
   }
 
   /**
-   * The stream's likeliest leader; null if there is none, or if it runs a release without batches.
+   * The stream's likeliest leader; null if there is none, or if it is down.
    */
   #batchingLeaderOf(account: string, stream: string): PeerId | null {
     const { meta, routing, replicator } = this.#deps;
@@ -83,9 +82,7 @@ export class ClusterLists {
     }
     const peer = destination.kind === "peers" ? destination.peers[0] : undefined;
     const replica = meta.state?.find(account, stream)?.replicas.find((id) => peerOf(id) === peer);
-    return replica !== undefined && hasFeature(replicator.currentLevelOf(replica), "listBatches")
-      ? peerOf(replica)
-      : null;
+    return replica !== undefined && replicator.isUp(replica) ? peerOf(replica) : null;
   }
 
   #requestBatch(account: string, operation: ListOperation, infos: PendingInfos): void {

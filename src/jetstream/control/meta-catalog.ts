@@ -40,7 +40,6 @@ import {
   changesConsumerLimits,
   consumerLimitError,
   missingStreamError,
-  sameStreamConfig,
   type ValidationScope,
   validateCreate,
   validateUpdate,

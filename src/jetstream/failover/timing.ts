@@ -101,10 +101,10 @@ export const apiDrainPollMillis = 4;
  */
 export const maxHoldConfirmMillis = 1000;
 /**
- * Older servers do not hold. This is the time for publishes that they forwarded before the leader
- * withdrew its subscription interest.
+ * A server without `midge_holds`, such as nats-server, does not hold. This is the time for
+ * publishes that it forwarded before the leader withdrew its subscription interest.
  */
-export const olderPeerDrainMillis = 60;
+export const unheldDrainMillis = 60;
 /**
  * A handover is abandoned if the stream still has work in progress after its messages were held for
  * this long and eight round trips.
@@ -131,11 +131,6 @@ export const returnedLeadershipMillis = 30_000;
  * becomes the successor.
  */
 export const carriedBatchMillis = 10_000;
-/**
- * After a handover, a former leader waits this long for the successor that takes its continued
- * reply subjects.
- */
-export const maxContinuedWaitMillis = 1000;
 /**
  * A replica that is to be removed serves direct gets for this long and three round trips as a
  * follower, until a new leader has subscribed.

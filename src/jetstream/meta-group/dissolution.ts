@@ -2,9 +2,8 @@
 // one. The end is a committed entry, and therefore cannot race with the creation of a stream.
 // Members that have missed the entry learn of it from those that have left.
 
-import { hasFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";
 import { maxDissolvedGroups } from "./bootstrap.ts";
 import type { MetaEntry } from "./meta-entry.ts";
@@ -211,20 +210,8 @@ export class Dissolution {
       return true;
     }
     const isPossible =
-      state?.isEmpty === true &&
-      group.refusal === null &&
-      group.applied === group.log.lastIndex &&
-      group.peers.every((id) => this.#mayFollow(id));
+      state?.isEmpty === true && group.refusal === null && group.applied === group.log.lastIndex;
     this.#proposal = isPossible ? { group, term } : null;
     return isPossible;
-  }
-
-  /** A member that has been down since this server started does not block the others. */
-  #mayFollow(id: ReplicaId): boolean {
-    const { replicator } = this.#deps;
-    const level = replicator.levelOf(id);
-    return level === null
-      ? replicator.silenceOf(peerOf(id)).isSilent
-      : hasFeature(level, "dissolution");
   }
 }

@@ -67,7 +67,7 @@ export class StateCurrency {
       const read = { waiting: this.#nextRead, index: Number.POSITIVE_INFINITY };
       this.#read = read;
       this.#nextRead = [];
-      group.readIndex.request(true, (index) => {
+      group.readIndex.request((index) => {
         read.index = index;
         this.#timers.endOfTurn(() => this.advance());
       });

@@ -2,7 +2,6 @@
 // cluster reports its existing streams only after it has joined, and loses the name of each stream
 // that was created before that.
 
-import { lacksFeature } from "../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf } from "../../replication/replica-id.ts";
 import type { MetaGroupDeps } from "./meta-group-deps.ts";
@@ -122,8 +121,7 @@ export class StreamSurvey {
         ? { group: "", names: new Set(localStreamsAmong?.(account, missing)) }
         : this.#inquiries.get(peer)?.response;
     if (!response) {
-      const isOlder = lacksFeature(replicator.levelOfPeer(peer), "streamSurveys");
-      return isOlder ? null : { kind: "unanswered", name };
+      return { kind: "unanswered", name };
     }
     if (response.group !== "" && response.group !== presentGroup) {
       return state?.isEmpty || lastingGroup === "" ? { kind: "rival", name } : null;
@@ -140,7 +138,7 @@ export class StreamSurvey {
       return;
     }
     if (former?.response === null) {
-      // Its heartbeats show whether it is down, or of an earlier release.
+      // Its heartbeats show whether it is down.
       replicator.watch(peer);
     }
     this.#inquiries.set(peer, { askedMillis: now, response: former?.response ?? null });

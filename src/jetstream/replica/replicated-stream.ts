@@ -7,7 +7,6 @@ import { entryBuffers } from "../../base/buffer-pool.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { haltReason } from "../../base/input-guard.ts";
-import { featureLevels, hasFeature } from "../../formats/peer-features.ts";
 import { VarintWriter } from "../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { Lease } from "../../replication/lease.ts";
@@ -35,7 +34,7 @@ import type { Scan } from "../stream/scans.ts";
 import type { Stream } from "../stream/stream.ts";
 import { consumersOf, type Definitions, KeptDefinitions } from "./kept-definitions.ts";
 import { hasMessages, isChanges, isChangesAt } from "./log/changes-reader.ts";
-import { isConfiguration, isErasingPurge, isErasure, isOfTier } from "./log/entry-layout.ts";
+import { isConfiguration, isErasingPurge, isErasure } from "./log/entry-layout.ts";
 import { loadForEntry, sliceShareOf } from "./log/entry-loads.ts";
 import { LogCommitter, type ReplicatedLog } from "./log/log-committer.ts";
 import { hasMessageOf, hasRemovalOf, hasUnloggedSequence } from "./log/stored-effects.ts";
@@ -251,7 +250,6 @@ export class ReplicatedStream implements ReplicatedState {
       // A transferee is not serving yet when this leader learns of its term.
       return this.group?.term === this.#term || this.#isTransferring ? "leaving" : "replaced";
     };
-    const commonLevel = (): number => this.group?.commonLevel ?? 0;
     return {
       append: (entry) => {
         assert(this.group !== null, "the leader has no Raft group");
@@ -260,15 +258,6 @@ export class ReplicatedStream implements ReplicatedState {
       commitTogether: (first, last) => this.group?.commitTogether(first, last),
       memoryBytes: () => this.group?.memoryBytes ?? 0,
       wantAppend: () => this.group?.wantFlush(),
-      get takesChanges() {
-        return hasFeature(commonLevel(), "changes");
-      },
-      get takesChangedPositions() {
-        return hasFeature(commonLevel(), "changedPositions");
-      },
-      get takesTier() {
-        return hasFeature(commonLevel(), "tier");
-      },
       get refusal() {
         return refusalNow();
       },
@@ -315,13 +304,6 @@ export class ReplicatedStream implements ReplicatedState {
       this.contain(error);
       return false;
     }
-  }
-
-  levelOf(entry: Uint8Array): number {
-    if (isChanges(entry)) {
-      return featureLevels.changes;
-    }
-    return isOfTier(entry) ? featureLevels.tier : 0;
   }
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {

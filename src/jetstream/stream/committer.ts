@@ -33,10 +33,7 @@ export interface Committer {
    * Whether a plain draft may be proposed with `replaces` set. If not, the caller must use `evict`.
    */
   readonly takesReplacing: boolean;
-  /** Whether every replica is known to be able to apply a `tier` entry. */
   readonly takesTier: boolean;
-  /** Whether every replica is known to keep the details that an `origins` entry omits. */
-  readonly takesChangedPositions: boolean;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false
    * if it does not exist, and throws UnreadableError if it cannot be read. `subject` is null if the
@@ -120,7 +117,6 @@ export class LocalCommitter implements Committer {
   readonly waitingBytes = 0;
   readonly takesReplacing = true;
   readonly takesTier = true;
-  readonly takesChangedPositions = true;
   readonly #target: CommitTarget;
   readonly #store: MessageStore;
   readonly #log: EntryLog | null;

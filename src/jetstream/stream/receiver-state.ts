@@ -22,7 +22,7 @@ export interface PullPriority {
  */
 export const noEntry = "";
 /**
- * A tally may count the request. It came through a gateway, or an earlier release has reported it.
+ * A tally may count the request. It came through a gateway, or was loaded from a file.
  */
 export const unknownEntry = "?";
 /**
@@ -161,7 +161,6 @@ export interface Reporter {
   readonly previousTerm: number;
   /** Whether the followers have the complete and final state. Nothing more is reported then. */
   readonly hasHandedOver: boolean;
-  readonly omitsContinuedReplies: boolean;
   /**
    * After a pause of this process, and until a quorum confirms the leadership, a time up to a
    * second before that pause. Otherwise Infinity.

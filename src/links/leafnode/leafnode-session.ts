@@ -2,7 +2,6 @@
 // interest, enforcing permissions and detecting loops. The subclasses AcceptedLeafnode and
 // DialledLeafnode implement the handshake.
 
-import type { UnsupportedPeers } from "../unsupported-peers.ts";
 import { type Account, mappedSubject } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { denyingMqttCopies } from "../../accounts/mqtt-copies.ts";
@@ -40,6 +39,7 @@ import {
 import { type LinkMessage, type LinkOptions, linkKind } from "../../wasm/fabric-links.ts";
 import { labelField } from "../../wasm/field-guard.ts";
 import { type LinkDeps, LinkSession, type LinkTiming, type MoveStep } from "../link-session.ts";
+import type { UnsupportedPeers } from "../unsupported-peers.ts";
 import {
   areShared,
   deniedBothWays,

@@ -344,7 +344,11 @@ function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Problem |
   return null;
 }
 
-function* problemsOf(jetStream: JetStreamView, options: HealthzOptions, refused: string | null): Gradual<Problems> {
+function* problemsOf(
+  jetStream: JetStreamView,
+  options: HealthzOptions,
+  refused: string | null,
+): Gradual<Problems> {
   const isAsked = (account: string, stream: string): boolean =>
     (options.account === "" || options.account === account) &&
     (options.stream === "" || options.stream === stream);

@@ -47,7 +47,6 @@ class StreamState implements ReplicatedState {
           append: (entry: Uint8Array): number => this.group?.append(entry) ?? 0,
           commitTogether: (first: number, last: number) => this.group?.commitTogether(first, last),
           wantAppend: () => this.group?.wantFlush(),
-          takesChanges: true,
           refusal: null,
         };
         this.#committer = new LogCommitter(target, log, 0n);

@@ -4,9 +4,9 @@
 import { ChangesWriter } from "../../../src/jetstream/replica/log/changes-writer.ts";
 import { ConsumerRecorder } from "../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { EntryWriter } from "../../../src/jetstream/replica/log/entry-writer.ts";
-import { olderLedgerEntry } from "../../../src/jetstream/replica/log/older-replicas.ts";
 import type { EntryLog } from "../../../src/jetstream/stream/committer.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
+import { ledgerEntry } from "./ledger-entry.ts";
 
 export class EntryRecorder implements EntryLog {
   readonly consumers: ConsumerRecorder;
@@ -18,9 +18,7 @@ export class EntryRecorder implements EntryLog {
   constructor(createdNanos: bigint, keep: (entry: Uint8Array) => void) {
     this.#writer = new EntryWriter(createdNanos);
     this.#keep = keep;
-    this.consumers = new ConsumerRecorder(keep, (name, ledger) =>
-      keep(olderLedgerEntry(name, ledger)),
-    );
+    this.consumers = new ConsumerRecorder(keep, (name, ledger) => keep(ledgerEntry(name, ledger)));
   }
 
   add(entry: StreamEntry): void {

@@ -63,7 +63,7 @@ import { endFollowing } from "../../support/jetstream/replica-gate.ts";
 import { sequenceOfId } from "../../support/jetstream/stream-difference.ts";
 import { internalsOf } from "../../support/module-internals.ts";
 import { askedConfig } from "./consumer/consumer-rig.ts";
-import { ManualCommitRig } from "./replica/manual-commit-rig.ts";
+import { ManualCommitRig, separateEntries } from "./replica/manual-commit-rig.ts";
 import { plainConfig, StreamRig } from "./stream/stream-rig.ts";
 
 const bytes: Uint8Array = Uint8Array.of(1);
@@ -148,7 +148,7 @@ test("the entry of a turn keeps filters and consumer names", () => {
 test("runs, separate entries and a snapshot store the same subjects, headers and ids", () => {
   const ids = [...new Set(fc.sample(anyText, 100))];
   const sent = ids.map((id) => ({ subject: `s.${id}`, body: "", headers: { "Nats-Msg-Id": id } }));
-  const [shared, separate] = [new ManualCommitRig(), new ManualCommitRig({}, false)];
+  const [shared, separate] = [new ManualCommitRig(), new ManualCommitRig(separateEntries)];
   for (const rig of [shared, separate]) {
     rig.askTogether(sent.map((one) => ({ ...one, reply: "acks" })));
     rig.commit();
@@ -258,7 +258,6 @@ test("an announced consumer keeps its text, and is withdrawn by its name", () =>
   forAll(validText, (name, text) => {
     const adopted: unknown[] = [];
     const group = {
-      commonLevel: Number.MAX_SAFE_INTEGER,
       peers: ["follower"],
       sendToReplica: (_kind: string, _peer: string, sent: Uint8Array) =>
         replica.receive({ bytes: sent } as ReplicaMessage),

@@ -18,8 +18,8 @@ import {
   maxLeaderStartMillis,
   maxStopHandoverMillis,
   maxTransferMillis,
-  olderPeerDrainMillis,
   returnedLeadershipMillis,
+  unheldDrainMillis,
 } from "../../failover/timing.ts";
 import { nameOf } from "../../stream/stream-name.ts";
 import type { RequestPauses } from "../request-pauses.ts";
@@ -166,7 +166,7 @@ export class LeadershipTransfer {
     this.#deps.holding.handOver(nameOf(stream), (outcome) => {
       if (outcome === "unsupported") {
         stream.ingest.listenHere(stream.accountClient);
-        this.#deps.timers.after(olderPeerDrainMillis, onQuiet);
+        this.#deps.timers.after(unheldDrainMillis, onQuiet);
         return;
       }
       if (outcome === "late") {

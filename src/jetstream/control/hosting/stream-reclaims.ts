@@ -3,7 +3,6 @@
 // stored a message. Only that server can decide this without a race.
 
 import { parseJsonObject } from "../../../formats/json-fields.ts";
-import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
 import { newReplicaId, type PeerId, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { AccountStream } from "../../assets/account-stream.ts";
 import type { MetaEntry } from "../../meta-group/meta-entry.ts";
@@ -42,7 +41,7 @@ export class StreamReclaims {
    */
   request(replica: Replica, { stream }: PlacedStream): boolean {
     const { storage, service } = this.#registry.deps;
-    const { meta, replicator } = service();
+    const { replicator } = service();
     const now = storage.clock.monotonicMillis();
     const request = this.#requests.get(replica) ?? {
       deadlineMillis: now + maxWaitMillis,
@@ -56,7 +55,7 @@ export class StreamReclaims {
       request.nextMillis = now + repeatMillis;
       this.#send("request", stream.group, replicator.peer);
     }
-    return !meta.group?.peers.some((id) => lacksFeature(replicator.levelOf(id), "reclaims"));
+    return true;
   }
 
   /** Call about once a second, because reports to the meta leader may be lost. */
@@ -106,13 +105,13 @@ export class StreamReclaims {
 
   #decide({ id, state, location }: Replica, group: string, claimant: PeerId): void {
     const { storage, service } = this.#registry.deps;
-    const { meta, replicator } = service();
+    const { meta } = service();
     if (state.kind !== "standalone" || this.#granted.has(group)) {
       return;
     }
     if (!isUnused(state.local)) {
       this.#send("refusal", group, claimant);
-    } else if (meta.group?.peers.every((one) => hasFeature(replicator.levelOf(one), "reclaims"))) {
+    } else {
       state.local.stream?.stop();
       storage.log.warn(
         `JetStream stream '${location.account} > ${location.stream}' is empty here, and moves to the server that has its messages`,

@@ -2,7 +2,6 @@
 // election is optional, and would lose the messages that entry servers cannot repeat
 // (docs/internals/repeated-publishes.md).
 
-import { hasFeature, lacksFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import { maxGraceSeconds } from "../timing.ts";
 import { graceReport } from "./receipt-reports.ts";
@@ -33,11 +32,7 @@ export class ElectionGrace {
   begin(silent: ReplicaId): boolean {
     const { stream, group } = this.#replica;
     const isRenewed = this.#secondsLeft > 0 && (group?.committed ?? 0) > this.#reportedAfter;
-    const isNeeded =
-      isRenewed ||
-      this.#isPermanent ||
-      this.#hasOlderMember ||
-      stream.accountClient.isFedByHub === true;
+    const isNeeded = isRenewed || this.#isPermanent || stream.accountClient.isFedByHub === true;
     if (isNeeded || group?.leader !== silent) {
       return isNeeded;
     }
@@ -65,14 +60,6 @@ export class ElectionGrace {
     return config.subjects.some((one) => preventsRepeats || accountClient.isImported?.(one));
   }
 
-  /** A successor before release 1.5 gets no receipts, and drops the repeated publishes. */
-  get #hasOlderMember(): boolean {
-    const { group } = this.#replica;
-    return (
-      group?.peers.some((peer) => lacksFeature(group.levelOf(peer), "receiptSenders")) ?? false
-    );
-  }
-
   /**
    * The stream has received a publish that cannot be repeated. A leader reports that at most once a
    * second.
@@ -85,7 +72,7 @@ export class ElectionGrace {
         this.#reportedAfter = group.log.lastIndex;
       }
       for (const peer of group.peers) {
-        if (hasFeature(group.levelOf(peer), "receipts")) {
+        if (group.isUp(peer)) {
           group.sendToReplica("request", peer, graceReport);
         }
       }
@@ -99,9 +86,8 @@ export class ElectionGrace {
     this.#hasReportedThisSecond = false;
     if (lastSequence > this.#lastSequence) {
       this.#secondsLeft--;
-      // Followers before release 1.4.3 do not derive a grace from the configuration, and none
-      // before 1.5 from its own release.
-      if (this.#isPermanent || this.#hasOlderMember) {
+      // A follower may not know all imports of the subjects, so the leader reports this grace too.
+      if (this.#isPermanent) {
         this.renew();
       }
     }

@@ -6,7 +6,6 @@
 // reply subject. A negative value among the receipts is the negated sender of those that follow,
 // less one.
 
-import { hasFeature } from "../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../replication/replica-id.ts";
 import type { Message } from "../../../replication/replicated-state.ts";
@@ -16,7 +15,7 @@ import { Receipts } from "./receipts.ts";
 
 /** The prefix of repair messages and a byte with which none of them begins. */
 const prefix: Uint8Array = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc2);
-/** The prefix alone says that the stream needs an election grace. Release 1.4.0 ignores it. */
+/** The prefix alone says that the stream needs an election grace. */
 export const graceReport: Uint8Array = prefix;
 const headValues = 3;
 /** A follower gets no reports while it lacks more committed entries than this. */
@@ -55,11 +54,7 @@ export class ReceiptReports {
    */
   beforeSend(group: ReplicaGroup, peer: ReplicaId, message: Message, last: number): void {
     const reported = this.#reported.get(peer) ?? this.receipts.predecessor.lastSequence;
-    if (
-      reported < last &&
-      hasRecentEntries(group, message) &&
-      hasFeature(group.levelOf(peer), "receiptSenders")
-    ) {
+    if (reported < last && hasRecentEntries(group, message) && group.isUp(peer)) {
       this.receipts.extendTo(last);
       const after = Math.max(reported, this.receipts.after, last - maxReportReceipts);
       group.sendToReplica("request", peer, this.#encode(after, last));

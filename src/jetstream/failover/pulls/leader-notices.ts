@@ -1,22 +1,14 @@
 // Encodes the notices that entry servers and former leaders send to a consumer's new leader. They
-// go to its pull subject without a reply subject, so a leader of an earlier release ignores them.
+// go to its pull subject without a reply subject.
 
 import { headerValue } from "../../../protocol/headers.ts";
-import {
-  anyTerm,
-  type ContinuedReply,
-  type LastDelivery,
-  type UnsentDelivery,
-} from "../../stream/receiver-state.ts";
+import type { LastDelivery, UnsentDelivery } from "../../stream/receiver-state.ts";
 import { headerOf, type ResumeMessage, termHeader, termOf } from "./resumed-pull.ts";
 
 const deliveryHeader = "Midge-Last-Delivery";
 /** `<stream sequence> <consumer sequence> <age in ms>` */
 const deliveryValue = /^(\d{1,15}) (\d{1,15}) (\d{1,15})$/;
 const endedHeader = "Midge-Ended-Pull";
-const continuedHeader = "Midge-Continued-Pull";
-/** `<ms for which it is remembered> <reply subject>` */
-const continuedValue = /^(\d{1,6}) ([^\0- ]{1,256})$/;
 const unsentHeader = "Midge-Unsent-Deliveries";
 /** `<stream sequence>:<delivery count>` */
 const unsentItem = /(\d{1,16}):(\d{1,10})/g;
@@ -78,30 +70,4 @@ export function unsentOf(headers: Uint8Array, term: number): readonly UnsentDeli
     sequence: Number(sequence),
     deliveries: Number(deliveries),
   }));
-}
-
-/** Encodes a continued reply subject for a peer that lacks the feature `continuedReplies`. */
-export function continuedMessage(
-  { reply, untilMillis }: ContinuedReply,
-  now: number,
-): ResumeMessage {
-  const value = `${Math.max(0, Math.floor(untilMillis - now))} ${reply}`;
-  return { reply: "", headers: headerOf(continuedHeader, value), body: new Uint8Array(0) };
-}
-
-export function continuedReplyOf(
-  headers: Uint8Array,
-  consumer: string,
-  now: number,
-): ContinuedReply | null {
-  const [, left, reply] = continuedValue.exec(headerValue(headers, continuedHeader) ?? "") ?? [];
-  return reply === undefined
-    ? null
-    : {
-        kind: "continued",
-        consumer,
-        reply,
-        outdatedTerm: anyTerm,
-        untilMillis: now + Number(left),
-      };
 }

@@ -22,7 +22,6 @@ import { ChangesWriter, type FrequentChange, isFrequent } from "./changes-writer
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
-import { olderLedgerEntry } from "./older-replicas.ts";
 import { ProposedView } from "./proposed-view.ts";
 
 export interface ReplicatedLog {
@@ -35,12 +34,6 @@ export interface ReplicatedLog {
   commitTogether(first: number, last: number): void;
   /** Requests a call to `LogCommitter.appendChanges` at the end of the turn. */
   wantAppend(): void;
-  /** Whether every replica can read entries of kind `changes`. If not, see older-replicas.ts. */
-  readonly takesChanges: boolean;
-  /** Whether every replica can read the entries of tiered storage. */
-  readonly takesTier?: boolean;
-  /** Whether every replica keeps the details that an `origins` entry omits. */
-  readonly takesChangedPositions?: boolean;
   readonly refusal: CommitRefusal | null;
   /** The size of the entries in memory. */
   readonly memoryBytes?: () => number;
@@ -57,6 +50,7 @@ interface Proposal extends ProposedEntry {
 const minPurgedMessages = 8;
 
 export class LogCommitter implements Committer {
+  readonly takesTier = true;
   proposed = 0;
   settled = 0;
   waitingBytes = 0;
@@ -92,10 +86,7 @@ export class LogCommitter implements Committer {
     this.#view = new ProposedView(target, () => this.#changes.bytes);
     this.consumers = new ConsumerRecorder(
       (entry) => this.#appendAlone(entry, null),
-      (name, ledger) =>
-        log.takesChanges
-          ? this.#addLedger(name, ledger)
-          : this.#appendAlone(olderLedgerEntry(name, ledger), null),
+      (name, ledger) => this.#addLedger(name, ledger),
       (onDone, onLate) => this.#whenCommitted(onDone, onLate),
     );
   }
@@ -111,14 +102,6 @@ export class LogCommitter implements Committer {
   /** Only a `changes` entry can express `replaces`. */
   get takesReplacing(): boolean {
     return this.#mayShare;
-  }
-
-  get takesChangedPositions(): boolean {
-    return this.#log.takesChangedPositions === true;
-  }
-
-  get takesTier(): boolean {
-    return this.#log.takesTier === true;
   }
 
   get waitingMessages(): number {
@@ -274,7 +257,7 @@ export class LogCommitter implements Committer {
    */
   get #mayShare(): boolean {
     const { allowCounter, allowSchedules } = this.#target.stored.config;
-    return this.#log.takesChanges && !allowCounter && !allowSchedules;
+    return !allowCounter && !allowSchedules;
   }
 
   #addChange(change: FrequentChange): void {

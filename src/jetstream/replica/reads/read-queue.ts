@@ -30,10 +30,6 @@ interface WaitingRead {
 export interface ReadQueueDeps {
   readonly clock: Clock;
   readonly timers: Timers;
-  /**
-   * Whether the local log's last index will do if the leader runs a release that has no read index.
-   */
-  readonly allowsEstimate?: () => boolean;
   /** Called when a read index is requested. The result is called with the index. */
   readonly onRequest?: () => (index: number) => void;
   /** Called when reads have timed out. Returns whether they are served anyway. */
@@ -123,11 +119,11 @@ export class ReadQueue<Group extends ReadSource> {
       this.#group?.readIndex.retry();
       return;
     }
-    const { allowsEstimate, onRequest } = this.#deps;
+    const { onRequest } = this.#deps;
     const onIndex = onRequest?.();
     const covered = this.#waiting.filter(isUncovered);
     this.#covered = covered;
-    this.#group?.readIndex.request(allowsEstimate?.() === true, (index) => {
+    this.#group?.readIndex.request((index) => {
       if (this.#covered !== covered) {
         return;
       }

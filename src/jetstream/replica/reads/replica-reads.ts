@@ -61,7 +61,6 @@ export class ReplicaReads implements ReadGate {
     this.#queue = new ReadQueue({
       clock: stream.clock,
       timers: stream.timers,
-      allowsEstimate: () => this.#mode !== "linearizable",
       onRequest: () => {
         const requested = { millis: this.#now, linkReads: this.#linkReads };
         return (index) => {

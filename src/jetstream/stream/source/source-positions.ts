@@ -265,7 +265,7 @@ export class SourcePositions {
   #propose(onCommitted: () => void = (): void => {}): void {
     this.#isDirty = false;
     this.#proposedAt = this.#core.clock.monotonicMillis();
-    const { committer, view, timers, config } = this.#core;
+    const { view, timers, config } = this.#core;
     if (this.#sampled.size > 0 && !this.#samplesTimer.isRunning) {
       for (const name of this.#sampled) {
         this.#changed?.add(name);
@@ -276,8 +276,7 @@ export class SourcePositions {
         this.#samplesTimer.start(timers, writeAfterMillis, () => this.#proposeSamples());
       }
     }
-    const changed = committer.takesChangedPositions ? this.#changed : null;
-    const state = positionsState(this.#ahead ?? this.#positions, view.lastSequence, changed);
+    const state = positionsState(this.#ahead ?? this.#positions, view.lastSequence, this.#changed);
     this.#changed = new Set();
     this.#core.propose({ kind: "origins", state }, onCommitted);
   }

@@ -2,7 +2,6 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { emptyAccount, unlimitedJetStream } from "../../../../src/config/options/options.ts";
-import { featureLevels } from "../../../../src/formats/peer-features.ts";
 import { StreamHold } from "../../../../src/jetstream/failover/hold/stream-hold.ts";
 import { decodeReport } from "../../../../src/jetstream/failover/pulls/copies/receiver-report.ts";
 import { ReplicaGroup } from "../../../../src/replication/replica-group.ts";
@@ -148,22 +147,6 @@ test.each([...planned])(
     ),
 );
 
-test.each([...all])(
-  "a pull request continues after %s among servers that take no reports",
-  async (name) => {
-    using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(
-      featureLevels.handover - 1,
-    );
-    await play(patient, async (scene) => {
-      const received = pull(scene.client, "in", { batch: 3 });
-      await publish(scene, "a");
-      await change(scene, name);
-      await publish(scene, ..."bcde");
-      expect(textsOf(received)).toEqual([..."abc"]);
-    });
-  },
-);
-
 test("a client of a leader that was cut off is served when the partition ends", () =>
   play(patient, async (scene) => {
     const { cluster, leader } = scene;
@@ -265,36 +248,6 @@ test.each([
       expect(textsOf(received)).toEqual([..."abc"]);
     }),
 );
-
-test.each([
-  [featureLevels.continuedReplies - 1, ["pull"]],
-  [featureLevels.continuedReplies, ["continued", "pull"]],
-])("a follower of level %d gets reports of %j", async (level, expected) => {
-  using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(level);
-  using sent = spyOn(ReplicaGroup.prototype, "sendToReplica");
-  await play(patient, async (scene) => void (await finishAtSuccessor(scene)));
-  const kinds = sent.mock.calls.flatMap(([, , bytes]) => {
-    const report = decodeReport(bytes, 0);
-    return report?.kind === "report"
-      ? report.changes.flatMap(({ state }) => state?.kind ?? [])
-      : [];
-  });
-  expect(new Set<string>(kinds)).toEqual(new Set(expected));
-});
-
-test("a step-down among servers whose reports lack continued reply subjects revives no request", async () => {
-  using _level = spyOn(ReplicaGroup.prototype, "levelOf").mockReturnValue(
-    featureLevels.continuedReplies - 1,
-  );
-  await play(patient, async (scene) => {
-    const { received } = await finishAtSuccessor(scene);
-    await change(scene, "a step-down");
-    scene.cluster.simulation.network.healAll();
-    await scene.cluster.pause(20_000);
-    await publish(scene, ..."def");
-    expect(textsOf(received)).toEqual([..."abc"]);
-  });
-});
 
 test.each(
   [1, 2].flatMap((follower) => [

@@ -16,13 +16,13 @@ import { consumerFailover } from "../../../../src/jetstream/failover/pulls/consu
 import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { readEntry } from "../../../../src/jetstream/replica/log/entry-reader.ts";
-import { olderLedgerEntry } from "../../../../src/jetstream/replica/log/older-replicas.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory/memory-stores.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { consumerDifference } from "../../../support/jetstream/consumer-difference.ts";
 import { FakeAccountClient, type Heard } from "../../../support/jetstream/fake-account-client.ts";
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
 import { journalAndLog } from "../../../support/jetstream/followed-consumer-store.ts";
+import { ledgerEntry } from "../../../support/jetstream/ledger-entry.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { CountingRandom, KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
@@ -108,7 +108,7 @@ class Life {
   readonly done: string[] = [];
   readonly #entries: ConsumerRecorder = new ConsumerRecorder(
     (entry) => this.#follow(entry),
-    (name, ledger) => this.#follow(olderLedgerEntry(name, ledger)),
+    (name, ledger) => this.#follow(ledgerEntry(name, ledger)),
   );
   readonly #replica: ConsumerReplica;
   readonly #clock: StateClock;

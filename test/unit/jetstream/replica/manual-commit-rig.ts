@@ -8,6 +8,9 @@ import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import { followEntries } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 
+/** In a stream with this setting, each change gets its own entry. */
+export const separateEntries: Partial<StreamConfig> = { allowSchedules: true };
+
 export class ManualCommitRig extends StreamRig {
   readonly entries: Uint8Array[] = [];
   readonly committer: LogCommitter;
@@ -15,16 +18,11 @@ export class ManualCommitRig extends StreamRig {
   mayWait = false;
   readonly log: { refusal: CommitRefusal | null; append(entry: Uint8Array): number };
 
-  /**
-   * If `takesChanges` is false, each change gets its own entry, as in a group with a member of an
-   * earlier release.
-   */
-  constructor(config: Partial<StreamConfig> = {}, takesChanges = true) {
+  constructor(config: Partial<StreamConfig> = {}) {
     super(config);
     this.stream.stop();
     const log = {
       refusal: null,
-      takesChanges,
       wantAppend: (): void => this.time.endOfTurn(() => this.committer.appendChanges(this.mayWait)),
       commitTogether: (): void => {},
       append: (entry: Uint8Array): number => {

@@ -2,7 +2,6 @@
 // announces the consumer to the other replicas without a log entry or a sync, and they hand it to
 // the next leader.
 
-import { hasFeature } from "../../../../formats/peer-features.ts";
 import { VarintReader } from "../../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../../formats/varint-writer.ts";
 import type { ReplicaMessage } from "../../../../replication/frame.ts";
@@ -67,8 +66,7 @@ export class AnnouncedConsumers {
 
   #send(name: string, parts: readonly Uint8Array[]): void {
     const group = this.#deps.group();
-    // The oldest releases would misread an announcement as a repair request.
-    if (group === null || !hasFeature(group.commonLevel, "announcedConsumers")) {
+    if (group === null) {
       return;
     }
     writer.clear();

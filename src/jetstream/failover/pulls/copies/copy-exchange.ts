@@ -4,7 +4,6 @@
 
 import type { Gradual } from "../../../../base/gradual.ts";
 import { Timer } from "../../../../base/timer.ts";
-import { hasFeature } from "../../../../formats/peer-features.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import type { Timers } from "../../../../ports/timers.ts";
 import type { ReplicaMessage } from "../../../../replication/frame.ts";
@@ -64,7 +63,7 @@ export class CopyFetch implements Disposable {
   start(): boolean {
     const { group, clock, copy } = this.#deps;
     const { request } = copy;
-    const peers = group.peers.filter((peer) => hasFeature(group.levelOf(peer), "pullOrigins"));
+    const peers = group.peers.filter((peer) => group.isUp(peer));
     // A failed leader does not respond. But the first response may be outdated, and after a
     // transfer the best copy is the former leader's.
     const awaitsAll = group.isTransferee || !request.isComplete;

@@ -1,7 +1,6 @@
 // Keeps a replica's copy of the receiver state that the stream's leader reports. The replica
 // continues from it if it becomes the leader.
 
-import { hasFeature } from "../../../../formats/peer-features.ts";
 import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
 import type { Inheritance, OpenPull, ReceiverState } from "../../../stream/receiver-state.ts";
 import { minCheckpointedPullMillis, minPullSettleMillis } from "../../timing.ts";
@@ -145,7 +144,7 @@ export class ReceiverCopy {
     if ((this.#term === term && this.#quality !== "incomplete") || !peers.includes(leader)) {
       return;
     }
-    if (hasFeature(group.levelOf(leader), "handover")) {
+    if (group.isUp(leader)) {
       group.sendToReplica("response", leader, encodeReport({ kind: "incomplete" }, 0));
     } else {
       this.#states.clear();

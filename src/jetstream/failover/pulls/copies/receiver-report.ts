@@ -3,7 +3,6 @@
 
 import { concatBytes } from "../../../../base/bytes.ts";
 import { bytesAsLatin1, textOfLatin1 } from "../../../../base/latin1-text.ts";
-import { hasFeature } from "../../../../formats/peer-features.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import {
   bytes,
@@ -156,10 +155,6 @@ function stateOf(origin: Codec<PullOrigin>): Codec<ReceiverState> {
   });
 }
 
-function changesOf(codecOfState: Codec<ReceiverState>): Codec<readonly ReportedChange[]> {
-  return list(record<ReportedChange>({ id: number, state: nullable(codecOfState) }));
-}
-
 const state = stateOf(
   record<PullOrigin>({
     entry: text(),
@@ -169,16 +164,16 @@ const state = stateOf(
     sinceAt: time,
   }),
 );
-/** The format of the files, and for peers without the feature `pullOrigins`. */
+/** The format of the files, which store no origins. */
 const plainState = stateOf({ write: () => undefined, read: () => unknownOrigin });
 const version = { term: number, serial: number };
 const position = { ...version, isFirst: flag, isFinal: flag };
-const plainCodec = variants<Report>({
-  report: [1, { ...position, changes: changesOf(plainState) }],
-});
 const codec = variants<ReportMessage>({
   incomplete: [2, {}],
-  report: [3, { ...position, changes: changesOf(state) }],
+  report: [
+    3,
+    { ...position, changes: list(record<ReportedChange>({ id: number, state: nullable(state) })) },
+  ],
   copyRequest: [4, { ...version, isComplete: flag }],
   copy: [
     5,
@@ -191,26 +186,11 @@ export function encodeReport(message: ReportMessage, nowMillis: number): Uint8Ar
   return concatBytes([prefix, encode(codec, message)]);
 }
 
-/** Leaves out what a peer of this earlier protocol level cannot decode. */
-export function encodeOlderReport(
-  report: Report,
-  level: number | null,
-  nowMillis: number,
-): Uint8Array {
-  const changes = report.changes.filter(
-    (change) => change.state?.kind !== "continued" || hasFeature(level, "continuedReplies"),
-  );
-  originMillis = nowMillis;
-  return concatBytes([prefix, encode(plainCodec, { ...report, changes })]);
-}
-
 /** Returns null for another kind of message between replicas. */
 export function decodeReport(encoded: Uint8Array, nowMillis: number): ReportMessage | null {
   const rest = encoded.subarray(prefix.length);
   originMillis = nowMillis;
-  return prefix.every((byte, at) => encoded[at] === byte)
-    ? (decode(codec, rest) ?? decode(plainCodec, rest))
-    : null;
+  return prefix.every((byte, at) => encoded[at] === byte) ? decode(codec, rest) : null;
 }
 
 const savedStreams = list(

@@ -4,7 +4,6 @@
 
 import { assert } from "../../../../base/assert.ts";
 import type { PassingMessage } from "../../../../broker/message.ts";
-import { hasFeature, lacksFeature } from "../../../../formats/peer-features.ts";
 import type { Clock } from "../../../../ports/clock.ts";
 import type { ReplicaGroup } from "../../../../replication/replica-group.ts";
 import type { ReplicaId } from "../../../../replication/replica-id.ts";
@@ -13,14 +12,9 @@ import type { Stream } from "../../../stream/stream.ts";
 import type { LeaderPause } from "../../leader-pause.ts";
 import { termBefore } from "../../previous-term.ts";
 import { pullReportIntervalMillis } from "../../timing.ts";
-import { canHandOver, takesReports } from "../handover-support.ts";
+import { canHandOver } from "../handover-support.ts";
 import type { ReceiverCopy } from "./receiver-copy.ts";
-import {
-  encodeOlderReport,
-  encodeReport,
-  type Report,
-  type ReportedChange,
-} from "./receiver-report.ts";
+import { encodeReport, type Report, type ReportedChange } from "./receiver-report.ts";
 
 const burstReports = 8;
 /** The pull requests and other states in one report to the followers. */
@@ -83,11 +77,6 @@ export class ReceiverReporter implements Reporter {
 
   get hasHandedOver(): boolean {
     return this.#phase === "handedOver";
-  }
-
-  get omitsContinuedReplies(): boolean {
-    const { group } = this.#deps;
-    return group.peers.some((peer) => lacksFeature(group.levelOf(peer), "continuedReplies"));
   }
 
   pausedSince(): number {
@@ -173,7 +162,7 @@ export class ReceiverReporter implements Reporter {
     }
     const { group } = this.#deps;
     for (const peer of group.peers) {
-      if (!takesReports(group, peer)) {
+      if (!group.isUp(peer)) {
         this.#absent.add(peer);
       } else if (!group.paths.hasQueuedResponses(peer) && this.#absent.delete(peer)) {
         this.onIncomplete();
@@ -294,11 +283,7 @@ export class ReceiverReporter implements Reporter {
       const queued = group.paths.hasQueuedResponses(peer) ? (this.#queuedBytes.get(peer) ?? 0) : 0;
       this.#queuedBytes.set(peer, queued + bytes.length);
       if (takesReports(group, peer) && (isOfHandover || queued < maxQueuedReportBytes)) {
-        const level = group.levelOf(peer);
-        const readable = hasFeature(level, "pullOrigins")
-          ? bytes
-          : encodeOlderReport(report, level, now);
-        group.sendToReplica(isOfHandover ? "request" : "response", peer, readable);
+        group.sendToReplica(isOfHandover ? "request" : "response", peer, bytes);
       } else {
         this.#absent.add(peer);
       }

@@ -79,17 +79,6 @@ export class ContinuedReplies {
     return this.#byReply.values();
   }
 
-  /**
-   * A successor of an older release knows no terms, so it gets only the reply subjects for which it
-   * may ignore all former leaders.
-   */
-  get forOlderPeers(): readonly ContinuedReply[] {
-    const { now } = this.#core;
-    return Array.from(this.#byReply.values(), ({ state }) => state).filter(
-      ({ outdatedTerm, untilMillis }) => outdatedTerm === anyTerm && now < untilMillis,
-    );
-  }
-
   /** Adds or updates a reply subject. Its `outdatedTerm` and `untilMillis` never decrease. */
   #merge(reply: string, outdatedTerm: number, untilMillis: number): Continued {
     const { config, deps, now } = this.#core;

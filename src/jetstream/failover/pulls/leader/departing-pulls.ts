@@ -4,14 +4,11 @@
 import type { ConsumerCore } from "../../../consumer/consumer-core.ts";
 import type { PullRequest } from "../../../consumer/receive/pull-request.ts";
 import {
-  type ContinuedReply,
   mayBeReplaced,
   noEntry,
   type OpenPull,
   unknownEntry,
 } from "../../../stream/receiver-state.ts";
-import { maxContinuedWaitMillis } from "../../timing.ts";
-import { continuedMessage } from "../leader-notices.ts";
 
 export class DepartingPulls {
   readonly #core: ConsumerCore;
@@ -35,7 +32,7 @@ export class DepartingPulls {
     this.#listFor(request)?.push(request.state);
   }
 
-  passOn(continued: readonly ContinuedReply[]): void {
+  passOn(): void {
     const { deps } = this.#core;
     const { pullCluster } = deps.stream;
     const stream = this.#core.streamName;
@@ -46,15 +43,6 @@ export class DepartingPulls {
       pullCluster?.passOn(stream, pulls, { term, entry });
     }
     pullCluster?.onHandedOver(stream, this.#handedOver);
-    if (
-      deps.reporter?.hasHandedOver &&
-      deps.reporter.omitsContinuedReplies &&
-      continued.length > 0
-    ) {
-      pullCluster?.passOnNotices(stream, deps.name, maxContinuedWaitMillis, (now) =>
-        continued.map((one) => continuedMessage(one, now)),
-      );
-    }
   }
 
   /** Returns null if the request is left to other servers. */

@@ -16,7 +16,7 @@ import {
   type Reportable,
   statesOf,
 } from "../../../stream/receiver-state.ts";
-import { continuedReplyOf, endedReplyOf, lastDeliveryOf } from "../leader-notices.ts";
+import { endedReplyOf, lastDeliveryOf } from "../leader-notices.ts";
 import { isOfHub, type Resumption, resumptionOf } from "../resumed-pull.ts";
 import { DepartingPulls } from "./departing-pulls.ts";
 import { InboxRequests } from "./inbox-requests.ts";
@@ -188,10 +188,6 @@ export class LeaderPulls implements PullFailover, ParkListener {
     if (ended !== null) {
       this.#ensureTakeover().onEndedByEntry(ended);
     }
-    const continued = continuedReplyOf(headers, deps.name, now);
-    if (continued !== null) {
-      this.#ensureTakeover().continued.inherit(continued);
-    }
     const delivery = lastDeliveryOf(headers, deps.name, now);
     if (delivery !== null) {
       this.#position?.advanceTo(delivery);
@@ -245,7 +241,7 @@ export class LeaderPulls implements PullFailover, ParkListener {
       request.unsent = 0;
       this.#receiver.close(request);
     }
-    departing.passOn(this.#takeover?.continued.forOlderPeers ?? []);
+    departing.passOn();
   }
 
   detach(): readonly ReceiverState[] {

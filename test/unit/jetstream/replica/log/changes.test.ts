@@ -11,7 +11,7 @@ import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts
 import { sequenceOfId } from "../../../../support/jetstream/stream-difference.ts";
 import { ConsumerRig } from "../../consumer/consumer-rig.ts";
 import { type Headers, TestListener, type TogetherPublished } from "../../stream/stream-rig.ts";
-import { ManualCommitRig } from "../manual-commit-rig.ts";
+import { ManualCommitRig, separateEntries } from "../manual-commit-rig.ts";
 
 function puts(count: number, headersOf: (at: number) => Headers = () => ({})): TogetherPublished[] {
   return Array.from({ length: count }, (_, at) => ({
@@ -30,7 +30,10 @@ const mixedHeaders = (at: number): Headers =>
 test.each([{}, { maxMessagesPerSubject: 1 }, { maxMessagesPerSubject: 3 }, { maxMessages: 25 }])(
   "a turn's publishes with ids, headers and different subjects are one entry, with %j",
   (limits) => {
-    const [shared, separate] = [new ManualCommitRig(limits), new ManualCommitRig(limits, false)];
+    const [shared, separate] = [
+      new ManualCommitRig(limits),
+      new ManualCommitRig({ ...limits, ...separateEntries }),
+    ];
     for (const rig of [shared, separate]) {
       rig.askTogether(puts(100, mixedHeaders));
       rig.commit();

@@ -4,13 +4,13 @@ import { ChangeWriter } from "../../../../../src/jetstream/consumer/state/consum
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
 import { ConsumerRecorder } from "../../../../../src/jetstream/replica/log/consumer-recorder.ts";
 import { readEntry } from "../../../../../src/jetstream/replica/log/entry-reader.ts";
-import { olderLedgerEntry } from "../../../../../src/jetstream/replica/log/older-replicas.ts";
+import { ledgerEntry } from "../../../../support/jetstream/ledger-entry.ts";
 
 test("a flush visits only the consumers that have changed", () => {
   const entries: Uint8Array[] = [];
   const recorder = new ConsumerRecorder(
     (entry) => entries.push(entry),
-    (name, ledger) => entries.push(olderLedgerEntry(name, ledger)),
+    (name, ledger) => entries.push(ledgerEntry(name, ledger)),
   );
   const ledgers = Array.from({ length: 200 }, (_, at) => {
     const ledger = new ConsumerLedger();

@@ -7,7 +7,7 @@ import type { StreamConfig } from "../../../../../src/jetstream/stream/config/st
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
 import { seeds } from "../../../../support/seeds.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../../stream/stream-rig.ts";
-import { ManualCommitRig } from "../manual-commit-rig.ts";
+import { ManualCommitRig, separateEntries } from "../manual-commit-rig.ts";
 
 /** The low five bits of the seed select the limits, so every combination is drawn. */
 function limitsOf(seed: number, random: SimulatedRandom): Partial<StreamConfig> {
@@ -44,7 +44,7 @@ test.each(seeds(64, 0))(
   (seed) => {
     const random = new SimulatedRandom(seed + 1);
     const limits = limitsOf(seed, random);
-    const [local, replicated] = [new StreamRig(limits), new ManualCommitRig(limits, seed % 5 > 0)];
+    const [local, replicated] = [new StreamRig(limits), new ManualCommitRig(seed % 5 > 0 ? limits : { ...limits, ...separateEntries })];
     const [localAcks, replicatedAcks] = [local.listen("acks"), replicated.listen("acks")];
     const keys = 1 + random.below(12);
     /** The log position after each operation, and what the unreplicated stream contained then. */
@@ -123,7 +123,7 @@ test("a committed removal that the disk cannot read is applied again later, with
 });
 
 test("a per-subject limit evicts a stored message without decoding its subject", () => {
-  const rig = new ManualCommitRig({ maxMessagesPerSubject: 1 }, false);
+  const rig = new ManualCommitRig({ maxMessagesPerSubject: 1, ...separateEntries });
   rig.send("s.a");
   rig.commit();
   const read = rig.store.read.bind(rig.store);

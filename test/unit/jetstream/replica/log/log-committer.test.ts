@@ -9,7 +9,7 @@ import {
 import { endFollowing } from "../../../../support/jetstream/replica-gate.ts";
 import { ConsumerRig } from "../../consumer/consumer-rig.ts";
 import type { Answer, TogetherPublished } from "../../stream/stream-rig.ts";
-import { ManualCommitRig } from "../manual-commit-rig.ts";
+import { ManualCommitRig, separateEntries } from "../manual-commit-rig.ts";
 
 const bodies = (answers: readonly Answer[]): readonly string[] => answers.map(({ body }) => body);
 
@@ -84,7 +84,7 @@ test.each([
         headers: turn === 2 && at > 5 ? { "Nats-Msg-Id": `${at % 4}` } : {},
       }));
     const told = [true, false].map((isTogether) => {
-      const rig = new ManualCommitRig(config, isTogether);
+      const rig = new ManualCommitRig(isTogether ? config : { ...config, ...separateEntries });
       const heard = rig.listen("inbox.>");
       for (let turn = 0; turn < 6; turn++) {
         const all = publishes(turn);

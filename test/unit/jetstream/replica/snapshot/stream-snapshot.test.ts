@@ -64,14 +64,14 @@ test("a temporarily unreadable message is not reported as removed: no chunk is p
   source.store.isUnreadable = true;
   const snapshotPoint = { index: 1, term: 1, members: noMembers };
   const ask = {
-    kind: "chunkRequest",
+    kind: "snapshotRequest",
     group: "S",
     from: noMember,
     to: noMember,
     snapshotId: 1,
   } as const;
   const out = new OutgoingSnapshot(
-    { ...ask, chunk: 0 },
+    { ...ask, position: 0 },
     snapshotPoint,
     new StreamSnapshot(source.stream, []),
   );

@@ -74,7 +74,7 @@ test.each(seeds(150))("chunks and entries in flight are not observable: seed %i"
   };
   const single = new StreamRig(config);
   const chunked = new StreamRig(config);
-  const replicated = new ManualCommitRig(config, !random.isOne(5));
+  const replicated = new ManualCommitRig(config);
   limitStorage([single, chunked, replicated], random);
   const [ofSingle, ofChunked, ofReplicated] = [watch(single), watch(chunked), watch(replicated)];
   const publishes = randomPublishes(random, random.pick([60, 60, 300]));

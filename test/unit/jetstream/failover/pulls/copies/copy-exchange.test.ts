@@ -2,7 +2,6 @@
 // arrives in parts.
 
 import { expect, test } from "bun:test";
-import { protocolLevel } from "../../../../../../src/formats/protocol-level.ts";
 import { CopyFetch } from "../../../../../../src/jetstream/failover/pulls/copies/copy-exchange.ts";
 import { ReceiverCopy } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-copy.ts";
 import type { CopyPart } from "../../../../../../src/jetstream/failover/pulls/copies/receiver-report.ts";
@@ -17,7 +16,7 @@ const group = {
   term: 2,
   isTransferee: false,
   paths: { maxAwaitedDelayMillis: 50 },
-  levelOf: () => protocolLevel,
+  isUp: () => true,
   sendToReplica: () => undefined,
 } as unknown as ReplicaGroup;
 
