@@ -25,6 +25,20 @@ export function isUnsupportedBuild(gitCommit: string): boolean {
   return isMidge && (major === minMajor ? minor < minMinor : major < minMajor);
 }
 
+/**
+ * Release 1.11 falls back to older behaviour unless a peer sends these values. It also looks for the
+ * level in heartbeats, for the prefix of repair messages, and for subscriptions to
+ * `$MIDGE.API.PEER.`, `$MIDGE.TAKEOVER.` and `$MIDGE.LEAFHOLD.ISOLATED.`, so none of them may change.
+ */
+export const probedValues = {
+  /** `midge_mesh` in the INFO of a route. */
+  meshVersion: 2,
+  /** In the notices of MQTT servers. */
+  knowsLimits: true,
+  /** `keeps_state` in the account info for `midge migrate`. */
+  keepsState: true,
+} as const;
+
 /** Describes a refused peer in the log, in /healthz and in the doctor's findings. */
 export const unsupportedRelease: string = `a release of Midge older than ${floor.release}`;
 

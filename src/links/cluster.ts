@@ -12,7 +12,7 @@ import { type ClusterOptions, defaultClusterOptions } from "../config/options/cl
 import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Options } from "../config/options/options.ts";
 import { addressOf, hostAndPort } from "../formats/address.ts";
-import { meshVersion } from "../formats/peer-features.ts";
+import { probedValues } from "../formats/protocol-level.ts";
 import { isPublicAddress } from "../formats/public-address.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -395,7 +395,7 @@ export class Cluster {
       takesLeafOrigin: true,
       takesLeafOriginBack: true,
       leafnodeUrls: this.#deps.leafnodeUrls(),
-      meshVersion,
+      meshVersion: probedValues.meshVersion,
       importToken: this.importGroup.token,
       routePoolSize: Math.max(0, poolSize),
       gatewayUrl: this.#deps.gateways.url,

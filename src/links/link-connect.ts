@@ -3,7 +3,7 @@
 
 import type { Result } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
-import { linkFields } from "../formats/peer-features.ts";
+import { linkFields } from "../formats/link-fields.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "../protocol/wire-record.ts";
 

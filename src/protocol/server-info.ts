@@ -4,7 +4,7 @@
 import type { Result } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
 import type { JsonObject } from "../formats/json-fields.ts";
-import { linkFields } from "../formats/peer-features.ts";
+import { linkFields } from "../formats/link-fields.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** Fields that are null, false, 0, "" or empty are omitted, except those in `alwaysSent`. */
@@ -94,7 +94,7 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly routeAccountRequestId: string;
   /** 0: gossip this server; 1: do not; 2: gossip it even if it was itself discovered by gossip. */
   readonly gossipMode: number;
-  /** Midge only: the route protocol extensions that the server supports. See `hasMeshFeature`. */
+  /** Midge only: the route protocol extensions that the server supports. See `hasMeshExtensions`. */
   readonly meshVersion: number;
   /** Midge only: this INFO carries nothing but `peers` and `importToken`. */
   readonly isPeerList: boolean;

@@ -5,7 +5,7 @@
 import type { OpenConnection } from "../broker/connection/connection-registry.ts";
 import { Departures } from "../broker/leaving/departures.ts";
 import { isCoordinated } from "../broker/leaving/kept-inboxes.ts";
-import { hasMeshFeature } from "../formats/peer-features.ts";
+import { hasMeshExtensions } from "../formats/link-fields.ts";
 import { maxStopHoldMillis } from "../jetstream/public/settings.ts";
 import type { Cluster } from "../links/cluster.ts";
 import { LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
@@ -92,7 +92,7 @@ export class ShutdownDrain implements Disposable {
       ...host,
       broker,
       isSupportedByPeers: () =>
-        [...cluster.mesh.servers].every(({ info }) => hasMeshFeature(info, "standbyGroups")),
+        [...cluster.mesh.servers].every(({ info }) => hasMeshExtensions(info)),
       prepareLink: ({ session }) =>
         session instanceof LinkSession && session.isMovable && this.#hasRoutes
           ? this.#move(session)

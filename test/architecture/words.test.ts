@@ -13,7 +13,7 @@ const failoverPaths: readonly string[] = [
   "src/broker/imports/internal-subscription.ts",
   "src/broker/internal-client.ts",
   "src/broker/subscriber.ts",
-  "src/formats/peer-features.ts",
+  "src/formats/link-fields.ts",
   "src/jetstream/consumer/consumer.ts",
   "src/jetstream/control/cluster-deps.ts",
   "src/jetstream/control/engine-cluster.ts",

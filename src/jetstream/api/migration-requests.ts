@@ -1,6 +1,7 @@
 // Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions
 // apply to them unchanged.
 
+import { probedValues } from "../../formats/protocol-level.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -17,7 +18,7 @@ import type { ApiConsumer, ApiStream } from "./api-context.ts";
 
 /** For `INFO`: a copy keeps the state of its origin here, which it does not on nats-server. */
 export function accountMigrationJson(call: ApiCall): object | undefined {
-  return call.header(migrationHeader) === null ? undefined : { keeps_state: true };
+  return call.header(migrationHeader) === null ? undefined : { keeps_state: probedValues.keepsState };
 }
 
 /**

@@ -10,7 +10,7 @@ import type { LinkUrl } from "../../config/options/link-options.ts";
 import { parseLinkUrl } from "../../config/options/link-url.ts";
 import { hostAndPort } from "../../formats/address.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import { hasMeshFeature } from "../../formats/peer-features.ts";
+import { hasMeshExtensions } from "../../formats/link-fields.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { accountField } from "../../protocol/account-field.ts";
@@ -191,7 +191,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
       const route = server.shared.find(({ isProven }) => isProven);
       if (
         route !== undefined &&
-        hasMeshFeature(server.info, "peerLists") &&
+        hasMeshExtensions(server.info) &&
         server.sentPeers !== text
       ) {
         server.sentPeers = text;
@@ -331,7 +331,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
     // Without a pool, another Midge server's dial competes for the only index, so that simultaneous
     // dials have one winner.
-    const unpooled = hasMeshFeature(info, "orderedDials") ? 0 : server.freePoolIndex();
+    const unpooled = hasMeshExtensions(info) ? 0 : server.freePoolIndex();
     const requested = server.hasPool ? info.routePoolIndex : unpooled;
     const wanted = route.isDialled ? server.freePoolIndex() : requested;
     const other = server.at(Math.max(wanted, 0));
@@ -717,12 +717,12 @@ function supersedes(added: RouteSession, existing: RouteSession, own: LinkInfo):
     // there.
     return false;
   }
-  const ordersDials = hasMeshFeature(added.info, "orderedDials");
+  const ordersDials = hasMeshExtensions(added.info);
   const { serverId, routePoolSize, routeAccount } = added.info;
   if (existing.provenMillis === null) {
     // Both servers dialled at once. The connection dialled by the server with the lower id wins.
-    // nats-server and older Midge versions always keep the connection that they dialled, so this
-    // server yields to them.
+    // nats-server always keeps the connection that it dialled, so this
+    // server yields to it.
     return existing.isDialled && (!ordersDials || serverId < own.serverId);
   }
   // The other server requests a pool index only if that index is free on its side when it receives

@@ -3,7 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import { hasMeshFeature } from "../../formats/peer-features.ts";
+import { hasMeshExtensions } from "../../formats/link-fields.ts";
 import type { LinkInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { SlotOptions } from "../../wasm/fabric.ts";
@@ -89,7 +89,7 @@ export class RouteSession extends MeshSession {
   }
 
   protected override get drainsBeforeStop(): boolean {
-    return hasMeshFeature(this.info, "standbyGroups");
+    return hasMeshExtensions(this.info);
   }
 
   protected override livenessOfPeer(): PeerLiveness {

@@ -2,6 +2,7 @@
 // session log has been written, which clients have connected, and that this server is alive.
 // Notices are not stored, and losing one loses no data.
 
+import { probedValues } from "../../formats/protocol-level.ts";
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { internalPrefix } from "../message/topics.ts";
@@ -31,7 +32,7 @@ export interface Notice {
   readonly server: string;
   readonly applied: number;
   readonly arrivals: readonly Arrival[];
-  /** Whether the server applies the `limits` of an entry. */
+  /** See `probedValues`. */
   readonly knowsLimits?: boolean | undefined;
 }
 
@@ -96,7 +97,7 @@ export class PeerNotices implements Disposable {
       server,
       applied: applied(),
       arrivals: this.#arrivals,
-      knowsLimits: true,
+      knowsLimits: probedValues.knowsLimits,
     });
     this.#isWanted = false;
     this.#arrivals = [];
