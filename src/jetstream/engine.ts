@@ -14,7 +14,7 @@ import { type ApiConsumer, type ApiContext, ApiCounts, type ApiStream } from "./
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
-import { bucketProblem } from "./api/server-support.ts";
+import { bucketProblem } from "./api/bucket-checks.ts";
 import { AccountAssets } from "./assets/account-assets.ts";
 import type { AccountDeps, AssetFailure, Tenant } from "./assets/account-deps.ts";
 import { checkAccountSpelling, recoverStream } from "./assets/account-recovery.ts";

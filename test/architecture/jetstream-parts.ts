@@ -362,7 +362,7 @@ export const parts: readonly Part[] = [
       "internal-request.ts",
       "relayed-replies.ts",
       "request-dispatch.ts",
-      "server-support.ts",
+      "bucket-checks.ts",
       "stream-info.ts",
       "stream-lists.ts",
       "stream-snapshots.ts",

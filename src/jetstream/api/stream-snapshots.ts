@@ -27,7 +27,7 @@ import { streamConfigJson, streamConfigKind } from "../stream/config/stream-conf
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiStream, StreamRestore } from "./api-context.ts";
 import { RestoreReceiver } from "./restore-receiver.ts";
-import { isStreamSupported } from "./server-support.ts";
+import { checkBucket } from "./bucket-checks.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf, pathSeparators } from "./streams.ts";
@@ -183,7 +183,7 @@ export function restoreStream(call: ApiCall): void {
     call.refuse(apiErrors.streamMismatch);
   } else if (pathSeparators.test(name)) {
     call.refuse(apiErrors.streamNameContainsPathSeparators);
-  } else if (isStreamSupported(call, config)) {
+  } else if (checkBucket(call, config)) {
     const { first_seq: first, last_seq: last } = wanted.state;
     const onReady = call.afterChange<StreamRestore>((restore) => {
       restore.expectedBytes = Number(wanted.state.bytes);

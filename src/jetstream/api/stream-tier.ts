@@ -15,7 +15,7 @@ import { maxSweepMillis } from "../tier/archive/archive-sweeper.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamRestore } from "./api-context.ts";
 import { restoreFromBucket } from "./bucket-restore.ts";
-import { isStreamSupported } from "./server-support.ts";
+import { checkBucket } from "./bucket-checks.ts";
 import { changeOf } from "./streams.ts";
 
 /** A request for a restore gets the progress as its reply if the restore takes longer than this. */
@@ -233,7 +233,7 @@ function beginRestore(
     call.refuse(apiErrors.streamRestore(reason));
     return;
   }
-  if (!isStreamSupported(call, config)) {
+  if (!checkBucket(call, config)) {
     return;
   }
   const onReady = call.afterChange<StreamRestore>((restore) => {

@@ -12,7 +12,7 @@ import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream
 import type { ApiCall } from "./api-call.ts";
 import type { StreamChange } from "./api-context.ts";
 import { streamMigrationJson } from "./migration-requests.ts";
-import { isStreamSupported } from "./server-support.ts";
+import { checkBucket } from "./bucket-checks.ts";
 import {
   countSubjects,
   maxSubjectDetails,
@@ -51,7 +51,7 @@ export function createStream(call: ApiCall): void {
     call.refuse(apiErrors.streamInvalidConfig("stream configuration for create can not be sealed"));
   } else if (config.mirrorDirect && config.mirror === null) {
     call.refuse(apiErrors.streamInvalidConfig("stream has no mirror but does have mirror direct"));
-  } else if (isStreamSupported(call, config)) {
+  } else if (checkBucket(call, config)) {
     const onDone = (info: string): void => call.answerEncoded(info, { did_create: true });
     call.context.catalog.create(changeOf(call, config, isPedantic), call.afterChange(onDone));
   }
@@ -60,7 +60,7 @@ export function createStream(call: ApiCall): void {
 /** `STREAM.UPDATE.<stream>` */
 export function updateStream(call: ApiCall): void {
   const request = streamRequest(call);
-  if (request !== null && isStreamSupported(call, request.config)) {
+  if (request !== null && checkBucket(call, request.config)) {
     const change = changeOf(call, request.config, request.isPedantic);
     call.context.catalog.update(
       change,

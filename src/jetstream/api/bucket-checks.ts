@@ -10,7 +10,7 @@ import type { ApiContext } from "./api-context.ts";
  * Ends the request and returns false if the stream would begin to use a bucket that some server
  * lacks. A stream that is tiered already is not checked again.
  */
-export function isStreamSupported(call: ApiCall, config: StreamConfig): boolean {
+export function checkBucket(call: ApiCall, config: StreamConfig): boolean {
   const { context, account } = call;
   const isTiered = (one: StreamConfig): boolean =>
     one.name === config.name && tierConfigOf(one) !== null;
