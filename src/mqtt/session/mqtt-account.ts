@@ -1,6 +1,8 @@
 // Keeps the MQTT state of one account on this server: its connected clients, and its storage, which
 // is opened on first use.
 
+import { StreamLookup } from "./stream-lookup.ts";
+import { Takeovers } from "./takeovers.ts";
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import type { InputProgress } from "../../broker/connection/input-progress.ts";
@@ -36,8 +38,6 @@ import type { SessionOwner } from "./session-ownership.ts";
 import { SharedGroups } from "./shared-groups.ts";
 import type { StreamAcks } from "./stream-acks.ts";
 
-/** The streams are looked up again at most this often while JetStream does not reply. */
-const verifyMillis = 1000;
 /** The most retained messages from NATS publishers that wait for the streams to be opened. */
 export const maxEarlyRetained = 1024;
 /**
@@ -86,21 +86,6 @@ export interface ConnectedClient extends SessionOwner {
 
 /** A new connection waits this long if the one that it replaces is on another server. */
 const remoteTakeoverDelayMillis = 100;
-const pollMillis = 2;
-/** A long wait is checked less often, because a whole fleet may wait during an outage. */
-const pollShareOfWait = 0.1;
-/** The sockets have been read after this many turns. */
-const readingTurns = 2;
-
-interface TakeoversDeps<Client> {
-  readonly clock: Clock;
-  readonly timers: Pick<StreamClient, "soon" | "after">;
-  /** Returns the connection that has this client id now. */
-  connectedClient(clientId: string): Pick<ConnectedClient, "watchInput"> | undefined;
-  /** A new connection waits no longer than this for the one that it replaces. */
-  maxDelayMillis(): number;
-  onTurn(client: Client): void;
-}
 
 export class MqttAccount implements Disposable {
   /** The identity of this object in the session log. */
@@ -124,6 +109,7 @@ export class MqttAccount implements Disposable {
   readonly #account: Account;
   readonly #client: InternalClient;
   readonly #streams: StreamClient;
+  readonly #lookup: StreamLookup;
   readonly #throttle: LogThrottle;
   readonly #owned: DisposableStack = new DisposableStack();
   readonly #onReset: () => void;
@@ -131,10 +117,6 @@ export class MqttAccount implements Disposable {
   readonly #takeovers: Takeovers<ConnectedClient>;
   readonly #earlyRetained: Message[] = [];
   #notices: PeerNotices | null = null;
-  /** "" until the streams have been found. */
-  #logId = "";
-  #isLookingUp = false;
-  #grownReplicas = 1;
   /** The number of messages that this server has dropped outside the session log. */
   #lost = 0;
   #stats: { readonly atMillis: number; readonly messages: readonly Message[] } | null = null;
@@ -163,6 +145,13 @@ export class MqttAccount implements Disposable {
     this.#streams = this.#owned.use(
       new StreamClient({ ...streamDeps, apiPrefix: apiPrefixOf(deps, account) }),
     );
+    this.#lookup = new StreamLookup(deps, this.#streams, {
+      lacksJetStream: () => deps.lacksJetStream(account),
+      onOpened: (logId) => this.#load(logId),
+      onDisabled: () => this.#onWithoutJetStream(),
+      onFailed: (reason, isTemporary) => this.#onOpenFailed(reason, isTemporary),
+      onReplaced: () => this.#reset(),
+    });
     this.#takeovers = new Takeovers({
       clock,
       timers: this.#streams,
@@ -315,52 +304,22 @@ export class MqttAccount implements Disposable {
    * are still the same.
    */
   open(): void {
-    if (!this.#isLookingUp) {
-      this.#isLookingUp = true;
-      const request = {
-        streams: this.#streams,
-        replicas: this.#deps.replicas(),
-        mayGrow: this.#deps.isLinked && this.#deps.options().streamReplicas <= 0,
-        newLogId: uniqueId(this.#deps).slice(0, 12),
-      };
-      this.#streams.soon(() =>
-        openStreams(request, (result) => this.#streams.soon(() => this.#onStreams(result))),
-      );
-    }
+    this.#lookup.open();
   }
 
-  #onStreams(result: OpenedStreams): void {
-    if (this.#logId !== "") {
-      this.#verify(result);
-      return;
-    }
-    this.#isLookingUp = false;
-    if (result.kind === "open") {
-      this.#logId = result.logId;
-      this.streamAcks.open(this.#account).remote?.refresh();
-      this.#load();
-    } else if (result.kind === "disabled" || this.#deps.lacksJetStream(this.#account)) {
-      this.#earlyRetained.length = 0;
-      this.#exchangeNotices("none");
-      this.#admitWaiting(true);
-    } else {
-      this.warn(`unable to open ${result.reason}`);
-      if (!result.isTemporary) {
-        this.#admitWaiting(false);
-      } else if (this.#waiting.size > 0) {
-        this.#streams.after(retryMillis, () => this.open());
-      }
-    }
+  #onWithoutJetStream(): void {
+    this.#earlyRetained.length = 0;
+    this.#exchangeNotices("none");
+    this.#admitWaiting(true);
   }
 
-  #verify(result: OpenedStreams): void {
-    if (result.kind === "disabled" || (result.kind === "open" && result.logId !== this.#logId)) {
-      this.#reset();
-      return;
+  #onOpenFailed(reason: string, isTemporary: boolean): void {
+    this.warn(`unable to open ${reason}`);
+    if (!isTemporary) {
+      this.#admitWaiting(false);
+    } else if (this.#waiting.size > 0) {
+      this.#streams.after(retryMillis, () => this.open());
     }
-    this.#streams.after(verifyMillis, () => {
-      this.#isLookingUp = false;
-    });
   }
 
   #reset(): void {
@@ -368,13 +327,14 @@ export class MqttAccount implements Disposable {
     this.#onReset();
   }
 
-  #load(): void {
+  #load(logId: string): void {
     const deps = this.#deps;
+    this.streamAcks.open(this.#account).remote?.refresh();
     const store = new SessionStore({
       ...deps,
       client: this.#client,
       streams: this.#streams,
-      logId: this.#logId,
+      logId,
       server: this.server,
       isShared: deps.isLinked,
       isFromOwnClient: ({ origin }) => {
@@ -410,7 +370,7 @@ export class MqttAccount implements Disposable {
     this.#owned.use(store);
     const onLoaded = (): void => {
       this.store = store;
-      this.#exchangeNotices(this.#logId);
+      this.#exchangeNotices(logId);
       this.#owned.use(deps.timers.every(tickMillis, () => this.#tick(store)));
       for (const message of this.#earlyRetained.splice(0)) {
         this.retain(message);
@@ -480,20 +440,9 @@ export class MqttAccount implements Disposable {
     }
   }
 
-  /** The streams may have been created before all servers had joined the cluster. */
-  #grow(): void {
-    const [replicas = 0, fallback] = this.#deps.replicas();
-    if (fallback === undefined && replicas > this.#grownReplicas) {
-      this.#grownReplicas = replicas;
-      growStreams(this.#streams, replicas, this.#deps.options().streamReplicas <= 0, () => {
-        this.#grownReplicas = 1;
-      });
-    }
-  }
-
   #tick(store: SessionStore): void {
     store.timers.tick();
-    this.#grow();
+    this.#lookup.grow();
     if (!store.state.activeServers.has(this.server)) {
       return;
     }
@@ -599,82 +548,6 @@ export class MqttAccount implements Disposable {
   warn(text: string): void {
     if (this.#throttle.allows(text)) {
       this.#deps.log.warn(`MQTT in account ${goQuote(this.#account.name)}: ${text}`);
-    }
-  }
-}
-
-/**
- * Delays a takeover until the older connection has logged in, and its input has been read. A client
- * that publishes, disconnects and connects again at once would otherwise lose its last packets,
- * because the new CONNECT can overtake them.
- */
-class Takeovers<Client extends Pick<ConnectedClient, "clientId" | "session">> {
-  readonly #deps: TakeoversDeps<Client>;
-  /** By client id: the waiting connections in order of arrival, each with its time of arrival. */
-  readonly #waiting: Map<string, Map<Client, number>> = new Map();
-
-  constructor(deps: TakeoversDeps<Client>) {
-    this.#deps = deps;
-  }
-
-  get clients(): Client[] {
-    return [...this.#waiting.values()].flatMap((line) => [...line.keys()]);
-  }
-
-  /** Calls `onTurn` when the client may have its id, which is at once if the id is free. */
-  add(client: Client): void {
-    const { clock, connectedClient, onTurn } = this.#deps;
-    const { clientId } = client;
-    const line = this.#waiting.get(clientId);
-    const isFree = line === undefined && connectedClient(clientId) === undefined;
-    if (isFree && !client.session.hasEarlierLogin) {
-      onTurn(client);
-      return;
-    }
-    const now = clock.monotonicMillis();
-    this.#waiting.set(clientId, (line ?? new Map<Client, number>()).set(client, now));
-    if (line === undefined) {
-      this.#observe(clientId, connectedClient(clientId)?.watchInput());
-    }
-  }
-
-  remove(client: Client): void {
-    this.#waiting.get(client.clientId)?.delete(client);
-  }
-
-  #observe(clientId: string, input: InputProgress | undefined, turns = 0): void {
-    if (turns === 0) {
-      input?.mark();
-    }
-    if (turns > readingTurns) {
-      this.#check(clientId, input);
-    } else {
-      this.#deps.timers.soon(() => this.#observe(clientId, input, turns + 1));
-    }
-  }
-
-  #check(clientId: string, input: InputProgress | undefined): void {
-    const { clock, timers, connectedClient, maxDelayMillis, onTurn } = this.#deps;
-    const line = this.#waiting.get(clientId);
-    const now = clock.monotonicMillis();
-    const lateMillis = now - maxDelayMillis();
-    const [client, since = 0] =
-      line?.entries().find(([{ session }, at]) => !session.hasEarlierLogin || at <= lateMillis) ??
-      [];
-    if (!line?.size) {
-      this.#waiting.delete(clientId);
-    } else if (client === undefined || (input?.isBehind && since > lateMillis)) {
-      const [oldest = now] = line.values();
-      const millis = Math.min((now - oldest) * pollShareOfWait, oldest - lateMillis);
-      timers.after(Math.max(pollMillis, Math.ceil(millis)), () => this.#observe(clientId, input));
-    } else {
-      this.remove(client);
-      onTurn(client);
-      if (line.size === 0) {
-        this.#waiting.delete(clientId);
-      } else {
-        this.#observe(clientId, connectedClient(clientId)?.watchInput());
-      }
     }
   }
 }
