@@ -9,11 +9,10 @@ import type { Entry, SnapshotPoint } from "./entry.ts";
 export interface PreVoteRequest {
   readonly kind: "requestPreVote";
   /**
-   * The sender crashed with write caching on, and has not caught up since. Earlier releases ignore
-   * this.
+   * The sender crashed with write caching on, and has not caught up since.
    */
   readonly hasLostCache?: true;
-  /** The sender's state may be ahead of this log. Earlier releases cannot decode this. */
+  /** The sender's state may be ahead of this log. */
   readonly hasPartialCopy?: true;
   readonly term: number;
   readonly lastIndex: number;

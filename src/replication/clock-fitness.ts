@@ -1,5 +1,5 @@
 // Decides which servers are unfit because their clock disagrees with a majority. Every server
-// rates all clocks itself, so the result also covers servers of earlier releases.
+// rates all clocks itself.
 
 import { millisPerSecond, nanosPerSecond } from "../base/time-units.ts";
 import { goDuration } from "../formats/go-time.ts";

@@ -187,7 +187,7 @@ export class ServerFitness {
   }
 
   /**
-   * Null for a server that is down or runs an earlier release. Another server's times may be 0
+   * Null for a server that is down. Another server's times may be 0
    * while they are short.
    */
   of(peer: PeerId): Fitness | null {

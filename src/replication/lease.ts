@@ -6,7 +6,7 @@ import type { ProposalRefusal } from "../raft/leadership.ts";
 
 /**
  * How long after a confirmed moment no other leader can be serving. It is below the 50 ms for which
- * followers, also those of earlier releases, keep a leader whose connection has closed
+ * followers keep a leader whose connection has closed
  * (`nearGoneMillis` in jetstream/meta-group/system-transport.ts).
  */
 const leaseMillis = 40;

@@ -5,8 +5,7 @@
 import type { PeerId } from "./replica-id.ts";
 
 /**
- * "restarting" lasts until the server's memory streams have caught up. Earlier releases count as
- * "running".
+ * "restarting" lasts until the server's memory streams have caught up.
  */
 const phases = { running: 0, waiting: 1, restarting: 2 } as const;
 /** A server waits at least this long, so that heartbeats have travelled both ways. */

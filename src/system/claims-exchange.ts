@@ -52,7 +52,7 @@ const serverReplyEnding = `.CLAIMS.${allName}`;
  * lines, because `nsc pull` fails on them and nats-server logs an error for each.
  */
 const deletedPrefix = "-";
-/** The third field of such a line for a hard delete. Releases before 1.10 ignore it. */
+/** The third field of such a line for a hard delete. */
 const hardField = "hard";
 /** Likewise marks `account|JWT|delete request`, for an account restored after that hard delete. */
 const restoredPrefix = "+";

@@ -24,7 +24,7 @@ const scanBatchSize = 100;
 export interface IndexQuery {
   /** "" selects all accounts. */
   readonly account: string;
-  /** The start of the name, such as "KV_" for buckets. Earlier releases ignore it. */
+  /** The start of the name, such as "KV_" for buckets. */
   readonly prefix?: string;
   /** A substring of the name after the prefix; "" matches all. */
   readonly search: string;

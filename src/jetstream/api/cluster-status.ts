@@ -30,7 +30,7 @@ export interface ClusterMember {
   readonly cluster: string;
   /** The time since the last contact if the server has stopped responding; otherwise null. */
   readonly silentMillis: number | null;
-  /** Null if the server is down or runs an earlier release. */
+  /** Null if the server is down. */
   readonly fitness: Fitness | null;
   /** How far its clock is ahead of the majority's, or 0 unless it is known to be wrong. */
   readonly clockOffsetMillis: number;

@@ -1,5 +1,5 @@
 // Sends the API requests that a clustered server makes on behalf of an account. They are ordinary
-// API requests, so a leader that runs an earlier release also replies to them.
+// API requests.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { requestInfoHeader } from "../../broker/imports/request-info.ts";

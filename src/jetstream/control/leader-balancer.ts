@@ -81,7 +81,7 @@ interface Report {
    * The sum of the rates of the busy streams that the server leads, including unreplicated ones.
    */
   readonly load: number;
-  /** The number of idle replicated streams that it leads. Releases before 1.3 balance these too. */
+  /** The number of idle replicated streams that it leads. */
   readonly idle: number;
   readonly isAccepting: boolean;
   /** The server has leaderships to transfer. */
@@ -89,7 +89,7 @@ interface Report {
   /** The server has just begun the transfers that `pins` describes. */
   readonly hasMoved: boolean;
   readonly pins: readonly Pin[];
-  /** The round trips to the other servers of the cluster. Earlier releases report none. */
+  /** The round trips to the other servers of the cluster. */
   readonly distances: readonly Distance[];
 }
 

@@ -1,6 +1,5 @@
 // Describes which objects of tiered storage a server can read. The server advertises its bucket and
-// the IDs of its JetStream keys as tags of its record in the meta group, which older releases store
-// and ignore.
+// the IDs of its JetStream keys as tags of its record in the meta group.
 
 import type { MetaServer } from "./meta-entry.ts";
 

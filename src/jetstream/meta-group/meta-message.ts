@@ -22,11 +22,10 @@ import { encodeMetaEntry, type MetaEntry, readMetaEntry } from "./meta-entry.ts"
 export type MemberMessage =
   /** The sender has a replica of the group and asks to become a member. */
   | { readonly kind: "join"; readonly group: string; readonly replica: ReplicaId }
-  /** Precedes a `join` if the sender's log lists it as a voter. Earlier releases ignore it. */
+  /** Precedes a `join` if the sender's log lists it as a voter. */
   | { readonly kind: "voter"; readonly group: string }
   | { readonly kind: "report"; readonly group: string; readonly entry: MetaEntry };
 
-/** Earlier releases ignore these. */
 export type DissolutionMessage =
   /** The sender belongs to another group than the receiver, and that group has a leader. */
   | { readonly kind: "rival"; readonly group: string; readonly isEmpty: boolean }
@@ -35,7 +34,6 @@ export type DissolutionMessage =
   /** The group has committed its dissolution. */
   | { readonly kind: "dissolved"; readonly group: string };
 
-/** Earlier releases ignore these. */
 export type SurveyMessage =
   /** Which of these streams does the receiver have without a Raft group? */
   | { readonly kind: "askStreams"; readonly account: string; readonly names: readonly string[] }

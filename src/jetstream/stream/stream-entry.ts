@@ -56,8 +56,7 @@ export interface PurgeEntry {
   /** Whether few enough messages are removed to notify consumers of each one. */
   readonly isFew: boolean;
   /**
-   * Limits pushed the messages out: consumers treat each like a single removal. Older servers
-   * ignore this.
+   * Limits pushed the messages out: consumers treat each like a single removal.
    */
   readonly isEviction?: boolean;
   /** A request has purged the whole stream, so the payloads must also leave all files. */

@@ -95,7 +95,7 @@ export function isAmong(
 /**
  * Lists the servers that this one has routes to, each as "ID HOST:PORT NAME". The name is last
  * because it may contain spaces. A server that is on a peer's list and has no route here is known
- * to be up, so it is dialled and reported as missing. nats-server and older Midge versions send no
+ * to be up, so it is dialled and reported as missing. nats-server sends no
  * lists.
  */
 export function writePeerList(servers: Iterable<RoutedServer>): readonly string[] {

@@ -374,8 +374,7 @@ export class SessionStore implements StateListener, Disposable {
   }
 
   /**
-   * No connection has the id 0, so this operation changes nothing else, and nothing at all in
-   * release 1.0.0.
+   * No connection has the id 0, so this operation changes nothing else.
    */
   #confirmWill(client: string): void {
     this.writer.submit({

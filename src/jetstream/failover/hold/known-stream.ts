@@ -260,7 +260,7 @@ export class KnownStream {
   // --- while there is no leader
 
   /**
-   * Begins or continues to hold. Returns null if an older server prevents that, or if this server
+   * Begins or continues to hold. Returns null if a server without holds prevents that, or if this server
    * does not have the account.
    */
   openHold({ isReopening = false }: { readonly isReopening?: boolean } = {}): StreamHold | null {

@@ -24,7 +24,7 @@ const unawaitedRound = 2 ** 40;
 
 /**
  * With "late", a server or hub has not confirmed in time. With "unsupported", nothing is held
- * because of an older server.
+ * because of a server without holds.
  */
 export type HoldOutcome = "held" | "late" | "unsupported";
 
@@ -259,7 +259,7 @@ export class LedStreams {
   // --- the mesh
 
   /**
-   * While an older server could become the next leader, the others must not hold the stream's
+   * While a server without holds could become the next leader, the others must not hold the stream's
    * messages.
    */
   #noticeOf({ id, stream, tenure, state, leaving }: LedStream): Notice {
@@ -269,7 +269,7 @@ export class LedStreams {
       : { kind: "gone", id };
   }
 
-  /** Announces all streams again if an older server has connected, or the last one has left. */
+  /** Announces all streams again if a server without holds has connected, or the last one has left. */
   checkSupport(): void {
     if (this.#isSupported !== this.#deps.isSupported()) {
       this.#isSupported = !this.#isSupported;

@@ -1,5 +1,4 @@
-// Maps notices to the subjects and encodings that releases since 1.1.0 understand. Each scope has
-// its own, because the scopes came in different builds, and a server shows its support for one by
+// Maps notices to their subjects and encodings. Each scope has its own, and a server shows its support for one by
 // subscribing.
 
 import { required } from "../../../base/assert.ts";
@@ -18,9 +17,7 @@ import type { Sender } from "./holding-deps.ts";
 import type { LeafSite, Notice, Scope } from "./notice.ts";
 
 /**
- * Releases up to 1.2.1 lack "isolated", and would hold the messages of other leaf nodes for an
- * isolated one. Those before 1.4.0 lack "takeover", and would store a repeated publish twice. Those
- * before 1.4.3 ignore "suspect", which counts as an objection.
+ * The previous release probes for "isolated" and "takeover", so they cannot be merged.
  */
 export type Channel = Scope | "isolated" | "takeover";
 

@@ -14,7 +14,7 @@ import type { Stream } from "../../stream/stream.ts";
 import { idOf, nameOf } from "../../stream/stream-name.ts";
 import { carriedBatchMillis } from "../timing.ts";
 
-/** Followed by a peer id. Servers of older releases do not subscribe. */
+/** Followed by a peer id. */
 const prefix = "$MIDGE.BATCHES.";
 /**
  * The staged messages of a stream's atomic batches that are carried to its next leader. Batches

@@ -11,8 +11,7 @@ import { receiptOf } from "./receipt-hashes.ts";
 
 export const repeatedHeaderName: string = natsHeaderNames[natsHeader.repeated] ?? "";
 /**
- * Release 1.4 would acknowledge the publish if any other had the same reply subject. It takes this
- * for a term that is not its predecessor's.
+ * Takes the place of the term for a publish that is recognised by its receipt.
  */
 const byReceipt = "receipt";
 

@@ -1,6 +1,5 @@
 // Sends the pull requests that a former leader could not hand over to the next leader, once that
-// one serves their consumer. This happens when the leader was cut off or deposed, and when its
-// successor may be of an earlier release.
+// one serves their consumer. This happens when the leader was cut off or deposed.
 
 import { forEachInBatches, type Gradual } from "../../../base/gradual.ts";
 import { isInbox, returnAddressOf } from "../../../broker/imports/return-address.ts";

@@ -1,6 +1,5 @@
 // Encodes the messages with which a server resumes or repeats an open pull request at a new leader.
-// They are pull requests with headers, so a leader of an earlier release takes them for ordinary
-// ones.
+// They are pull requests with headers.
 
 import { fnvOfCodeUnits } from "../../../base/fnv.ts";
 import { utf8Bytes } from "../../../base/text.ts";

@@ -67,7 +67,7 @@ export interface Compared {
   readonly inventory: Inventory | null;
 }
 
-/** Asks the leader of a tiered stream to upload its backlog now. An earlier release ignores it. */
+/** Asks the leader of a tiered stream to upload its backlog now. */
 export interface Upload {
   readonly kind: "upload";
 }

@@ -339,8 +339,7 @@ export const recordKind = {
   /** The ids of removed messages, which still count as duplicates. */
   ids: 2,
   /**
-   * 0, 0, from, below: the sender has lost these messages. A release before 1.0 reads the zeros as
-   * an empty gap.
+   * 0, 0, from, below: the sender has lost these messages.
    */
   lost: 3,
   /** From, below: the sender has lost these messages in the range of the last object. */
@@ -358,15 +357,14 @@ export const recordKind = {
    */
   consumersIndex: 7,
   /**
-   * 0, 0, and the history of the sender's terms. It comes first. Earlier releases ignore it, or
-   * read the zeros as an empty gap.
+   * 0, 0, and the history of the sender's terms. It comes first.
    */
   terms: 8,
   /** 0, 0, the size of the sender's messages, and the disk space that they take. */
   size: 9,
   /**
    * 0, 0, a sequence and a timestamp: the last message that is omitted because the receiver has
-   * reached its sequence. Earlier releases ignore it, as they do `terms`.
+   * reached its sequence.
    */
   resumed: 10,
 } as const;

@@ -12,7 +12,7 @@ import type { IdHash, RunIds } from "./id-hash.ts";
 import { NatsHeaders, natsHeader } from "./nats-headers.ts";
 
 /**
- * The sender of a stream import, and every sender in the reports of a leader before release 1.5. It
+ * The sender of a stream import. It
  * matches no publish.
  */
 export const unknownSender = 0;

@@ -12,7 +12,7 @@ import { atMost, minus, nothing, owedTo, plus } from "./owed.ts";
 
 export interface TallyEvidence {
   /**
-   * Null from an older release, and for a service import. The resumed request then stands for the
+   * Null for a service import. The resumed request then stands for the
    * whole tally.
    */
   readonly tally: ResumedTally | null;
