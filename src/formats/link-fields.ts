@@ -1,5 +1,5 @@
-// Lists the fields that Midge adds to the INFO and CONNECT of links. docs/internals/links.md says how
-// a peer without them is treated.
+// Lists the fields that Midge adds to the INFO and CONNECT of links. docs/internals/links.md says
+// how a peer without them is treated.
 
 /** Each field has the value that applies to a peer that omits it. */
 export const linkFields = {

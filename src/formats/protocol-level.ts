@@ -26,9 +26,10 @@ export function isUnsupportedBuild(gitCommit: string): boolean {
 }
 
 /**
- * Release 1.11 falls back to older behaviour unless a peer sends these values. It also looks for the
- * level in heartbeats, for the prefix of repair messages, and for subscriptions to
- * `$MIDGE.API.PEER.`, `$MIDGE.TAKEOVER.` and `$MIDGE.LEAFHOLD.ISOLATED.`, so none of them may change.
+ * Release 1.11 falls back to older behaviour unless a peer sends these values. It also looks for
+ * the level in heartbeats, for the prefix of repair messages, and for subscriptions to
+ * `$MIDGE.API.PEER.`, `$MIDGE.TAKEOVER.` and `$MIDGE.LEAFHOLD.ISOLATED.`, so none of them may
+ * change.
  */
 export const probedValues = {
   /** `midge_mesh` in the INFO of a route. */

@@ -94,7 +94,9 @@ export interface LinkInfo extends Omit<ServerInfo, "tlsAvailable" | "clientIp" |
   readonly routeAccountRequestId: string;
   /** 0: gossip this server; 1: do not; 2: gossip it even if it was itself discovered by gossip. */
   readonly gossipMode: number;
-  /** Midge only: the route protocol extensions that the server supports. See `hasMeshExtensions`. */
+  /**
+   * Midge only: the route protocol extensions that the server supports. See `hasMeshExtensions`.
+   */
   readonly meshVersion: number;
   /** Midge only: this INFO carries nothing but `peers` and `importToken`. */
   readonly isPeerList: boolean;

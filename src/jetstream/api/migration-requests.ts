@@ -1,10 +1,10 @@
 // Extends three requests for `midge migrate`. They keep their subjects, so a user's permissions
 // apply to them unchanged.
 
-import { probedValues } from "../../formats/protocol-level.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
+import { probedValues } from "../../formats/protocol-level.ts";
 import { isCreationTime, isMigrationCopy, migrationHeader } from "../../protocol/migration-copy.ts";
 import { apiErrors, unreadableNow } from "../api-error.ts";
 import { BackupError } from "../backup/backup-error.ts";
@@ -18,7 +18,9 @@ import type { ApiConsumer, ApiStream } from "./api-context.ts";
 
 /** For `INFO`: a copy keeps the state of its origin here, which it does not on nats-server. */
 export function accountMigrationJson(call: ApiCall): object | undefined {
-  return call.header(migrationHeader) === null ? undefined : { keeps_state: probedValues.keepsState };
+  return call.header(migrationHeader) === null
+    ? undefined
+    : { keeps_state: probedValues.keepsState };
 }
 
 /**

@@ -14,8 +14,8 @@ import { noProgress } from "../tier/archive/archive-restore.ts";
 import { maxSweepMillis } from "../tier/archive/archive-sweeper.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamRestore } from "./api-context.ts";
-import { restoreFromBucket } from "./bucket-restore.ts";
 import { checkBucket } from "./bucket-checks.ts";
+import { restoreFromBucket } from "./bucket-restore.ts";
 import { changeOf } from "./streams.ts";
 
 /** A request for a restore gets the progress as its reply if the restore takes longer than this. */

@@ -11,8 +11,8 @@ import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { StreamChange } from "./api-context.ts";
-import { streamMigrationJson } from "./migration-requests.ts";
 import { checkBucket } from "./bucket-checks.ts";
+import { streamMigrationJson } from "./migration-requests.ts";
 import {
   countSubjects,
   maxSubjectDetails,

@@ -3,12 +3,9 @@
 // and after the commit asks the stream's leader for the info to reply with. Changes to one stream
 // run serially.
 
-import { MetaWaits } from "./meta-waits.ts";
-import { assert } from "../../base/assert.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
 import { goJson } from "../../formats/go-json.ts";
-import type { Timers } from "../../ports/timers.ts";
 import { errorJson } from "../api/api-call.ts";
 import {
   type AccountUsage,
@@ -47,7 +44,6 @@ import {
 } from "../assets/account-checks.ts";
 import type { ConfigIndex } from "../assets/config-index.ts";
 import { KeyedQueue } from "../assets/keyed-queue.ts";
-import type { MetaGroup } from "../meta-group/meta-group.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { disablesTier, disablingRefusal } from "../stream/config/tier-config.ts";
 import type { ClusterAdvisories } from "./cluster-advisories.ts";
@@ -58,6 +54,7 @@ import { alternatesOf, type DecodedStream, decodedStream } from "./cluster-strea
 import type { ClusterUsage } from "./cluster-usage.ts";
 import type { LocalReplicas } from "./hosting/local-replicas.ts";
 import { namesWithSubject, usesIndex } from "./local-catalog.ts";
+import { MetaWaits } from "./meta-waits.ts";
 import type { RequestRouting } from "./request-routing.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 

@@ -1,5 +1,5 @@
-// Waits for things to happen in the meta group: for a proposal to be committed or discarded, and for
-// the applied state to meet a condition. Every wait ends.
+// Waits for things to happen in the meta group: for a proposal to be committed or discarded, and
+// for the applied state to meet a condition. Every wait ends.
 
 import { assert } from "../../base/assert.ts";
 import type { Timers } from "../../ports/timers.ts";

@@ -189,11 +189,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     const text = [importToken, ...peers].join();
     for (const server of this.#servers.values()) {
       const route = server.shared.find(({ isProven }) => isProven);
-      if (
-        route !== undefined &&
-        hasMeshExtensions(server.info) &&
-        server.sentPeers !== text
-      ) {
+      if (route !== undefined && hasMeshExtensions(server.info) && server.sentPeers !== text) {
         server.sentPeers = text;
         route.sendInfo({ ...emptyLinkInfo, serverId, isPeerList: true, peers, importToken });
       }

@@ -1,15 +1,12 @@
 // Keeps the MQTT state of one account on this server: its connected clients, and its storage, which
 // is opened on first use.
 
-import { StreamLookup } from "./stream-lookup.ts";
-import { Takeovers } from "./takeovers.ts";
 import type { Account } from "../../accounts/account.ts";
 import { utf8Bytes } from "../../base/text.ts";
 import type { InputProgress } from "../../broker/connection/input-progress.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
 import { LogThrottle } from "../../broker/log-throttle.ts";
 import { goQuote } from "../../formats/go-quote.ts";
-import type { Clock } from "../../ports/clock.ts";
 import { productVersion } from "../../protocol/version.ts";
 import { QueueTotals } from "../message/delivery-queue.ts";
 import { arrivedMessage, headerBlockOf, keptMessage, type Message } from "../message/message.ts";
@@ -23,7 +20,6 @@ import { SessionStore } from "../store/session-store.ts";
 import { tickMillis } from "../store/session-timers.ts";
 import type { StoredSession } from "../store/stored-session.ts";
 import { retryMillis, StreamClient } from "../store/stream-client.ts";
-import { growStreams, type OpenedStreams, openStreams } from "../store/streams.ts";
 import type { OrderedLogin } from "./login-order.ts";
 import {
   apiPrefixOf,
@@ -37,6 +33,8 @@ import { NatsServerPeers } from "./nats-server-peers.ts";
 import type { SessionOwner } from "./session-ownership.ts";
 import { SharedGroups } from "./shared-groups.ts";
 import type { StreamAcks } from "./stream-acks.ts";
+import { StreamLookup } from "./stream-lookup.ts";
+import { Takeovers } from "./takeovers.ts";
 
 /** The most retained messages from NATS publishers that wait for the streams to be opened. */
 export const maxEarlyRetained = 1024;

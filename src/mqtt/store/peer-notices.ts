@@ -2,9 +2,9 @@
 // session log has been written, which clients have connected, and that this server is alive.
 // Notices are not stored, and losing one loses no data.
 
-import { probedValues } from "../../formats/protocol-level.ts";
 import { utf8Length } from "../../base/text.ts";
 import type { InternalClient } from "../../broker/internal-client.ts";
+import { probedValues } from "../../formats/protocol-level.ts";
 import { internalPrefix } from "../message/topics.ts";
 import {
   appended,

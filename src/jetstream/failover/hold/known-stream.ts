@@ -260,8 +260,8 @@ export class KnownStream {
   // --- while there is no leader
 
   /**
-   * Begins or continues to hold. Returns null if a server without holds prevents that, or if this server
-   * does not have the account.
+   * Begins or continues to hold. Returns null if a server without holds prevents that, or if this
+   * server does not have the account.
    */
   openHold({ isReopening = false }: { readonly isReopening?: boolean } = {}): StreamHold | null {
     const { stream } = this;

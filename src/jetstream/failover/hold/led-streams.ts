@@ -259,8 +259,8 @@ export class LedStreams {
   // --- the mesh
 
   /**
-   * While a server without holds could become the next leader, the others must not hold the stream's
-   * messages.
+   * While a server without holds could become the next leader, the others must not hold the
+   * stream's messages.
    */
   #noticeOf({ id, stream, tenure, state, leaving }: LedStream): Notice {
     assert(leaving === null || state.kind !== "serving", "no server holds for a serving stream");
@@ -269,7 +269,9 @@ export class LedStreams {
       : { kind: "gone", id };
   }
 
-  /** Announces all streams again if a server without holds has connected, or the last one has left. */
+  /**
+   * Announces all streams again if a server without holds has connected, or the last one has left.
+   */
   checkSupport(): void {
     if (this.#isSupported !== this.#deps.isSupported()) {
       this.#isSupported = !this.#isSupported;

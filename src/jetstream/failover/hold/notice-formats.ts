@@ -1,5 +1,5 @@
-// Maps notices to their subjects and encodings. Each scope has its own, and a server shows its support for one by
-// subscribing.
+// Maps notices to their subjects and encodings. Each scope has its own, and a server shows its
+// support for one by subscribing.
 
 import { required } from "../../../base/assert.ts";
 import {

@@ -44,7 +44,10 @@ test.each(seeds(64, 0))(
   (seed) => {
     const random = new SimulatedRandom(seed + 1);
     const limits = limitsOf(seed, random);
-    const [local, replicated] = [new StreamRig(limits), new ManualCommitRig(seed % 5 > 0 ? limits : { ...limits, ...separateEntries })];
+    const [local, replicated] = [
+      new StreamRig(limits),
+      new ManualCommitRig(seed % 5 > 0 ? limits : { ...limits, ...separateEntries }),
+    ];
     const [localAcks, replicatedAcks] = [local.listen("acks"), replicated.listen("acks")];
     const keys = 1 + random.below(12);
     /** The log position after each operation, and what the unreplicated stream contained then. */
