@@ -31,8 +31,9 @@ export class RemoteServers implements AsyncDisposable {
   async start(at: number, command: readonly string[]): Promise<void> {
     await this.#servers[at]?.[Symbol.asyncDispose]();
     const name = this.names[at] ?? "";
+    const hint = name === "leaf" ? "extension_hint: will_extend" : "";
     const config = `server_name: ${name}
-      jetstream { store_dir: ${JSON.stringify(join(this.#directory, name))} }
+      jetstream { store_dir: ${JSON.stringify(join(this.#directory, name))}, ${hint} }
       ${systemAccount}
       ${name === "far" ? this.#farConfig : this.#leafConfig}`;
     const port = this.ports[at] ?? 0;

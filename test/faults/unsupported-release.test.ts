@@ -174,7 +174,7 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     const [port = 0] = freePorts(1);
     await using hub = await startHub(port, serverCommand());
     {
-      await using _extending = await start(leafConfig(port, ""), old.command);
+      await using _extending = await start(leafConfig(port, "extension_hint: will_extend"), old.command);
       await untilRefused(first(hub), "leaf");
       await eventually("the end of the links", async () => {
         return (await first(hub).page("/leafz"))["leafnodes"] === 0;
@@ -193,7 +193,7 @@ describe.skipIf(previousReleaseProblem(release) !== null)("release 1.9", () => {
     const [port = 0] = freePorts(1);
     await using _hub = await startHub(port, old.command);
     {
-      await using extending = await start(leafConfig(port, ""));
+      await using extending = await start(leafConfig(port, "extension_hint: will_extend"));
       await untilUnhealthy(extending, "hub");
     }
     await using leaf = await start(leafConfig(port, "domain: edge"));
