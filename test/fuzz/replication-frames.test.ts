@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { concatBytes } from "../../src/base/bytes.ts";
+import { protocolLevel } from "../../src/formats/protocol-level.ts";
 import { entryKind } from "../../src/raft/entry.ts";
 import type { MemberId } from "../../src/raft/members.ts";
 import { type FrameItem, FrameWriter, readFrame } from "../../src/replication/frame.ts";
@@ -29,7 +30,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
     {
       kind: "heartbeat",
       incarnation: random.below(3),
-      level: random.below(7),
+      level: protocolLevel - 1 + random.below(7),
       wallMillis: term * 1e12,
       fitness: Array.from({ length: random.below(12) }, (_, at) => random.below(5 ** (at + 1))),
       notLeading: [{ group: "one", from: other, term }],

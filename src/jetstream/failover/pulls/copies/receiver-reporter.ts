@@ -282,7 +282,7 @@ export class ReceiverReporter implements Reporter {
     for (const peer of group.peers) {
       const queued = group.paths.hasQueuedResponses(peer) ? (this.#queuedBytes.get(peer) ?? 0) : 0;
       this.#queuedBytes.set(peer, queued + bytes.length);
-      if (takesReports(group, peer) && (isOfHandover || queued < maxQueuedReportBytes)) {
+      if (group.isUp(peer) && (isOfHandover || queued < maxQueuedReportBytes)) {
         group.sendToReplica(isOfHandover ? "request" : "response", peer, bytes);
       } else {
         this.#absent.add(peer);
