@@ -33,7 +33,6 @@ export interface Committer {
    * Whether a plain draft may be proposed with `replaces` set. If not, the caller must use `evict`.
    */
   readonly takesReplacing: boolean;
-  readonly takesTier: boolean;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false
    * if it does not exist, and throws UnreadableError if it cannot be read. `subject` is null if the
@@ -116,7 +115,6 @@ export class LocalCommitter implements Committer {
   readonly waitingMessages = 0;
   readonly waitingBytes = 0;
   readonly takesReplacing = true;
-  readonly takesTier = true;
   readonly #target: CommitTarget;
   readonly #store: MessageStore;
   readonly #log: EntryLog | null;

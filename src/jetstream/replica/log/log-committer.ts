@@ -50,7 +50,6 @@ interface Proposal extends ProposedEntry {
 const minPurgedMessages = 8;
 
 export class LogCommitter implements Committer {
-  readonly takesTier = true;
   proposed = 0;
   settled = 0;
   waitingBytes = 0;

@@ -88,12 +88,12 @@ export function digestOf({ below, present, lost, hashes }: Inventory): number {
  * state "lost" throughout.
  */
 export function* uniformRanges(
-  inventories: readonly (Inventory | null)[],
+  inventories: readonly Inventory[],
   from: number,
   below: number,
 ): Generator<{ first: number; last: number; states: readonly SequenceState[] }> {
   const starts = new Set([from, below]);
-  for (const { present, lost } of inventories.filter((one) => one !== null)) {
+  for (const { present, lost } of inventories) {
     for (const [first, last] of [...eachRun(present), ...eachRun(lost)]) {
       starts.add(first).add(last + 1);
     }
@@ -108,8 +108,8 @@ export function* uniformRanges(
   }
 }
 
-function stateIn(inventory: Inventory | null, sequence: number): SequenceState {
-  if (inventory === null || includes(inventory.lost, sequence)) {
+function stateIn(inventory: Inventory, sequence: number): SequenceState {
+  if (includes(inventory.lost, sequence)) {
     return "lost";
   }
   return includes(inventory.present, sequence) ? "present" : "removed";

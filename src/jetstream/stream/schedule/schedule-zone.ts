@@ -5,11 +5,6 @@ const ianaName = /^[A-Za-z][A-Za-z0-9_+-]*(?:\/[A-Za-z0-9_+-]+)*$/;
 /** Zone databases repeat their zones in these directories. */
 const variantDirectory = /^(?:posix|right)\//;
 
-/** Whether this is one of the names that Go accepts besides the IANA names. */
-export function isZoneAlias(name: string): boolean {
-  return name === "Local" || variantDirectory.test(name);
-}
-
 export class ScheduleZone {
   static readonly utc: ScheduleZone = new ScheduleZone("UTC");
   readonly #id: string;

@@ -378,11 +378,7 @@ export class Uploader implements Disposable {
         onUnused();
         this.#term.check();
       }
-      this.#startProblem =
-        obstacle?.() ??
-        (stream.committer.takesTier || tier.archive !== null
-          ? null
-          : "a replica is down, or runs a release without tiered storage");
+      this.#startProblem = obstacle?.() ?? null;
       if (this.#startProblem === null) {
         return;
       }
