@@ -8,7 +8,7 @@ import { noRespondersError } from "../client/client-connection.ts";
 import { type Change, isChange } from "../definitions/comparison.ts";
 import type { Outcome } from "../definitions/outcome.ts";
 import { readDefinitionsFile } from "../definitions/read-definitions.ts";
-import { Reconciler } from "../definitions/reconciler.ts";
+import { Reconciler, type Requester } from "../definitions/reconciler.ts";
 import { movesIn, type SubjectMove } from "../definitions/subject-moves.ts";
 import { type Login, logIn } from "./client-login.ts";
 import {
@@ -42,7 +42,11 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
   const { account, assets } = readDefinitionsFile(path, deps.ports);
   using login = await logIn(deps.host, line.flags);
   checkAccount(account, login);
-  const reconciler = new Reconciler(login.client, login.prefix, false);
+  const client: Requester = {
+    request: (request) => login.client.request(request),
+    pause: (millis) => new Promise<void>((resolve) => deps.host.timers.after(millis, resolve)),
+  };
+  const reconciler = new Reconciler(client, login.prefix, false);
   const comparisons = await reconciler.compare(assets);
   const failed = comparisons.find((comparison) => comparison.kind === "failed");
   if (failed !== undefined) {
@@ -73,10 +77,10 @@ async function run(line: CommandLine, deps: CommandDeps): Promise<number> {
     );
     return 1;
   }
-  for (const warning of await reconciler.checkPermissions(changes)) {
+  for (const warning of await reconciler.checkPermissions(changes, assets)) {
     deps.fail(printable(`warning: ${warning}`));
   }
-  const outcomes = await reconciler.perform(changes);
+  const outcomes = await reconciler.perform(changes, assets);
   const errors = [
     ...outcomes.flatMap(errorsOf),
     ...outcomes.flatMap(({ returned }) => returned ?? []),

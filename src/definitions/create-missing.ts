@@ -7,7 +7,7 @@ import type { Log } from "../ports/log.ts";
 import { type Change, isChange } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import type { Difference } from "./differences.ts";
-import { awaitsConsumers } from "./executor.ts";
+import { awaitsReaders } from "./executor.ts";
 import { Reconciler, type Requester } from "./reconciler.ts";
 
 export interface Unfinished {
@@ -36,10 +36,14 @@ const temporaryCodes: readonly (number | null)[] = [
   ...raceCodes,
 ];
 
-/** Makes one attempt. Returns the definitions that may still be missing. */
+/**
+ * Makes one attempt. Returns those of the `definitions` that may still be missing. `file` has all
+ * that were declared.
+ */
 export async function createMissing(
   client: Requester,
   definitions: readonly Definition[],
+  file: readonly Definition[],
   log: Pick<Log, "notice" | "warn">,
 ): Promise<readonly Unfinished[]> {
   const reconciler = new Reconciler(client);
@@ -82,12 +86,12 @@ export async function createMissing(
     }
     const blocker = failedLookups.get(definition.stream);
     if (change.isInterrupted && blocker) {
-      fail(definition, "create", { ...blocker, description: awaitsConsumers });
+      fail(definition, "create", { ...blocker, description: awaitsReaders });
     } else if (change.isInterrupted) {
       changes.push({ ...change, differences: change.differences.slice(0, steps) });
     }
   }
-  for (const { change, failure, overridden } of await reconciler.perform(changes)) {
+  for (const { change, failure, overridden } of await reconciler.perform(changes, file)) {
     if (failure !== null) {
       fail(change.definition, "create", failure);
       continue;

@@ -52,7 +52,7 @@ export async function applySafeUpdates(
   const changes = (await reconciler.compare(safe))
     .filter(isChange)
     .filter((change) => skipUnsafe(change).length === 0);
-  for (const { change, failure, returned } of await reconciler.perform(changes)) {
+  for (const { change, failure, returned } of await reconciler.perform(changes, safe)) {
     const differences = differencesIn(change);
     if (differences.length > 0 && failure !== null) {
       skip(change, differences, failure.description);

@@ -2,101 +2,226 @@
 // to skip and which to repeat.
 
 import { unreachable } from "../base/assert.ts";
+import { accepted } from "../base/result.ts";
 import { type ApiFailure, apiErrorCode } from "../client/api-request.ts";
+import { extensionIn } from "../client/midge-extension.ts";
+import { Fields } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
+import { awaitConnection, type StreamObserver } from "./declared-copies.ts";
 import { inParallel } from "./in-parallel.ts";
 import { failed, type Outcome, outcomeOf, type Send } from "./outcome.ts";
 import { hasPendingRetention, withFinalRetention } from "./pending-retention.ts";
-import type { Completion, Step, Write } from "./plan.ts";
+import type { Completion, Opening, Plan, Readers, Step, Write } from "./plan.ts";
+import { type MissingReader, StagedStreams } from "./staged-streams.ts";
+import { filtersOf } from "./update-rules.ts";
 
-export const awaitsConsumers = "it has limits retention until all its consumers exist";
+export const awaitsReaders = "it has limits retention until all its consumers and copies exist";
 
-/** Continues after a failure, except with the consumers of a stream that was not created. */
+export interface ExecutorDeps extends StreamObserver {
+  readonly send: Send;
+  /** False if nats-server may respond. */
+  readonly isOwnServer: boolean;
+}
+
+/**
+ * Continues after a failure, except with the changes that depend on it. Returns the outcomes in the
+ * order of `changes`, from which the plan was made.
+ */
 export async function execute(
-  steps: readonly Step[],
-  send: Send,
-): Promise<ReadonlyMap<Change, Outcome>> {
-  const executor = new Executor(send);
-  for (const step of steps) {
-    await executor.run(step);
+  changes: readonly Change[],
+  plan: Plan,
+  deps: ExecutorDeps,
+): Promise<readonly Outcome[]> {
+  const executor = new Executor(plan, deps);
+  let due: ReadonlySet<Change> | null = null;
+  for (;;) {
+    for (const step of plan.steps) {
+      await executor.run(step, due);
+    }
+    const outcomes = changes.flatMap((change) => executor.outcomeOf(change) ?? []);
+    const blocked = blockedByLaterStep(outcomes);
+    if (blocked.length === 0 || blocked.length >= (due?.size ?? Number.POSITIVE_INFINITY)) {
+      return outcomes;
+    }
+    due = new Set(blocked);
   }
-  return executor.outcomes;
 }
 
 class Executor {
-  readonly outcomes: Map<Change, Outcome> = new Map();
-  readonly #send: Send;
+  readonly #deps: ExecutorDeps;
+  readonly #plan: Plan;
+  readonly #staged: StagedStreams;
+  readonly #writes: Map<Change, Outcome> = new Map();
+  readonly #completions: Map<Change, Outcome> = new Map();
   /** The result of the latest attempt to create each stream: its failure, or null. */
   readonly #creations: Map<string, ApiFailure | null> = new Map();
 
-  constructor(send: Send) {
-    this.#send = send;
+  constructor(plan: Plan, deps: ExecutorDeps) {
+    this.#deps = deps;
+    this.#plan = plan;
+    this.#staged = new StagedStreams(plan.staged, deps.send);
   }
 
-  async run(step: Step): Promise<void> {
+  /** An interrupted creation is completed even after a rejected update, which is still reported. */
+  outcomeOf(change: Change): Outcome | undefined {
+    const written = this.#staged.outcomeOf(change) ?? this.#writes.get(change);
+    return written?.failure ? written : (this.#completions.get(change) ?? written);
+  }
+
+  /** A further attempt repeats only the changes in `due`. */
+  async run(step: Step, due: ReadonlySet<Change> | null): Promise<void> {
+    const isDue = (change: Change): boolean => due?.has(change) ?? true;
     switch (step.kind) {
       case "write": {
-        const due = step.writes.filter(({ change }) => this.outcomes.get(change)?.failure !== null);
-        await inParallel(due, (write) => this.#write(write));
+        const writes = step.writes.filter(
+          ({ change, whole }) =>
+            isDue(whole ?? change) && this.#writes.get(change)?.failure !== null,
+        );
+        await inParallel(writes, (write) => this.#write(write));
         // A subject that moves between two streams is free only after the other update.
-        const overlapping = due.filter(
-          ({ change }) => this.#failureOf(change)?.code === apiErrorCode.subjectOverlap,
+        const overlapping = writes.filter(
+          ({ change }) => this.#writes.get(change)?.failure?.code === apiErrorCode.subjectOverlap,
         );
         await inParallel(overlapping, (write) => this.#write(write));
         return;
       }
-      case "complete":
-        await inParallel(step.completions, (completion) => this.#complete(completion));
+      case "open":
+        await inParallel(
+          step.openings.filter(({ update }) => isDue(update.change)),
+          (opening) => this.#open(opening),
+        );
         return;
+      case "complete":
+      case "completeOnNatsServer": {
+        const completions = step.completions.filter(
+          ({ change }) =>
+            isDue(change) &&
+            this.#completions.get(change)?.failure !== null &&
+            !this.#creations.get(change.definition.stream),
+        );
+        await inParallel(completions, (completion) =>
+          step.kind === "complete"
+            ? this.#complete(completion)
+            : this.#completeOnNatsServer(completion),
+        );
+        return;
+      }
       default:
         unreachable(step);
     }
   }
 
-  async #write({ change, config }: Write): Promise<void> {
+  async #write({ change, config, after }: Write): Promise<void> {
     const { stream, consumer } = change.definition;
     const action = change.kind === "missing" ? "create" : "update";
     if (consumer === null) {
-      const reply = await this.#send(`STREAM.${action.toUpperCase()}.${stream}`, config);
-      this.outcomes.set(change, outcomeOf(change, reply));
+      const outcome = outcomeOf(
+        change,
+        await this.#deps.send(`STREAM.${action.toUpperCase()}.${stream}`, config),
+      );
+      this.#writes.set(change, outcome);
       if (action === "create") {
-        this.#creations.set(stream, this.#failureOf(change));
+        this.#creations.set(stream, outcome.failure);
       }
       return;
     }
-    const blocker = this.#creations.get(stream);
     const body = { stream_name: stream, config, action };
+    const blocker = this.#blockerOf(change, after);
     const outcome = blocker
-      ? failed(change, { ...blocker, description: "its stream was not created" })
-      : outcomeOf(change, await this.#send(`CONSUMER.CREATE.${stream}.${consumer}`, body));
-    this.outcomes.set(change, outcome);
+      ? failed(change, blocker)
+      : outcomeOf(change, await this.#deps.send(`CONSUMER.CREATE.${stream}.${consumer}`, body));
+    this.#writes.set(change, outcome);
   }
 
-  async #complete({ change, consumers }: Completion): Promise<void> {
-    if (this.#creations.get(change.definition.stream)) {
+  #blockerOf(change: Change, after: Change | undefined): ApiFailure | null {
+    const uncreated = this.#creations.get(change.definition.stream);
+    if (uncreated) {
+      return { ...uncreated, description: "its stream was not created" };
+    }
+    const unchanged = after && this.outcomeOf(after)?.failure;
+    if (!unchanged) {
+      return null;
+    }
+    const description = "it keeps its former subjects until its stream is updated";
+    return this.#firstPartFailureOf(change) ?? { ...unchanged, description };
+  }
+
+  async #open(opening: Opening): Promise<void> {
+    await this.#staged.open(opening.update, await this.#missingOf(opening));
+  }
+
+  async #complete(completion: Completion): Promise<void> {
+    const [missing] = await this.#missingOf(completion);
+    if (missing === undefined) {
+      await this.#setFinalRetention(completion.change, true);
+    } else {
+      const description = `${awaitsReaders}, and lacks ${missing.failure.description}`;
+      this.#completions.set(
+        completion.change,
+        failed(completion.change, { ...missing.failure, description }),
+      );
+    }
+  }
+
+  /** The stream cannot wait for a failed consumer, because its copies connect in the next round. */
+  async #completeOnNatsServer({ change }: Completion): Promise<void> {
+    if (!this.#deps.isOwnServer) {
+      await this.#setFinalRetention(change, false);
+    }
+  }
+
+  async #setFinalRetention(change: Change, isForMidge: boolean): Promise<void> {
+    const { definition } = change;
+    const info = await this.#deps.describe(definition.stream);
+    if (!isForMidge && (!info.ok || extensionIn(info.value) !== null)) {
       return;
     }
-    const blocker = consumers.map((one) => this.#failureOf(one)).find((one) => one !== null);
-    const outcome = blocker
-      ? failed(change, { ...blocker, description: awaitsConsumers })
-      : outcomeOf(change, await this.#setFinalRetention(change));
-    // An interrupted creation is completed even after a rejected update, which is still reported.
-    if (this.#failureOf(change) === null) {
-      this.outcomes.set(change, outcome);
-    }
-  }
-
-  async #setFinalRetention({ definition }: Change): ReturnType<Send> {
-    const { stream } = definition;
+    const current = info.ok ? accepted(new Fields(info.value).object("config") ?? {}) : info;
     // Another server with the same definitions may have completed the stream in the meantime.
-    const current = await this.#send(`STREAM.INFO.${stream}`);
-    return current.ok && hasPendingRetention(current.value)
-      ? this.#send(`STREAM.UPDATE.${stream}`, withFinalRetention(definition, current.value))
-      : current;
+    const reply =
+      current.ok && hasPendingRetention(current.value)
+        ? await this.#deps.send(
+            `STREAM.UPDATE.${definition.stream}`,
+            withFinalRetention(definition, current.value),
+          )
+        : current;
+    this.#completions.set(change, outcomeOf(change, reply));
   }
 
-  #failureOf(change: Change): ApiFailure | null {
-    return this.outcomes.get(change)?.failure ?? null;
+  /** Waits until the copies have connected. */
+  async #missingOf({ consumers, copies }: Readers): Promise<readonly MissingReader[]> {
+    const missing = consumers.flatMap((change) => {
+      const { label, given } = change.definition;
+      const failure = this.#writes.get(change)?.failure;
+      return failure
+        ? { failure: { ...failure, description: label }, filters: filtersOf(given) }
+        : [];
+    });
+    for (const copy of copies) {
+      const failure =
+        (copy.change && this.#sourcesFailureOf(copy.change)) ??
+        (await awaitConnection(copy, this.#deps));
+      if (failure !== null) {
+        const description = `its copy ${copy.copy} (${failure.description})`;
+        return [...missing, { failure: { ...failure, description }, filters: [">"] }];
+      }
+    }
+    return missing;
+  }
+
+  #sourcesFailureOf(change: Change): ApiFailure | null {
+    const update = this.#plan.staged.find((one) => one.change === change);
+    if (update === undefined) {
+      return this.#writes.get(change)?.failure ?? null;
+    }
+    return update.awaitsReaders
+      ? this.#staged.sourcesFailureOf(change)
+      : this.#firstPartFailureOf(change);
+  }
+
+  #firstPartFailureOf(change: Change): ApiFailure | null {
+    const part = this.#plan.firstParts.get(change);
+    return (part && this.#writes.get(part)?.failure) ?? null;
   }
 }
 
@@ -113,10 +238,10 @@ const dependencyCodes: readonly (number | null)[] = [
 ];
 
 /**
- * Returns the failed changes of each stream that lacked something which a later round may have
+ * Returns the failed changes of each stream that lacked something which a later step may have
  * provided: a free subject, storage, or the stream for a dead letter subject.
  */
-export function blockedByLaterRound(outcomes: readonly Outcome[]): readonly Change[] {
+function blockedByLaterStep(outcomes: readonly Outcome[]): readonly Change[] {
   const failures = outcomes.filter(({ failure }) => failure !== null);
   return [...Map.groupBy(failures, ({ change }) => change.definition.stream).values()]
     .filter((group) =>

@@ -1,6 +1,7 @@
 // Reads the streams and durable consumers of an account through the JetStream API, and returns them
 // as a definitions file. `midge definitions` and the dashboard both use it.
 
+import type { ClientConnection } from "../client/client-connection.ts";
 import { pushAll } from "../base/lists.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { utf8Bytes } from "../base/text.ts";
@@ -14,7 +15,6 @@ import {
 import type { FieldKinds } from "./field-kinds.ts";
 import { consumerFields, streamFields } from "./fields.ts";
 import { inParallel } from "./in-parallel.ts";
-import type { Requester } from "./reconciler.ts";
 import { definitionsText } from "./write-definitions.ts";
 
 /** Shorter than the idle timeout of the monitoring port, on which the dashboard waits. */
@@ -39,18 +39,18 @@ export interface Exported {
 
 /** Fails if a stream cannot be read. */
 export function exportDefinitions(
-  client: Requester,
+  client: Pick<ClientConnection, "request">,
   query: ExportQuery,
 ): Promise<Result<Exported, string>> {
   return new Export(client, query).run();
 }
 
 class Export {
-  readonly #client: Requester;
+  readonly #client: Pick<ClientConnection, "request">;
   readonly #query: ExportQuery;
   readonly #omissions: string[] = [];
 
-  constructor(client: Requester, query: ExportQuery) {
+  constructor(client: Pick<ClientConnection, "request">, query: ExportQuery) {
     this.#client = client;
     this.#query = query;
   }

@@ -3,84 +3,204 @@
 
 import type { JsonObject } from "../formats/json-fields.ts";
 import type { Change } from "./comparison.ts";
+import { type AwaitedCopy, copiesIn } from "./declared-copies.ts";
+import type { Definition } from "./definition.ts";
 import { updatedConfig } from "./differences.ts";
 import { withPendingRetention } from "./pending-retention.ts";
+import {
+  differs,
+  gainsSubjects,
+  losesSubjects,
+  partOf,
+  retentionOf,
+  type StagedUpdate,
+  stagedUpdatesIn,
+  wideningOf,
+} from "./staged-updates.ts";
 import { originsIn, textsIn } from "./update-rules.ts";
 
 /** Creates or updates one stream or consumer. */
 export interface Write {
   readonly change: Change;
   readonly config: JsonObject;
+  /** For the first of a consumer's two updates: the whole change. */
+  readonly whole?: Change;
+  /** The write is skipped if this change has failed. */
+  readonly after?: Change;
 }
 
-/** Gives a stream that is created in steps its final retention. */
-export interface Completion {
-  readonly change: Change;
-  /** If one of these consumers has failed, the stream keeps limits retention. */
+/** The consumers and copies without which a stream would drop messages. */
+export interface Readers {
   readonly consumers: readonly Change[];
+  /** `change` creates the copy or changes its sources, if the file does either. */
+  readonly copies: readonly (AwaitedCopy & { readonly change: Change | null })[];
 }
 
-/** The requests of one step are sent concurrently, after all those of the step before it. */
+/** Gives a stream that is created in steps its final retention, once its readers exist. */
+export interface Completion extends Readers {
+  readonly change: Change;
+}
+
+/** Sends the rest of a staged update, once the stream's readers exist. */
+export interface Opening extends Readers {
+  readonly update: StagedUpdate;
+}
+
+/**
+ * The requests of one step are sent concurrently, after all those of the step before it.
+ * "completeOnNatsServer" completes origins before their copies are created, because nats-server
+ * gives a copy a durable consumer only if the origin has interest retention.
+ */
 export type Step =
   | { readonly kind: "write"; readonly writes: readonly Write[] }
-  | { readonly kind: "complete"; readonly completions: readonly Completion[] };
+  | { readonly kind: "open"; readonly openings: readonly Opening[] }
+  | {
+      readonly kind: "complete" | "completeOnNatsServer";
+      readonly completions: readonly Completion[];
+    };
+
+export interface Plan {
+  readonly steps: readonly Step[];
+  readonly staged: readonly StagedUpdate[];
+  /** The first part of each staged update that has one. */
+  readonly firstParts: ReadonlyMap<Change, Change>;
+}
 
 /**
  * `changes` has the stored and the wanted state of each entry, and must include every missing
- * consumer of its streams. The new interest streams in `createOnly` get their retention at once.
- *
- * A consumer that is created before its stream's update appears again after it, because it may
- * depend on another change. The executor skips a write that has already succeeded.
+ * consumer of its streams. `definitions` is the whole file. The new interest streams in
+ * `createOnly` get their retention at once.
  */
-export function planSteps(
+export function planOf(
   changes: readonly Change[],
+  definitions: readonly Definition[],
   createOnly: ReadonlySet<string>,
-): readonly Step[] {
-  const origins = new Set(changes.flatMap(originsOf));
-  return [consumersBeforeSubjects(changes), ...roundsOf(changes)].flatMap((round) =>
-    stepsOfRound(round, origins, createOnly),
+): Plan {
+  const copies = copiesIn(definitions);
+  const staged = stagedUpdatesIn(changes, copies);
+  const { firstParts, postponed, narrowings } = splitOf(changes, staged);
+  const first = changes.flatMap(
+    (change) => firstParts.get(change) ?? (postponed.has(change) ? [] : change),
   );
-}
-
-/**
- * Plans a second attempt at the `blocked` changes, which have failed for lack of something that a
- * later round may have provided. A plan of one round needs none, unless a stream is updated last.
- */
-export function planRetry(
-  changes: readonly Change[],
-  blocked: readonly Change[],
-  createOnly: ReadonlySet<string>,
-): readonly Step[] {
-  const origins = new Set(changes.flatMap(originsOf));
-  const hasLateUpdate =
-    [...roundsOf(changes)].length > 1 || changes.some((change) => stageOf(change) === "retention");
-  // An origin cannot begin with limits retention now, because its copies are trying to connect.
-  return hasLateUpdate ? stepsOfRound(blocked, origins, createOnly.union(origins)) : [];
-}
-
-/** `origins` names the streams from which a stream of any round copies. */
-function stepsOfRound(
-  changes: readonly Change[],
-  origins: ReadonlySet<string>,
-  createOnly: ReadonlySet<string>,
-): readonly Step[] {
-  const stepwise = createdInSteps(changes).difference(createOnly);
+  const readersOf = readersIn(changes, copies, firstParts);
+  const stepwise = createdInSteps(changes, definitions).difference(createOnly);
   const isInSteps = (change: Change): boolean =>
     change.kind === "missing"
       ? change.definition.consumer === null && stepwise.has(change.definition.stream)
       : change.isInterrupted;
-  const stages = Map.groupBy(changes.filter(needsWrite), stageOf);
-  const steps = stageOrder.flatMap((name): Step[] => {
-    const writes = stages.get(name)?.map((change) => writeOf(change, isInSteps(change)));
-    return writes === undefined ? [] : [{ kind: "write", writes }];
+  const wholes = new Map(narrowings.map(({ change }) => [firstParts.get(change), change]));
+  const write = (change: Change): Write => {
+    const whole = wholes.get(change);
+    return { ...writeOf(change, isInSteps(change)), ...(whole && { whole }) };
+  };
+  const completionsIn = (list: readonly Change[], isOrigin: boolean): readonly Completion[] =>
+    list
+      .filter((change) => isInSteps(change) && copies.has(change.definition.stream) === isOrigin)
+      .map((change) => ({ change, ...readersOf(change) }));
+  const rounds = [...roundsOf(first, queuesIn(definitions))].flatMap((round): Step[] => {
+    const stages = Map.groupBy(round.filter(needsWrite), stageOf);
+    return [
+      ...stageOrder.map(
+        (name) => ({ kind: "write", writes: stages.get(name)?.map(write) ?? [] }) as const,
+      ),
+      { kind: "complete", completions: completionsIn(round, false) },
+      { kind: "completeOnNatsServer", completions: completionsIn(round, true) },
+    ];
   });
-  const newConsumers = newConsumersIn(changes);
-  const completions = changes.filter(isInSteps).map((change) => {
-    const { stream } = change.definition;
-    // An origin cannot wait for a failed consumer, because its copies connect in the next round.
-    return { change, consumers: origins.has(stream) ? [] : (newConsumers.get(stream) ?? []) };
+  const openings = staged
+    .filter(({ awaitsReaders }) => awaitsReaders)
+    .map((update) => ({ update, ...readersOf(update.change) }));
+  const steps: Step[] = [
+    ...rounds,
+    ...[...wavesOf(openings)].map((wave) => ({ kind: "open", openings: wave }) as const),
+    { kind: "write", writes: narrowings },
+    { kind: "complete", completions: completionsIn(changes, true) },
+  ];
+  return { steps: steps.filter((step) => !isEmpty(step)), staged, firstParts };
+}
+
+function isEmpty(step: Step): boolean {
+  return step.kind === "write"
+    ? step.writes.length === 0
+    : step.kind !== "open" && step.completions.length === 0;
+}
+
+interface Split {
+  readonly firstParts: ReadonlyMap<Change, Change>;
+  /** The changes that are completed after the rounds. */
+  readonly postponed: ReadonlySet<Change>;
+  readonly narrowings: readonly Write[];
+}
+
+/** An interest stream would drop the messages of a subject that it keeps longer than a consumer. */
+function splitOf(changes: readonly Change[], staged: readonly StagedUpdate[]): Split {
+  const firstParts = new Map<Change, Change>();
+  const interestStreams = new Map<string, Change>();
+  for (const update of staged) {
+    const { change } = update;
+    const part = partOf(update, update.withheld);
+    if (part.differences.length > 0) {
+      firstParts.set(change, part);
+    }
+    if (retentionOf(change) === "interest") {
+      interestStreams.set(change.definition.stream, change);
+    }
+  }
+  const narrowings = changes.filter(losesSubjects).flatMap((change) => {
+    const after = interestStreams.get(change.definition.stream);
+    const widening = wideningOf(change);
+    if (after === undefined || widening === change) {
+      return [];
+    }
+    if (widening !== null) {
+      firstParts.set(change, widening);
+    }
+    return { ...writeOf(change, false), after };
   });
-  return completions.length === 0 ? steps : [...steps, { kind: "complete", completions }];
+  const postponed = new Set([...staged, ...narrowings].map(({ change }) => change));
+  return { firstParts, postponed, narrowings };
+}
+
+function readersIn(
+  changes: readonly Change[],
+  copies: ReadonlyMap<string, readonly string[]>,
+  firstParts: ReadonlyMap<Change, Change>,
+): (change: Change) => Readers {
+  const consumers = Map.groupBy(changes.filter(gainsSubjects), (one) => one.definition.stream);
+  const connecting = new Map(
+    changes
+      .filter(
+        (one) =>
+          one.definition.consumer === null && (one.kind === "missing" || differs(one, "sources")),
+      )
+      .map((change) => [change.definition.stream, change]),
+  );
+  return ({ kind, definition: { stream: origin } }) => ({
+    consumers: (consumers.get(origin) ?? []).map((change) => firstParts.get(change) ?? change),
+    copies: (copies.get(origin) ?? []).map((copy) => {
+      const change = connecting.get(copy) ?? null;
+      const isNew =
+        change !== null &&
+        (change.kind === "missing" || !originsIn(change.config).includes(origin));
+      return { origin, copy, change, isOlderThanOrigin: kind === "missing" && !isNew };
+    }),
+  });
+}
+
+/** A stream follows the copies whose sources are withheld too, unless they source each other. */
+function* wavesOf(openings: readonly Opening[]): Generator<readonly Opening[]> {
+  for (let remaining = openings; remaining.length > 0; ) {
+    const closed = new Set<Change | null>(remaining.map(({ update }) => update.change));
+    const waits = ({ copies }: Opening): boolean => copies.some(({ change }) => closed.has(change));
+    const ready = remaining.filter((opening) => !waits(opening));
+    yield ready.length > 0 ? ready : remaining;
+    remaining = ready.length > 0 ? remaining.filter(waits) : [];
+  }
+}
+
+function queuesIn(definitions: readonly Definition[]): ReadonlySet<string> {
+  const queues = definitions.filter(({ given }) => given["retention"] === "workqueue");
+  return new Set(queues.map(({ stream }) => stream));
 }
 
 /** An interrupted creation may lack only its completion. */
@@ -100,52 +220,36 @@ function writeOf(change: Change, isInSteps: boolean): Write {
   return { change, config: isPending ? withPendingRetention(defined) : defined };
 }
 
-/** Returns the missing consumers by the name of their stream. */
-function newConsumersIn(changes: readonly Change[]): ReadonlyMap<string, readonly Change[]> {
-  return Map.groupBy(
-    changes.filter(({ kind, definition }) => kind === "missing" && definition.consumer !== null),
-    ({ definition }) => definition.stream,
-  );
-}
-
 /**
- * Returns the missing consumers of the interest streams whose subjects change. Such a stream would
- * drop the messages of an added subject until they exist. A consumer that is to inherit new
- * `consumer_limits` must wait for the update.
+ * Returns the names of the missing interest streams that have consumers or copies. A counter stream
+ * is left out, because a server would accept its first step and reject only the last.
  */
-function consumersBeforeSubjects(changes: readonly Change[]): readonly Change[] {
-  const newConsumers = newConsumersIn(changes);
-  return changes.flatMap((change) => {
-    if (change.kind === "missing" || change.config["retention"] !== "interest") {
-      return [];
-    }
-    const fields = change.differences.map(({ field }) => field);
-    return fields.includes("subjects") && !fields.includes("consumer_limits")
-      ? (newConsumers.get(change.definition.stream) ?? [])
-      : [];
-  });
-}
-
-/**
- * Returns the names of the missing interest streams that have consumers. A counter stream is left
- * out, because a server would accept its first step and reject only the last.
- */
-export function createdInSteps(changes: readonly Change[]): ReadonlySet<string> {
+export function createdInSteps(
+  changes: readonly Change[],
+  definitions: readonly Definition[],
+): ReadonlySet<string> {
   const streams = changes
     .filter((one) => one.kind === "missing" && awaitsInterestRetention(one))
     .filter(({ definition }) => definition.given["allow_msg_counter"] !== true);
-  return new Set(streams.map((one) => one.definition.stream)).intersection(newConsumersIn(changes));
+  const read = namesOf(changes.filter(gainsSubjects)).union(copiesIn(definitions));
+  return namesOf(streams).intersection(read);
+}
+
+function namesOf(changes: readonly Change[]): Set<string> {
+  return new Set(changes.map(({ definition }) => definition.stream));
 }
 
 /**
- * Defers the changes of a stream that copies from a new interest stream until that one is complete.
- * A mirror or source that connects while its origin has limits retention gets no durable consumer,
- * so the origin would never keep messages for it.
+ * Defers the changes of a stream that copies from a new interest stream, until that one and its
+ * consumers exist. A copy of one of the `queues` waits for its workers, whose jobs it would drain.
  */
-function* roundsOf(changes: readonly Change[]): Generator<readonly Change[]> {
+function* roundsOf(
+  changes: readonly Change[],
+  queues: ReadonlySet<string>,
+): Generator<readonly Change[]> {
   for (let remaining = changes; remaining.length > 0; ) {
-    const namesOf = (list: readonly Change[]) => new Set(list.map((one) => one.definition.stream));
-    const incomplete = namesOf(remaining.filter(awaitsInterestRetention));
+    const unworked = namesOf(remaining.filter(gainsSubjects)).intersection(queues);
+    const incomplete = namesOf(remaining.filter(awaitsInterestRetention)).union(unworked);
     const copies = remaining.filter((one) => originsOf(one).some((name) => incomplete.has(name)));
     const waiting = withNewCopies(namesOf(copies), remaining);
     const isDeferred = (change: Change): boolean => waiting.has(change.definition.stream);
@@ -189,7 +293,7 @@ function earlyUpdateOf(change: Change): readonly Change[] {
   if (change.kind === "missing" || change.definition.consumer !== null) {
     return [];
   }
-  // Interest retention waits for the stream's consumers.
+  // An interrupted creation gets interest retention only at its completion.
   const isEarly = (field: string): boolean =>
     field === "retention"
       ? change.definition.given[field] === "limits"
@@ -218,10 +322,9 @@ function originsOf({ definition }: Change): readonly string[] {
 
 /**
  * Updates come first, because they free subjects and storage. A mirror inherits from its origin,
- * and a dead letter subject needs its stream. A stream changes to interest retention last, or it
- * would discard the messages that its new consumers are to receive.
+ * and a dead letter subject needs its stream.
  */
-const stageOrder = ["updates", "streams", "copies", "consumers", "retention"] as const;
+const stageOrder = ["updates", "streams", "copies", "consumers"] as const;
 
 function stageOf(change: Change): (typeof stageOrder)[number] {
   const { consumer, given } = change.definition;
@@ -231,7 +334,5 @@ function stageOf(change: Change): (typeof stageOrder)[number] {
   if (change.kind === "missing") {
     return given["mirror"] || given["sources"] ? "copies" : "streams";
   }
-  return change.differences.some(({ field, risk }) => field === "retention" && risk !== null)
-    ? "retention"
-    : "updates";
+  return "updates";
 }

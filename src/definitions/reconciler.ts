@@ -8,25 +8,21 @@ import { utf8Bytes } from "../base/text.ts";
 import { type ApiFailure, requestApi } from "../client/api-request.ts";
 import { type ClientConnection, timeoutError } from "../client/client-connection.ts";
 import { extensionHeaders, extensionIn } from "../client/midge-extension.ts";
-import {
-  Fields,
-  isJsonObject,
-  type JsonObject,
-  parseRelayedObject,
-} from "../formats/json-fields.ts";
+import { Fields, type JsonObject, parseRelayedObject } from "../formats/json-fields.ts";
 import { type Change, type Comparison, comparisonOf } from "./comparison.ts";
 import type { Definition } from "./definition.ts";
 import { subjectsDefinedIn } from "./differences.ts";
-import { blockedByLaterRound, execute } from "./executor.ts";
+import { execute } from "./executor.ts";
 import { inParallel, maxConcurrentRequests } from "./in-parallel.ts";
 import type { Outcome, Send } from "./outcome.ts";
-import { createdInSteps, planRetry, planSteps } from "./plan.ts";
+import { createdInSteps, planOf } from "./plan.ts";
 import { returnSubjects } from "./subject-moves.ts";
-import { withdrawUnconsumed } from "./unconsumed-subjects.ts";
 
 const timeoutMillis = 10_000;
 
-export type Requester = Pick<ClientConnection, "request">;
+export interface Requester extends Pick<ClientConnection, "request"> {
+  pause(millis: number): Promise<unknown>;
+}
 
 export class Reconciler {
   readonly #client: Requester;
@@ -54,9 +50,7 @@ export class Reconciler {
   async compare(definitions: readonly Definition[]): Promise<readonly Comparison[]> {
     const streams = new Map<string, Result<JsonObject, ApiFailure>>();
     const names = [...new Set(definitions.map(({ stream }) => stream))];
-    await inParallel(names, async (name) =>
-      streams.set(name, await this.#responseTo(`STREAM.INFO.${name}`, undefined, extensionHeaders)),
-    );
+    await inParallel(names, async (name) => streams.set(name, await this.#describe(name)));
     const definedSubjects = subjectsDefinedIn(definitions);
     return inParallel(definitions, async (definition) => {
       const { stream, consumer } = definition;
@@ -75,11 +69,14 @@ export class Reconciler {
   }
 
   /**
-   * Finds the new interest streams with consumers that the user may not update. `perform` then
-   * creates them with interest retention at once. Returns a warning for each.
+   * Finds the new interest streams with consumers or copies that the user may not update. `perform`
+   * then creates them with interest retention at once. Returns a warning for each.
    */
-  async checkPermissions(changes: readonly Change[]): Promise<readonly string[]> {
-    const warnings = await inParallel([...createdInSteps(changes)], async (stream) => {
+  async checkPermissions(
+    changes: readonly Change[],
+    definitions: readonly Definition[],
+  ): Promise<readonly string[]> {
+    const warnings = await inParallel([...createdInSteps(changes, definitions)], async (stream) => {
       // An update without a configuration is invalid, so it changes nothing.
       const operation = `STREAM.UPDATE.${stream}`;
       const reply = await this.#request(operation);
@@ -88,7 +85,7 @@ export class Reconciler {
         return [];
       }
       this.#createOnly.add(stream);
-      return `stream ${stream} drops any message that arrives before its consumers are created, because the user cannot reach ${this.#prefix}.${operation}: ${reply.refusal.description}`;
+      return `stream ${stream} drops any message that arrives before its consumers and copies exist, because the user cannot reach ${this.#prefix}.${operation}: ${reply.refusal.description}`;
     });
     // A denied request can time out although the server responds to all others.
     this.#silence = null;
@@ -96,26 +93,25 @@ export class Reconciler {
   }
 
   /**
-   * Continues after a failure, except with the consumers of a stream that was not created. The
-   * changes must include every missing consumer of their streams.
+   * Continues after a failure, except with the changes that depend on it. The changes must include
+   * every missing consumer of their streams. `definitions` is the whole file.
    */
-  async perform(changes: readonly Change[]): Promise<readonly Outcome[]> {
+  async perform(
+    changes: readonly Change[],
+    definitions: readonly Definition[],
+  ): Promise<readonly Outcome[]> {
     const send: Send = (operation, body) => this.#request(operation, body);
-    const first = await execute(planSteps(changes, this.#createOnly), send);
-    const blocked = blockedByLaterRound(changes.flatMap((change) => first.get(change) ?? []));
-    const second = await execute(planRetry(changes, blocked, this.#createOnly), send);
-    const outcomes = changes.flatMap((change) => second.get(change) ?? first.get(change) ?? []);
-    const list = (stream: string) => this.#listConsumers(stream);
-    return returnSubjects(await withdrawUnconsumed(outcomes, send, list), send);
+    const outcomes = await execute(changes, planOf(changes, definitions, this.#createOnly), {
+      send,
+      describe: (stream) => this.#describe(stream),
+      pause: (millis) => this.#client.pause(millis),
+      isOwnServer: this.#isOwnServer,
+    });
+    return returnSubjects(outcomes, send);
   }
 
-  /** Null if the request fails, or if the consumers do not fit in one response. */
-  async #listConsumers(stream: string): Promise<readonly JsonObject[] | null> {
-    const reply = await this.#responseTo(`CONSUMER.LIST.${stream}`);
-    const { consumers, total } = reply.ok ? reply.value : {};
-    return Array.isArray(consumers) && consumers.length === Number(total)
-      ? consumers.filter(isJsonObject).map((one) => new Fields(one).object("config") ?? {})
-      : null;
+  #describe(stream: string): Promise<Result<JsonObject, ApiFailure>> {
+    return this.#responseTo(`STREAM.INFO.${stream}`, undefined, extensionHeaders);
   }
 
   /** Returns the configuration in the response. */

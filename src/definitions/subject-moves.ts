@@ -151,7 +151,7 @@ export function mayDiscardReturned(
 }
 
 /** The server rejects a stream in which one subject covers another. */
-function widestOf(subjects: readonly string[]): readonly string[] {
+export function widestOf(subjects: readonly string[]): readonly string[] {
   const distinct = [...new Set(subjects)];
   return distinct.filter(
     (subject) => !distinct.some((other) => other !== subject && coversAll([other], [subject])),
@@ -164,7 +164,7 @@ function setsSubjects(change: Change): boolean {
     : change.differences.some(({ field }) => field === "subjects");
 }
 
-function definedSubjectsOf({ initial, given }: Definition): readonly string[] {
+export function definedSubjectsOf({ initial, given }: Definition): readonly string[] {
   return subjectsOf({ ...initial, ...given });
 }
 

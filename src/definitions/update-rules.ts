@@ -136,13 +136,19 @@ export const consumerLimitsRule: UpdateRule = ({ current, defined }) => {
 
 /**
  * An interest stream discards the messages that no consumer waits for any more. The consumer of a
- * work queue does not go back for the jobs that only its new filter matches, and nats-server and
- * Midge 1.8 can delete those.
+ * work queue goes back for the jobs that only its new filter matches, unless it feeds a source or
+ * runs on nats-server, which can delete those.
  */
-export const filterRule: UpdateRule = ({ before, after, stream }) => {
+export const filterRule: UpdateRule = ({ before, after, stream, isMidge }) => {
   const [current, defined] = [filtersOf(before), filtersOf(after)];
   const isWider = coversAll(defined, current);
-  if (stream["retention"] === "limits" || (isWider && coversAll(current, defined))) {
+  const goesBack =
+    isMidge && stream["retention"] === "workqueue" && before["ack_policy"] === "explicit";
+  if (
+    stream["retention"] === "limits" ||
+    (isWider && goesBack) ||
+    (isWider && coversAll(current, defined))
+  ) {
     return isWider ? null : risks.skips;
   }
   return stream["retention"] === "workqueue" ? risks.skipsJobs : risks.discards;

@@ -103,7 +103,10 @@ export class DefinitionsService implements Service {
   /** Only unfinished definitions are repeated, so that a retry does not undo a user's deletion. */
   async #create(): Promise<void> {
     const { log } = this.#deps.host;
-    const client: Requester = { request: (request) => this.#request(request) };
+    const client: Requester = {
+      request: (request) => this.#request(request),
+      pause: (millis) => this.#pause(millis),
+    };
     for (const error of this.#definitions.skipped) {
       this.#fail(`skipped an entry: ${error}`);
     }
@@ -118,7 +121,7 @@ export class DefinitionsService implements Service {
     }
     for (let attempt = 0; remaining.length > 0; attempt++) {
       await this.#waitUntilKnown(streamNamesOf(remaining));
-      const unfinished = await createMissing(client, remaining, log);
+      const unfinished = await createMissing(client, remaining, this.#definitions.assets, log);
       if (this.#isStopped) {
         return;
       }

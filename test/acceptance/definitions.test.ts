@@ -187,7 +187,7 @@ test("mirrors inherit from a new stream that sources a new interest stream", asy
   }
 });
 
-test("another filter for a consumer of a work queue needs --force", async () => {
+test("only a narrower filter for a consumer of a work queue needs --force", async () => {
   const withFilter = (filter_subject: string) =>
     ({
       streams: [
@@ -200,10 +200,10 @@ test("another filter for a consumer of a work queue needs --force", async () => 
       ],
     }) as const;
   await using server = await createServer({ definitions: withFilter("jobs.mail") });
-  expect(await apply(server.url, withFilter("jobs.*"))).toMatch(
+  expect(await apply(server.url, withFilter("jobs.*"))).toEndWith("exit 0");
+  expect(await apply(server.url, withFilter("jobs.mail"))).toMatch(
     /\(can skip waiting jobs\).*--force.*exit 1$/s,
   );
-  expect(await apply(server.url, withFilter("jobs.*"), "--force")).toEndWith("exit 0");
 });
 
 test("a subject returns to its stream if the server rejects the new one", async () => {
@@ -219,16 +219,11 @@ const ofC = { name: "c", filter_subject: "c" };
 const ofB = { name: "b", filter_subject: "b" };
 
 test.each([
-  ["its consumer is rejected", [ofC], [ofC, { ...ofB, num_replicas: 3 }], "OLD"],
-  ["no stream takes its dead letters", [ofC], [ofC, { ...ofB, dead_letter_subject: "x" }], "OLD"],
-  [
-    "a wider filter is rejected",
-    [ofC],
-    [{ name: "c", filter_subject: "*", num_replicas: 3 }],
-    "OLD",
-  ],
-  ["another consumer receives it", [{ name: "all" }], [{ ...ofB, num_replicas: 3 }], "NEW"],
-])("a subject that moves to an interest stream is stored if %s", async (_, had, wanted, home) => {
+  ["its consumer is rejected", [ofC], [ofC, { ...ofB, num_replicas: 3 }]],
+  ["no stream takes its dead letters", [ofC], [ofC, { ...ofB, dead_letter_subject: "x" }]],
+  ["a wider filter is rejected", [ofC], [{ name: "c", filter_subject: "*", num_replicas: 3 }]],
+  ["only another consumer would receive it", [{ name: "all" }], [{ ...ofB, num_replicas: 3 }]],
+])("a subject does not move to an interest stream if %s", async (_, had, wanted) => {
   const target = { name: "NEW", retention: "interest" } as const;
   const old = { name: "OLD", subjects: ["a", "b"] };
   const definitions = { streams: [old, { ...target, subjects: ["c"], consumers: had }] };
@@ -240,28 +235,31 @@ test.each([
   ];
   const output = await apply(server.url, { streams }, "--force");
   expect(output).toEndWith("exit 1");
-  expect(await client.streams.find("b")).toBe(home);
-  expect(/NEW: it does not keep b,.*b was given back/s.test(output)).toBe(home === "OLD");
+  expect(await client.streams.find("b")).toBe("OLD");
+  expect(output).toMatch(/OLD: it keeps b until.*NEW: it does not get b yet/s);
 });
 
 test.each([
   ["a widened subject", ["c", "o.x"], ["c", "o.*"]],
   ["its only subject", ["c"], ["o.y"]],
-])("an interest stream that loses %s again has its former ones", async (_, former, subjects) => {
-  const stream = { name: "S", retention: "interest" } as const;
-  await using server = await createServer({
-    definitions: { streams: [{ ...stream, subjects: former }] },
-  });
-  await using client = await clientOf(server.url);
-  const consumers = [{ name: "y", filter_subject: "o.y", num_replicas: 3 }];
-  const output = await apply(
-    server.url,
-    { streams: [{ ...stream, subjects, consumers }] },
-    "--force",
-  );
-  expect(output).toMatch(/it does not keep o\..*exit 1$/s);
-  expect((await client.streams.info("S")).config.subjects).toEqual(former);
-});
+])(
+  "an interest stream that lacks the consumer for %s keeps its former ones",
+  async (_, former, subjects) => {
+    const stream = { name: "S", retention: "interest" } as const;
+    await using server = await createServer({
+      definitions: { streams: [{ ...stream, subjects: former }] },
+    });
+    await using client = await clientOf(server.url);
+    const consumers = [{ name: "y", filter_subject: "o.y", num_replicas: 3 }];
+    const output = await apply(
+      server.url,
+      { streams: [{ ...stream, subjects, consumers }] },
+      "--force",
+    );
+    expect(output).toMatch(/it does not get o\..*exit 1$/s);
+    expect((await client.streams.info("S")).config.subjects).toEqual(former);
+  },
+);
 
 test("a consumer that is valid only with its stream's new subjects is created in one run", async () => {
   const stream = { name: "S", retention: "interest" } as const;

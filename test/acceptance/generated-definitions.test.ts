@@ -8,6 +8,7 @@ import {
   checkSplits,
   checkUndeclaredCopies,
 } from "../support/definitions/file-edits.ts";
+import { checkLiveEdits } from "../support/definitions/live-edits.ts";
 import { checkEstates, checkUnusualEntries } from "../support/definitions/round-trip.ts";
 import { checkUpdates } from "../support/definitions/update-run.ts";
 import { scaled, seeds } from "../support/seeds.ts";
@@ -48,6 +49,15 @@ test(
 test(
   "an interest stream keeps the first messages of a subject that is added with its consumer",
   () => checkAdditions(serverCommand(), seeds(24)),
+  limitMillis,
+);
+
+test.each([
+  [1, 20],
+  [3, 6],
+])(
+  "declared readers get each message that is acknowledged while a file is applied (R%d)",
+  (size, count) => checkLiveEdits(serverCommand(), seeds(count), size),
   limitMillis,
 );
 

@@ -33,7 +33,7 @@ export function checkAdditions(
 }
 
 /** Each seed has its own account. */
-async function checkSeeds(
+export async function checkSeeds(
   command: readonly string[],
   seeds: readonly number[],
   size: number,
@@ -98,9 +98,7 @@ async function checkSplit(
     const mistaken = [{ ...origin, consumers }, ...others];
     expect(await apply(url, { streams: mistaken }, "--force")).toEndWith("exit 1");
     const { retention } = (await infoOf("NEW")).config;
-    expect(retention, "the retention after a rejected consumer").toBe(
-      copy ? origin.retention : "limits",
-    );
+    expect(retention, "the retention after a rejected consumer").toBe("limits");
   }
   expect(await apply(url, { streams }, "--force")).toEndWith("exit 0");
   expect(await apply(url, { streams }, "--dry-run")).toEndWith("exit 0");
@@ -147,10 +145,9 @@ async function checkAddition(dice: Dice, session: ApiSession, url: string): Prom
   if (old.consumer_limits) {
     const { config } = await session.require("CONSUMER.INFO.OLD.c");
     expect(config.max_ack_pending, "the inherited limit").toBe(5);
-  } else {
-    const { state } = await session.require("STREAM.INFO.OLD");
-    expect(state.first_seq, "the oldest message").toBe(1);
   }
+  const { state } = await session.require("STREAM.INFO.OLD");
+  expect(state.first_seq, "the oldest message").toBe(1);
   const mirror = await session.require("STREAM.INFO.MIRROR");
   expect(mirror.config.mirror_direct, "the inherited mirror_direct").toBe(true);
   expect((await session.require("STREAM.NAMES")).streams).not.toContain("INVALID");

@@ -1,31 +1,62 @@
 import { expect, test } from "bun:test";
 import { accepted, refused } from "../../../src/base/result.ts";
-import { blockedByLaterRound, execute } from "../../../src/definitions/executor.ts";
-import { planSteps } from "../../../src/definitions/plan.ts";
+import { execute } from "../../../src/definitions/executor.ts";
+import { planOf } from "../../../src/definitions/plan.ts";
 import type { JsonObject } from "../../../src/formats/json-fields.ts";
 import { type ApiError, apiErrors } from "../../../src/jetstream/api-error.ts";
-import { changesBetween, interest, nameOf, pending, storedStreams } from "./stored-streams.ts";
+import {
+  changesBetween,
+  definitionsIn,
+  interest,
+  nameOf,
+  pending,
+  storedStreams,
+} from "./stored-streams.ts";
 
-/** The server rejects the first request for each operation in `errors`, and accepts the others. */
-async function run(stored: string, wanted: string, errors: Readonly<Record<string, ApiError>>) {
+/**
+ * The server rejects the first request for each operation in `errors`, and accepts the others. A
+ * copy has connected once `connectMillis` have been waited.
+ */
+async function run(
+  stored: string,
+  wanted: string,
+  errors: Readonly<Record<string, ApiError>> = {},
+  connectMillis = 0,
+) {
   const configs = new Map<string, JsonObject>(storedStreams(stored));
   const sent: string[] = [];
-  const steps = planSteps(changesBetween(stored, wanted), new Set());
-  const outcomes = await execute(steps, async (operation, body) => {
-    const error = sent.includes(operation) ? undefined : errors[operation];
-    sent.push(operation);
-    if (error !== undefined) {
-      return refused({ code: error.errCode, description: "rejected" });
-    }
-    const name = operation.split(".").slice(2).join(".");
-    configs.set(name, body ?? configs.get(name) ?? {});
-    return accepted(configs.get(name) ?? {});
+  /** Each update of a stream, with its subjects. */
+  const updates: string[] = [];
+  let waitedMillis = 0;
+  const changes = changesBetween(stored, wanted);
+  const outcomes = await execute(changes, planOf(changes, definitionsIn(wanted), new Set()), {
+    isOwnServer: true,
+    pause: async (millis) => {
+      waitedMillis += millis;
+    },
+    describe: async (stream) => {
+      sent.push(`STREAM.INFO.${stream}`);
+      const active = waitedMillis >= connectMillis ? 0 : -1;
+      return accepted({ config: configs.get(stream), sources: [{ name: "S", active }] });
+    },
+    send: async (operation, body = {}) => {
+      const error = sent.includes(operation) ? undefined : errors[operation];
+      sent.push(operation);
+      if (error !== undefined) {
+        return refused({ code: error.errCode, description: "rejected" });
+      }
+      const name = operation.split(".").slice(2).join(".");
+      configs.set(name, body);
+      if (operation.startsWith("STREAM.UPDATE.")) {
+        updates.push(`${name} ${body["subjects"]}`);
+      }
+      return accepted(body);
+    },
   });
-  const failures = [...outcomes.values()].flatMap(({ change, failure }) =>
+  const failures = outcomes.flatMap(({ change, failure }) =>
     failure === null ? [] : [`${nameOf(change)}: ${failure.description}`],
   );
-  const blocked = blockedByLaterRound([...outcomes.values()]).map(nameOf);
-  return { sent, failures, blocked };
+  return { sent, failures, updates };
 }
 
 const invalid = apiErrors.invalidJson("");
@@ -35,14 +66,17 @@ test("a stream that was not created gets no consumer and is not completed", asyn
   expect(await run("", `${newStream}, { name: T }`, { "STREAM.CREATE.S": invalid })).toEqual({
     sent: ["STREAM.CREATE.S", "STREAM.CREATE.T"],
     failures: ["S: rejected", "S.c: its stream was not created"],
-    blocked: [],
+    updates: [],
   });
 });
 
 test("a stream whose consumer was rejected keeps limits retention", async () => {
   expect(await run("", newStream, { "CONSUMER.CREATE.S.c": invalid })).toMatchObject({
     sent: ["STREAM.CREATE.S", "CONSUMER.CREATE.S.c"],
-    failures: ["S: it has limits retention until all its consumers exist", "S.c: rejected"],
+    failures: [
+      "S: it has limits retention until all its consumers and copies exist, and lacks consumer S > c",
+      "S.c: rejected",
+    ],
   });
 });
 
@@ -65,14 +99,54 @@ test("an update whose subject was still in use is repeated after the others", as
   });
 });
 
-test.each([
-  [{}, []],
-  [{ "CONSUMER.CREATE.S.c": invalid }, ["CONSUMER.CREATE.S.c"]],
-])("an early consumer is sent again only if it has failed (%#)", async (errors, again) => {
-  const stored = "{ name: S, subjects: [a], retention: interest }";
-  expect(await run(stored, `{ name: S, subjects: [a, b], ${interest} }`, errors)).toMatchObject({
-    sent: ["CONSUMER.CREATE.S.c", "STREAM.UPDATE.S", ...again],
+const beforeMove =
+  "{ name: OLD, subjects: [a, b, 订单] }, { name: S, subjects: [s], retention: interest }";
+const afterMove = `{ name: OLD, subjects: [a] }, { name: S, subjects: [s, b, 订单],
+  consumers: [{ name: b, filter_subject: b }, { name: c, filter_subject: 订单 }] }`;
+
+test("a moved subject leaves its stream after the consumers exist, directly before it is added", async () => {
+  expect(await run(beforeMove, afterMove)).toEqual({
+    sent: ["CONSUMER.CREATE.S.b", "CONSUMER.CREATE.S.c", "STREAM.UPDATE.OLD", "STREAM.UPDATE.S"],
+    updates: ["OLD a", "S s,b,订单"],
     failures: [],
+  });
+});
+
+test("only the subject of a rejected consumer stays in its former stream", async () => {
+  expect(await run(beforeMove, afterMove, { "CONSUMER.CREATE.S.c": invalid })).toMatchObject({
+    updates: ["OLD a,订单", "S s,b"],
+    failures: [
+      "OLD: it keeps 订单 until stream S can take it",
+      "S: it does not get 订单 yet, because it would discard messages without consumer S > c",
+      "S.c: rejected",
+    ],
+  });
+});
+
+test("a consumer that lacked the stream of its dead letters gets its subject in the same run", async () => {
+  const errors = { "CONSUMER.CREATE.S.c": apiErrors.consumerInvalidPolicy("") };
+  const { updates, failures } = await run(beforeMove, afterMove, errors);
+  expect([updates.slice(-2), failures]).toEqual([["OLD a", "S s,b,订单"], []]);
+});
+
+test.each([
+  [
+    "a new stream",
+    "",
+    "S: it has limits retention until all its consumers and copies exist, and lacks",
+  ],
+  [
+    "an existing stream",
+    "{ name: S, subjects: [a], retention: interest }",
+    "S: it does not get b yet, because it would discard messages without",
+  ],
+])("%s waits a limited time for its copy to connect", async (_, stored, failure) => {
+  const wanted =
+    "{ name: S, subjects: [a, b], retention: interest }, { name: A, sources: [{ name: S }] }";
+  expect(await run(stored, wanted, {}, 5000)).toMatchObject({ updates: ["S a,b"], failures: [] });
+  expect(await run(stored, wanted, {}, 60_000)).toMatchObject({
+    updates: [],
+    failures: [`${failure} its copy A (it has not connected in time)`],
   });
 });
 
@@ -83,6 +157,7 @@ test.each([
   ["STREAM.CREATE.S", apiErrors.storageResourcesExceeded],
   ["STREAM.CREATE.S", apiErrors.clusterNoPeers("")],
   ["CONSUMER.CREATE.S.c", apiErrors.consumerInvalidPolicy("")],
-])("a failure of %s with %j blocks the stream and its consumer", async (operation, error) => {
-  expect((await run("", newStream, { [operation]: error })).blocked).toEqual(["S", "S.c"]);
+])("a failure of %s with %j is followed by another attempt", async (operation, error) => {
+  const { sent, failures } = await run("", newStream, { [operation]: error });
+  expect([sent.filter((one) => one === operation).length, failures]).toEqual([2, []]);
 });

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
+import type { Change } from "../../../src/definitions/comparison.ts";
 import { hasPendingRetention } from "../../../src/definitions/pending-retention.ts";
-import { planRetry, planSteps, type Step, type Write } from "../../../src/definitions/plan.ts";
-import { changesBetween, interest, nameOf, pending } from "./stored-streams.ts";
+import { planOf, type Readers, type Step, type Write } from "../../../src/definitions/plan.ts";
+import { changesBetween, definitionsIn, interest, nameOf, pending } from "./stored-streams.ts";
 
 function writeText({ change, config }: Write): string {
   const name = `${nameOf(change)}${hasPendingRetention(config) ? " pending" : ""}`;
@@ -10,14 +11,31 @@ function writeText({ change, config }: Write): string {
     : `update ${name} (${change.differences.map(({ field }) => field).join(" ")})`;
 }
 
+function readersText(verb: string, change: Change, { consumers, copies }: Readers): string {
+  const names = [...consumers.map(nameOf), ...copies.map(({ copy }) => copy)];
+  return [`${verb} ${nameOf(change)}`, ...names].join(" if ");
+}
+
 function textOf(step: Step): string {
-  const parts =
-    step.kind === "write"
-      ? step.writes.map(writeText)
-      : step.completions.map(({ change, consumers }) =>
-          [`complete ${nameOf(change)}`, ...consumers.map(nameOf)].join(" if "),
-        );
-  return parts.join(", ");
+  switch (step.kind) {
+    case "write":
+      return step.writes.map(writeText).join(", ");
+    case "open":
+      return step.openings.map((one) => readersText("open", one.update.change, one)).join(", ");
+    case "complete":
+      return step.completions.map((one) => readersText("complete", one.change, one)).join(", ");
+    default:
+      return `on nats-server, complete ${step.completions.map(({ change }) => nameOf(change)).join(" ")}`;
+  }
+}
+
+function stepsBetween(
+  stored: string,
+  wanted: string,
+  createOnly: readonly string[] = [],
+): string[] {
+  const changes = changesBetween(stored, wanted);
+  return planOf(changes, definitionsIn(wanted), new Set(createOnly)).steps.map(textOf);
 }
 
 const fromS = "sources: [{ name: S }]";
@@ -34,7 +52,7 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
     "a stream changes to interest retention after its consumers exist",
     "{ name: S }",
     `{ name: S, ${interest} }`,
-    ["create S.c", "update S (retention)"],
+    ["create S.c", "open S if S.c"],
   ],
   [
     "a new interest stream has limits retention until its consumers exist",
@@ -67,64 +85,81 @@ test.each<[name: string, stored: string, wanted: string, steps: string[]]>([
     ["update S pending (retention max_msgs)", "create S.c", "complete S if S.c"],
   ],
   [
-    "the consumer of an added subject precedes the update, and has a second chance after it",
+    "the consumer of an added subject precedes the update",
     "{ name: S, subjects: [a], retention: interest }",
     `{ name: S, subjects: [a, b], ${interest} }`,
-    ["create S.c", "update S (subjects)", "create S.c"],
+    ["create S.c", "open S if S.c"],
   ],
   [
-    "a consumer that inherits new limits follows the update",
+    "a consumer that inherits new limits follows those, and precedes the subject",
     "{ name: S, subjects: [a], retention: interest }",
     `{ name: S, subjects: [a, b], consumer_limits: { max_ack_pending: 5 }, ${interest} }`,
-    ["update S (subjects consumer_limits)", "create S.c"],
+    ["update S (consumer_limits)", "create S.c", "open S if S.c"],
   ],
   [
-    "copies wait until their origin has interest retention, which waits for no failed consumer",
+    "a consumer gets a renamed subject before its stream does, and loses the former one last",
+    "{ name: S, subjects: [a], retention: interest, consumers: [{ name: c, filter_subject: a }] }",
+    "{ name: S, subjects: [b], consumers: [{ name: c, filter_subject: b }] }",
+    ["update S.c (filter_subject)", "open S if S.c", "update S.c (filter_subject)"],
+  ],
+  [
+    "an origin gets its subject after a copy has got its source, which follows its consumer",
+    "{ name: S, subjects: [a], retention: interest }, { name: T, retention: interest }",
+    `{ name: S, subjects: [a, b] }, { name: T, ${fromS}, ${interest} }`,
+    ["create T.c", "open T if T.c", "open S if T"],
+  ],
+  [
+    "the workers of a queue precede its copy",
+    "",
+    `{ name: A, ${fromS} }, { name: S, retention: workqueue, consumers: [{ name: c }] }`,
+    ["create S", "create S.c", "create A"],
+  ],
+  [
+    "a stream does not wait for the copy of an external stream with its name",
+    "",
+    '{ name: S, retention: interest }, { name: A, mirror: { name: S, external: { api: "$JS.hub.API" } } }',
+    ["create S", "create A"],
+  ],
+  [
+    "a new origin is completed after its copies, except on nats-server",
     "",
     `{ name: FAR, mirror: { name: ALL } }, { name: ALL, ${fromS} }, { name: S, ${interest} }`,
-    ["create S pending", "create S.c", "complete S", "create FAR, create ALL"],
+    [
+      "create S pending",
+      "create S.c",
+      "on nats-server, complete S",
+      "create FAR, create ALL",
+      "complete S if S.c if ALL",
+    ],
   ],
   [
-    "a copy frees its subject first, and is scaled and connected after its origin is complete",
+    "a copy frees its subject first, and is scaled and connected after its origin exists",
     "{ name: OLD, subjects: [a, b], num_replicas: 3 }",
     `{ name: OLD, subjects: [a], num_replicas: 1, ${fromS} }, { name: S, subjects: [b], ${interest} }`,
     [
       "update OLD (subjects)",
       "create S pending",
       "create S.c",
-      "complete S",
+      "on nats-server, complete S",
       "update OLD (subjects num_replicas sources)",
+      "complete S if S.c if OLD",
     ],
   ],
   [
     "interest streams that source each other do not wait for each other",
     "",
     `{ name: S, sources: [{ name: T }], ${interest} }, { name: T, ${fromS}, ${interest} }`,
-    ["create S pending, create T pending", "create S.c, create T.c", "complete S, complete T"],
+    [
+      "create S pending, create T pending",
+      "create S.c, create T.c",
+      "on nats-server, complete S T",
+      "complete S if S.c if T, complete T if T.c if S",
+    ],
   ],
 ])("%s", (_, stored, wanted, steps) => {
-  expect(planSteps(changesBetween(stored, wanted), new Set()).map(textOf)).toEqual(steps);
+  expect(stepsBetween(stored, wanted)).toEqual(steps);
 });
 
 test("an interest stream that the user may not update is created at once", () => {
-  const changes = changesBetween("", `{ name: S, ${interest} }`);
-  expect(planSteps(changes, new Set(["S"])).map(textOf)).toEqual(["create S", "create S.c"]);
-});
-
-test.each<[name: string, others: string, steps: string[]]>([
-  ["a plan of one round has no second attempt", "{ name: A }", []],
-  [
-    "the second attempt creates an origin at once, because its copy exists",
-    `{ name: A, ${fromS} }`,
-    ["create S", "create S.c"],
-  ],
-  [
-    "the second attempt creates another interest stream in steps",
-    "{ name: T, retention: interest }, { name: A, mirror: { name: T } }",
-    ["create S pending", "create S.c", "complete S if S.c"],
-  ],
-])("%s", (_, others, steps) => {
-  const changes = changesBetween("", `{ name: S, ${interest} }, ${others}`);
-  const blocked = changes.filter(({ definition }) => definition.stream === "S");
-  expect(planRetry(changes, blocked, new Set()).map(textOf)).toEqual(steps);
+  expect(stepsBetween("", `{ name: S, ${interest} }`, ["S"])).toEqual(["create S", "create S.c"]);
 });

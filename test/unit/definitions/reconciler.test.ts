@@ -16,12 +16,13 @@ test("many interest streams are created through a link that silently drops updat
   const { assets } = readDefinitionsFile("d.json", ports);
   const changes = assets.map((definition) => ({ kind: "missing", definition }) as const);
   const reconciler = new Reconciler({
+    pause: () => Promise.resolve(),
     request: async ({ subject }) =>
       subject.includes(".UPDATE.")
         ? refused(timeoutError)
         : accepted([{ status: 0, headers: [], payload: utf8Bytes("{}") }]),
   });
-  expect(await reconciler.checkPermissions(changes)).toHaveLength(20);
-  const outcomes = await reconciler.perform(changes);
+  expect(await reconciler.checkPermissions(changes, assets)).toHaveLength(20);
+  const outcomes = await reconciler.perform(changes, assets);
   expect(outcomes.filter(({ failure }) => failure === null)).toHaveLength(40);
 });

@@ -15,21 +15,21 @@ export const interest = "retention: interest, consumers: [{ name: c }]";
 /** The fields of a stored stream whose creation in steps was interrupted. */
 export const pending: string = `metadata: { "${pendingRetentionKey}": interest }`;
 
-function definitionsIn(streams: string): readonly Definition[] {
+export function definitionsIn(streams: string): readonly Definition[] {
   return readDefinitionsFile("d.conf", memoryPorts({ "d.conf": `streams: [${streams}]` })).assets;
 }
 
-/** Returns the configurations by the name of their stream. */
+/** Returns the configurations by the name of their stream, or as `STREAM.consumer`. */
 export function storedStreams(streams: string): ReadonlyMap<string, JsonObject> {
   return new Map(
-    definitionsIn(streams).map(({ stream, initial, given }) => [
-      stream,
-      { retention: "limits", ...initial, ...given },
-    ]),
+    definitionsIn(streams).map(({ stream, consumer, initial, given }) =>
+      consumer === null
+        ? [stream, { retention: "limits", ...initial, ...given }]
+        : [`${stream}.${consumer}`, { ...initial, ...given }],
+    ),
   );
 }
 
-/** No consumer is stored. */
 export function changesBetween(stored: string, wanted: string): readonly Change[] {
   const configs = storedStreams(stored);
   const definitions = definitionsIn(wanted);
@@ -38,12 +38,13 @@ export function changesBetween(stored: string, wanted: string): readonly Change[
   return definitions
     .map((definition) => {
       const stream = configs.get(definition.stream);
-      const reply = stream && definition.consumer === null ? accepted(stream) : missing;
+      const config = configs.get(nameOf({ definition }));
+      const reply = config ? accepted(config) : missing;
       return comparisonOf(definition, reply, { ...context, stream: stream ?? {} });
     })
     .filter(isChange);
 }
 
-export function nameOf({ definition: { stream, consumer } }: Change): string {
+export function nameOf({ definition: { stream, consumer } }: Pick<Change, "definition">): string {
   return consumer === null ? stream : `${stream}.${consumer}`;
 }
