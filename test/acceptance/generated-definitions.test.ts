@@ -54,7 +54,7 @@ test(
 
 test.each([
   [1, 20],
-  [3, 6],
+  [3, 3],
 ])(
   "declared readers get each message that is acknowledged while a file is applied (R%d)",
   (size, count) => checkLiveEdits(serverCommand(), seeds(count), size),

@@ -6,6 +6,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
+import type { JobReservations } from "../stream/stream-listener.ts";
 import type { Reporter } from "../stream/receiver-state.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -48,6 +49,8 @@ export interface ConsumerEvents {
 }
 
 export interface ConsumerDeps {
+  /** Absent unless the stream is a work queue. */
+  readonly reservations?: JobReservations | undefined;
   readonly fence?: Fence;
   /** Absent unless the stream is replicated. */
   readonly reporter?: Reporter | undefined;

@@ -55,11 +55,11 @@ import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushReceiver } from "./receive/push-receiver.ts";
 import type { Receiver } from "./receive/receiver.ts";
 import {
-  forgetAcknowledged,
   moveForReset,
   moveToStart,
   releaseFrom,
   startOfReset,
+  storeFormerWorkers,
   whenResetIsDurable,
 } from "./start-position.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
@@ -191,6 +191,9 @@ export class Consumer implements StreamListener, CoreOwner {
     const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);
+    if (this.isSourcing) {
+      core.ledger.formerWorkers = this.#deps.reservations?.merge(core.ledger.formerWorkers) ?? "";
+    }
     moveToStart(core, this.#recovered, copied?.areStored === true);
     this.formerFilterUpTo = this.#recovered === null ? 0 : core.ledger.deliveredStream;
     if (core.config.sourcing) {
@@ -549,8 +552,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /** See the function of this name. */
-  forgetAcknowledged(): Promise<unknown> {
-    return forgetAcknowledged(this.#core);
+  storeFormerWorkers(record: string, forgetsAcknowledged: boolean): Promise<unknown> {
+    return storeFormerWorkers(this.#core, record, forgetsAcknowledged);
   }
 
   // --- stream events
@@ -590,6 +593,10 @@ export class Consumer implements StreamListener, CoreOwner {
   provesAcknowledged(message: MessageView): boolean {
     this.#formerFilters ??= formerFiltersOf(this.config);
     return provesAcknowledged(this.#core, this.#formerFilters, message);
+  }
+
+  get reservations(): ConsumerDeps["reservations"] {
+    return this.#deps.reservations;
   }
 
   // --- events from the consumer's components

@@ -127,7 +127,7 @@ export class Retention {
    * acknowledgement finishes a job even if another worker's filter matches it too.
    */
   #isJobDone(sequence: number, by: StreamListener): boolean {
-    if (this.#groups.listenerCount === 1) {
+    if (this.#groups.listenerCount === 1 && by.reservations?.isEmpty !== false) {
       return true;
     }
     const groups = this.#groupsOf(sequence);
@@ -408,8 +408,8 @@ function isWorker(listener: StreamListener): boolean {
 
 /**
  * Whether a worker proves that it has acknowledged the job. A copy's acknowledgement counts only if
- * no worker's filter matches, because the job may have been skipped. `isJustCopied` is set while a
- * copy acknowledges the job, which its state may not show yet.
+ * no worker's filter matches, because the job may have been skipped, and none did within the last
+ * hour. `isJustCopied` is set while a copy acknowledges the job, which its state may not show yet.
  */
 function isFinished(
   groups: readonly FilterGroup[],
@@ -417,11 +417,13 @@ function isFinished(
   isJustCopied: boolean,
 ): boolean {
   let hasWorker = false;
+  let reservations: StreamListener["reservations"];
   let isCopied = isJustCopied;
   for (const group of groups) {
     for (const listener of group.listeners) {
       if (!isWorker(listener)) {
         isCopied ||= listener.provesAcknowledged?.(job) === true;
+        reservations ??= listener.reservations;
       } else if (listener.provesAcknowledged?.(job) === true) {
         return true;
       } else {
@@ -429,7 +431,7 @@ function isFinished(
       }
     }
   }
-  return isCopied && !hasWorker;
+  return isCopied && !hasWorker && reservations?.reserves(job) !== true;
 }
 
 function isNeededBy(

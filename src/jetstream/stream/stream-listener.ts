@@ -15,6 +15,14 @@ export interface Backlog {
   removedMany(sequences: readonly number[]): void;
 }
 
+/** The jobs of a work queue that wait for a worker to return, and that no copy may drain. */
+export interface JobReservations {
+  readonly isEmpty: boolean;
+  reserves(job: MessageView): boolean;
+  /** Takes the record from the state of a copy's consumer, and returns the one to store now. */
+  merge(record: string): string;
+}
+
 export interface StreamListener {
   readonly filter: SubjectFilter;
   /** The listener feeds a mirror or source, so it may share a work queue's jobs with a worker. */
@@ -61,4 +69,6 @@ export interface StreamListener {
    * listener is a running consumer.
    */
   provesAcknowledged?(message: MessageView): boolean;
+  /** The same object for all running consumers of a work queue. */
+  readonly reservations?: JobReservations | undefined;
 }

@@ -9,11 +9,13 @@
 //              in version 2, for ordering per key: last backlogged sequence, set of backlogged
 //                sequences, set of blocked ones
 //              last sequence before `trackedFrom`, which releases before 1.10 omit and ignore
+//              the record of former workers, unless it is empty
 //
 // All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
 import { atOnce, type Gradual } from "../../../base/gradual.ts";
 import { SequenceSet } from "../../../base/sequence-set.ts";
+import { textOfBytes, utf8Bytes } from "../../../base/text.ts";
 import { VarintReader } from "../../../formats/varint-reader.ts";
 import { VarintWriter } from "../../../formats/varint-writer.ts";
 import { type Pending, stepPending } from "../ack/pending.ts";
@@ -135,7 +137,8 @@ function writeHead(
   writer.number(ledger.floorStream);
 }
 
-function writeTail(writer: VarintWriter, { exceeded, order, trackedFrom }: ConsumerLedger): void {
+function writeTail(writer: VarintWriter, ledger: ConsumerLedger): void {
+  const { exceeded, order, trackedFrom, formerWorkers } = ledger;
   writer.number(exceeded.size);
   for (const [exceededSequence, deliveries] of exceeded) {
     writer.number(exceededSequence);
@@ -148,6 +151,10 @@ function writeTail(writer: VarintWriter, { exceeded, order, trackedFrom }: Consu
     }
   }
   writer.number(trackedFrom - 1);
+  if (formerWorkers !== "") {
+    const bytes = utf8Bytes(formerWorkers);
+    writer.range(bytes, 0, bytes.length);
+  }
 }
 
 /**
@@ -297,5 +304,6 @@ export function* readSnapshotInSteps(
   }
   // In every release, a consumer that skips messages moves its ack floor past them.
   ledger.trackedFrom = (reader.isAtEnd ? ledger.floorStream : reader.number()) + 1;
+  ledger.formerWorkers = reader.isAtEnd ? "" : textOfBytes(reader.range());
   return reader.isBroken ? null : resume;
 }

@@ -247,6 +247,49 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
     expect(await queue.stored()).toEqual([]);
   });
 
+  test.each(breaksOf(replicas).filter(([name]) => name !== "a restore"))(
+    "a recreated worker gets the jobs that arrived without it, after %s",
+    async (_, disturb) => {
+      const queue = await Queue.of(replicas, { filter_subject: "s.ü" });
+      await queue.addArchive();
+      await queue.sites.api("CONSUMER.DELETE.S.W");
+      await queue.sites.write(4, "üb", 0, 3000);
+      await disturb(queue.sites);
+      await queue.sites.settle();
+      await queue.addArchive({}, "LATE");
+      await queue.sites.write(2, "üb", 0, 3000);
+      expect([await queue.stored(), await queue.stored("A")]).toEqual([[1, 3, 5], range(1, 6)]);
+      await queue.putWorker({ filter_subject: "s.ü" });
+      expect(await queue.work(9)).toEqual([1, 3, 5]);
+      expect(await queue.stored()).toEqual([]);
+    },
+  );
+
+  test("a subject that passes from one worker to another loses no job to a new copy", async () => {
+    const queue = await Queue.of(replicas, { filter_subjects: ["s.a", "s.b"] });
+    await queue.putWorker({ filter_subject: "s.c" }, "NEXT");
+    await queue.putWorker({ filter_subject: "s.a" });
+    await queue.addArchive();
+    await queue.sites.write(2, "bc", 0, 3000);
+    expect(await queue.work(9, "+ACK", "NEXT")).toEqual([2]);
+    await queue.expectToKeep([1]);
+    await queue.putWorker({ filter_subjects: ["s.b", "s.c"] }, "NEXT");
+    expect(await queue.work(9, "+ACK", "NEXT")).toEqual([1]);
+    expect(await queue.stored()).toEqual([]);
+  });
+
+  test("a restore keeps the passed jobs that a wider filter has yet to deliver", async () => {
+    const queue = await Queue.of(replicas, { filter_subject: "s.a" });
+    await queue.sites.write(8, "ba");
+    await queue.sites.api("CONSUMER.RESET.S.W", { seq: 5 });
+    expect(await queue.work(9)).toEqual([6, 8]);
+    await queue.putWorker({ filter_subject: "s.*" });
+    expect(await queue.work(1)).toEqual([1]);
+    await queue.sites.restore(await queue.sites.backUp());
+    expect(await queue.work(9)).toEqual([3, 5, 7]);
+    await queue.expectToKeep([2, 4]);
+  });
+
   test("an edit of a stalled source releases none of the jobs that it waits for", async () => {
     const queue = await Queue.of(replicas);
     await queue.addArchive(full);
@@ -401,6 +444,40 @@ describe.each([1, 3])("a work queue with a copy (R%d)", (replicas) => {
     await queue.unstall();
     expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 5)]);
   });
+});
+
+test("a worker with memory storage gets the copied jobs after a restart has lost it", async () => {
+  const queue = await Queue.of(1, { mem_storage: true });
+  await queue.addArchive();
+  await queue.sites.write(3, "a", 0, 3000);
+  await queue.expectToKeep(range(1, 3));
+  await queue.sites.write(1, "a", 0, 3000);
+  await queue.expectToKeep(range(1, 4));
+  await queue.putWorker({ mem_storage: true });
+  expect(await queue.work(9)).toEqual(range(1, 4));
+});
+
+test("a copy drains the jobs an hour after their worker has gone, even across a restart", async () => {
+  const queue = await Queue.of(1);
+  const { sites } = queue;
+  await queue.addArchive();
+  await sites.api("CONSUMER.DELETE.S.W");
+  await sites.write(2, "a", 0, 30 * 60_000);
+  await queue.expectToKeep([1, 2]);
+  await sites.run(29 * 60_000);
+  expect(await queue.stored()).toEqual([1, 2]);
+  await sites.run(60_000);
+  await sites.write(1, "a", 0, 3000);
+  expect([await queue.stored(), await queue.stored("A")]).toEqual([[], range(1, 3)]);
+});
+
+test("a queue reserves all subjects after more workers have gone than it can list", async () => {
+  const queue = await Queue.of(1, null);
+  await queue.addArchive();
+  await queue.putWorker({ filter_subjects: ["s.a", ...range(1, 300).map((at) => `s.${at}`)] });
+  await queue.sites.api("CONSUMER.DELETE.S.W");
+  await queue.sites.write(2, "a", 0, 3000);
+  await queue.expectToKeep([1, 2]);
 });
 
 test("the copied backlog of a damaged worker outlasts its deletion and a restart", async () => {
