@@ -15,7 +15,7 @@ import type { Completion, Opening, Plan, Readers, Step, Write } from "./plan.ts"
 import { type MissingReader, StagedStreams } from "./staged-streams.ts";
 import { filtersOf } from "./update-rules.ts";
 
-export const awaitsReaders = "it has limits retention until all its consumers and copies exist";
+export const awaitsReaders = "it has limits retention until all its consumers exist";
 
 export interface ExecutorDeps extends StreamObserver {
   readonly send: Send;

@@ -74,7 +74,7 @@ test("a stream whose consumer was rejected keeps limits retention", async () => 
   expect(await run("", newStream, { "CONSUMER.CREATE.S.c": invalid })).toMatchObject({
     sent: ["STREAM.CREATE.S", "CONSUMER.CREATE.S.c"],
     failures: [
-      "S: it has limits retention until all its consumers and copies exist, and lacks consumer S > c",
+      "S: it has limits retention until all its consumers exist, and lacks consumer S > c",
       "S.c: rejected",
     ],
   });
@@ -130,11 +130,7 @@ test("a consumer that lacked the stream of its dead letters gets its subject in 
 });
 
 test.each([
-  [
-    "a new stream",
-    "",
-    "S: it has limits retention until all its consumers and copies exist, and lacks",
-  ],
+  ["a new stream", "", "S: it has limits retention until all its consumers exist, and lacks"],
   [
     "an existing stream",
     "{ name: S, subjects: [a], retention: interest }",
