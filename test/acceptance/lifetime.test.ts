@@ -110,6 +110,26 @@ describe("server shutdown", () => {
     expect(await server.exited(10_000)).toBe(0);
   }, 20_000);
 
+  test.each([
+    ["without", ""],
+    ["with", "jetstream {}"],
+  ])("lame duck: only the liveness probe passes %s JetStream", async (_name, jetStream) => {
+    await using server = await ServerProcess.start({
+      config: `http: "127.0.0.1:-1", lame_duck_grace_period: "100s"\n${jetStream}`,
+    });
+    using _client = await RawClient.open(server.port);
+    const url = `http://127.0.0.1:${server.monitoringPort}/healthz`;
+    const queries = ["", "?js-server-only=1", "?js-enabled-only=1"];
+    const statuses = (): Promise<number[]> =>
+      Promise.all(queries.map(async (query) => (await fetch(url + query)).status));
+    expect(await statuses()).toEqual([200, 200, 200]);
+    server.signal("SIGUSR2");
+    await waitUntil("lame duck mode", () => server.log().includes("Entering lame duck mode"));
+    expect(await statuses()).toEqual([503, 503, 200]);
+    server.signal("SIGKILL");
+    await server.exited();
+  });
+
   test("a client fails over to the other server when its own stops", async () => {
     await using first = await ServerProcess.start();
     await using second = await ServerProcess.start();

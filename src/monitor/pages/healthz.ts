@@ -166,6 +166,13 @@ function* localHealth(view: ServerView, options: HealthzOptions): Gradual<Health
   if (notReady !== null) {
     return unhealthy(options, internalError, "error", [{ type: "CONNECTION", error: notReady }]);
   }
+  // A load balancer must not send clients, and a rolling restart must not take the next server down
+  // yet. A failed liveness probe would cut the clients' departure short.
+  if (view.isLameDuck() && (options.isServerOnly || !options.isEnabledOnly)) {
+    return unhealthy(options, serviceUnavailable, unavailable, [
+      { type: "CONNECTION", error: "the server is in lame duck mode" },
+    ]);
+  }
   const missed = options.needsHubs ? view.missedHubs() : [];
   if (missed.length > 0) {
     return unhealthy(options, serviceUnavailable, unavailable, missed.map(missedHub));
@@ -201,10 +208,6 @@ function* jetStreamHealth(view: ServerView, options: HealthzOptions): Gradual<He
     return view.unsupportedPeers().isOutnumbered && !options.isEnabledOnly
       ? unhealthy(options, serviceUnavailable, unavailable, [{ type: "CONNECTION", error }])
       : well;
-  }
-  if (view.isLameDuck()) {
-    // A rolling restart must not take the next server down yet.
-    return jetStreamProblem(options, "JetStream is about to stop: the server is in lame duck mode");
   }
   const outage = view.spaceOutage();
   if (outage === "resuming") {

@@ -110,14 +110,15 @@ describe.each([0, 1, 2])("while server %d is in lame duck mode", (duck) => {
   });
 });
 
-test("a server in lame duck mode still votes, and fails its health check", () => {
+test("a server in lame duck mode still votes, and fails its readiness check", () => {
   const cluster = new StreamCluster(1);
   return cluster.play(async () => {
     const leader = await createBucket(cluster, { num_replicas: 3 });
     const [duck, other] = [(leader + 1) % 3, (leader + 2) % 3];
     await enterLameDuckMode(cluster, duck);
     expect(await healthOf(cluster, duck)).toContain("lame duck mode");
-    expect(await healthOf(cluster, duck, { "js-server-only": true })).toBe("ok");
+    expect(await healthOf(cluster, duck, { "js-server-only": true })).toContain("lame duck mode");
+    expect(await healthOf(cluster, duck, { "js-enabled-only": true })).toBe("ok");
     cluster.kill(leader);
     await cluster.pause(3000);
     expect((await cluster.client(duck).request("k.a", "x"))?.body).toContain('"seq":1');
