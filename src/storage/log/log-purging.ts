@@ -1,6 +1,6 @@
 // Removes the records of a complete purge from a log's files. The purge itself deletes all segments
-// but the active one. That one is finished a few seconds later, and is then deleted or rewritten
-// without the purged records, so frequent purges share the cost. Meanwhile an empty file records
+// but the active one. That one is finished after a delay, so that frequent purges share the cost,
+// and is rewritten if no purge has emptied it after another delay. Meanwhile an empty file records
 // the unfinished work for the next start.
 
 import { backoffMillis } from "../../base/backoff.ts";
@@ -12,7 +12,7 @@ import type { LogCompaction } from "./log-compaction.ts";
 import type { LogDeps } from "./log-deps.ts";
 import type { LogOwner } from "./log-owner.ts";
 
-/** Purged records stay in the active segment for this long. */
+/** The delay before a segment with purged records is finished, and before it is rewritten. */
 const purgedDelayMillis = 10_000;
 /** The first pause between two checks of whether the records are gone. */
 const firstCheckMillis = 1000;
@@ -51,7 +51,7 @@ export class LogPurging {
     if (this.#deps.disk.exists(this.#markerPath)) {
       this.#below = first;
       this.#isPending = true;
-      this.#beginAfter(firstCheckMillis);
+      this.#after(firstCheckMillis, () => this.#begin(firstCheckMillis));
     }
   }
 
@@ -64,7 +64,7 @@ export class LogPurging {
     if (!this.#isPending) {
       this.#isPending = true;
       this.needsMarker = true;
-      this.#beginAfter(purgedDelayMillis);
+      this.#after(purgedDelayMillis, () => this.#begin(purgedDelayMillis));
     }
   }
 
@@ -89,10 +89,6 @@ export class LogPurging {
     return `${this.#log.directory}/${markerName}`;
   }
 
-  #beginAfter(millis: number): void {
-    this.#after(millis, () => this.#check(this.#below, 0));
-  }
-
   #after(millis: number, work: () => void): void {
     this.#timer.start(this.#deps.timers, millis, () => {
       try {
@@ -103,17 +99,26 @@ export class LogPurging {
     });
   }
 
-  /** Each check also syncs the log, which deletions and rewrites of segments wait for. */
-  #check(below: number, checks: number): void {
-    const log = this.#log;
-    const withPurged = (): readonly Segment[] =>
-      log.list.segments.filter((one) => Math.max(one.firstSequence, one.compactedBelow) < below);
+  #withPurged(below: number): readonly Segment[] {
+    const { segments } = this.#log.list;
+    return segments.filter((one) => Math.max(one.firstSequence, one.compactedBelow) < below);
+  }
+
+  #begin(rewriteMillis: number): void {
+    const [log, below] = [this.#log, this.#below];
     const { last } = log.list;
-    if (last !== undefined && withPurged().includes(last)) {
+    if (last !== undefined && this.#withPurged(below).includes(last)) {
       log.finish(last);
     }
     log.dropHead();
-    const left = withPurged();
+    this.#after(rewriteMillis, () => this.#check(below, 0));
+  }
+
+  /** Each check also syncs the log, which deletions and rewrites of segments wait for. */
+  #check(below: number, checks: number): void {
+    const log = this.#log;
+    log.dropHead();
+    const left = this.#withPurged(below);
     for (const segment of left) {
       log.compaction.want(segment);
     }
@@ -124,20 +129,22 @@ export class LogPurging {
         this.#check(below, checks + 1),
       );
     this.#owner.whenSynced(() => {
-      if (isDone && this.#isPending) {
+      if (!(isDone && this.#isPending)) {
+        checkAgain();
+      } else if (this.#below > below) {
+        this.#end(below);
+      } else {
         // A power failure would bring a deleted segment back until its directory is synced.
         this.#deps.directories.sync(log.directory, (failure) =>
           failure === null ? this.#end(below) : checkAgain(),
         );
-      } else {
-        checkAgain();
       }
     });
   }
 
   #end(below: number): void {
     if (this.#below > below) {
-      this.#beginAfter(purgedDelayMillis);
+      this.#after(0, () => this.#begin(purgedDelayMillis));
     } else if (this.#isPending) {
       this.#isPending = false;
       this.needsMarker = false;

@@ -60,7 +60,7 @@ async function purge(stage: StoreStage): Promise<void> {
     await live(stage, false);
   }
   stage.stores.commitTurn();
-  await stage.advance(9500 + random.below(random.isOne(2) ? 600 : 3000));
+  await stage.advance(random.pick([9500, 19_500]) + random.below(random.isOne(2) ? 600 : 3000));
 }
 
 async function restart(stage: StoreStage): Promise<void> {

@@ -57,13 +57,23 @@ test("frequent purges do not postpone the erasure, and share their new segments"
   expect(Math.max(...segments.map((path) => Number(path.slice(-14, -4))))).toBeLessThanOrEqual(4);
 });
 
+test("a purge that just misses the erasure of an earlier one is erased in time", async () => {
+  const [stage, stream] = await withSecrets(1, 6, { syncIntervalMillis: 120_000 });
+  stream.purge();
+  await work(stage, 10_050);
+  stream.publish("secret again");
+  stream.purge();
+  await work(stage, 29_000);
+  expect(stage.filesWith("secret")).toEqual([]);
+});
+
 test("the erasure continues after a power failure, a kill or a shutdown at any time", async () => {
   for (const seed of seeds(30)) {
     const [stage, stream] = await withSecrets(seed, 4);
     const { random } = stage;
     stream.purge();
     await stage.settle();
-    const millis = random.pick([0, 9950, 10_150, 10_950]) + random.below(150);
+    const millis = random.pick([0, 9950, 19_950, 20_150, 20_950]) + random.below(150);
     await (seed % 2 === 0 ? work(stage, millis) : stage.time.run(millis));
     if (seed % 5 === 0) {
       await stage.close();
