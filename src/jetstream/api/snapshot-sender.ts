@@ -20,8 +20,11 @@ const interestTimeoutMillis = 2000;
  * back off.
  */
 const interestCheckMillis = { first: 1, max: 100 };
-/** The bytes produced and sent in one turn before yielding to other work. */
-const turnBytes = 1 << 20;
+/**
+ * The bytes produced and sent in one turn. The minimum is sent even without time left, so that the
+ * backup of a busy stream can catch up with it.
+ */
+const turnBytes = { min: 256 << 10, max: 1 << 20 };
 
 const statusHeaders = {
   complete: "NATS/1.0 204\r\n\r\n",
@@ -73,7 +76,8 @@ export class SnapshotSender {
           this.#awaitAck();
         }
         this.#inFlight = Math.max(0, this.#inFlight - 1);
-        this.#pump();
+        // The acknowledgements of a whole window can arrive in one turn.
+        this.#pumpLater();
       },
     });
     this.#awaitInterest(interestTimeoutMillis, 0);
@@ -106,7 +110,7 @@ export class SnapshotSender {
       return;
     }
     const { timers, accountClient, chunkBytes } = this.#deps;
-    for (let bytes = 0; bytes < turnBytes && this.#inFlight < this.#maxInFlight; ) {
+    for (let bytes = 0; bytes < turnBytes.max && this.#inFlight < this.#maxInFlight; ) {
       bytes += chunkBytes;
       if (!this.#sendChunk()) {
         return;
@@ -115,10 +119,19 @@ export class SnapshotSender {
         this.#isWaiting = true;
         return;
       }
+      if (bytes >= turnBytes.min && timers.scheduler.background.isSpent) {
+        break;
+      }
     }
     if (this.#inFlight < this.#maxInFlight) {
+      this.#pumpLater();
+    }
+  }
+
+  #pumpLater(): void {
+    if (!this.#isWaiting) {
       this.#isWaiting = true;
-      timers.scheduler.background.add("backup", () => this.#resume());
+      this.#deps.timers.scheduler.background.add("backup", () => this.#resume());
     }
   }
 
@@ -152,8 +165,7 @@ export class SnapshotSender {
     let chunk: Uint8Array;
     try {
       if (!writer.prepare(chunkBytes)) {
-        this.#isWaiting = true;
-        this.#deps.timers.scheduler.background.add("backup", () => this.#resume());
+        this.#pumpLater();
         return false;
       }
       chunk = writer.take(chunkBytes);

@@ -3,7 +3,6 @@
 import { ByteQueue } from "../../base/byte-queue.ts";
 import { equalBytes, utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { textOfBytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { archiveMagic } from "../../formats/archive-head.ts";
 import { type ArchiveEntry, ArchiveError, ArchiveReader } from "../../formats/archive-reader.ts";
@@ -232,7 +231,7 @@ class ArchiveBackup implements FormatReader {
     if (at <= store.state.lastSequence) {
       throw new BackupError(`message sequence ${at} out of order`);
     }
-    this.#messages.add(textOfBytes(name), {
+    this.#messages.add(name, {
       sequence: at,
       timeNanos: entry.timeNanos,
       bytes: content,

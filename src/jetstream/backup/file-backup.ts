@@ -5,7 +5,7 @@
 
 import { utf8Text } from "../../base/bytes.ts";
 import type { Gradual } from "../../base/gradual.ts";
-import { textAt, textOfBytes } from "../../base/text.ts";
+import { textOfBytes } from "../../base/text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { decodeText, plainText, shape, timeNanos } from "../../formats/json-kinds.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -168,8 +168,8 @@ export class FileBackup {
   #takeMessage(record: BlockRecord): void {
     const { store } = this.#restore;
     if (record.sequence > store.state.lastSequence) {
-      const subject = textAt(record.bytes, record.subjectStart, record.subjectLength);
-      this.#messages.add(subject, record);
+      const { bytes, subjectStart, subjectLength } = record;
+      this.#messages.add(bytes.subarray(subjectStart, subjectStart + subjectLength), record);
     }
   }
 

@@ -1,18 +1,13 @@
 // Stores the messages of a backup with their original sequences and times, and derives their tags
 // and expiry from their headers. The stream's admission rules and limits are not applied.
 
-import { utf8Length } from "../../base/text.ts";
+import { TextBytes } from "../../base/text-bytes.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { maxSubjectLength } from "../../storage/log/record.ts";
 import type { ApiError } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
-import {
-  emptyMessage,
-  type MessageStore,
-  type NewMessage,
-  runOfOne,
-} from "../store/message-store.ts";
+import { emptyMessage, type MessageStore, type NewMessage } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { expiryOf, parseTtl } from "../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader, tagsOf } from "../stream/publish/nats-headers.ts";
@@ -74,6 +69,12 @@ export class RestoredMessages {
   readonly #nowMicros: number;
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #message: NewMessage = emptyMessage();
+  readonly #run = {
+    count: 1,
+    subject: new TextBytes(),
+    contentBytes: 0,
+    select: () => this.#message,
+  };
 
   constructor({ store, config }: Pick<RestoreTarget, "store" | "config">, nowMicros: number) {
     this.#store = store;
@@ -85,8 +86,8 @@ export class RestoredMessages {
    * Sequences must ascend, and a message that has expired leaves only its sequence. Throws
    * BackupError if it cannot be stored.
    */
-  add(subject: string, record: RestoredRecord): void {
-    if (utf8Length(subject) > maxSubjectLength || record.headerLength > maxHeaderBytes) {
+  add(subject: Uint8Array, record: RestoredRecord): void {
+    if (subject.length > maxSubjectLength || record.headerLength > maxHeaderBytes) {
       throw new BackupError(
         `the subject or header of message sequence ${record.sequence} is too long`,
       );
@@ -96,7 +97,6 @@ export class RestoredMessages {
     message.sequence = record.sequence;
     message.timeMicros = Number(micros);
     message.restNanos = Number(record.timeNanos - micros * bigNanosPerMicro);
-    message.subject = subject;
     message.headerBytes = record.bytes;
     message.headerStart = record.headerStart;
     message.headerLength = record.headerLength;
@@ -111,7 +111,9 @@ export class RestoredMessages {
     if (message.expiresMicros > 0 && message.expiresMicros <= this.#nowMicros) {
       this.#store.skipTo(record.sequence + 1);
     } else {
-      this.#store.append(runOfOne(message));
+      this.#run.subject.point(subject, 0, subject.length);
+      this.#run.contentBytes = subject.length + record.headerLength + record.bodyLength;
+      this.#store.append(this.#run);
     }
   }
 

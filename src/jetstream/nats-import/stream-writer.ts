@@ -4,7 +4,7 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import { ServerError } from "../../base/server-error.ts";
-import { textAt, utf8Bytes } from "../../base/text.ts";
+import { utf8Bytes } from "../../base/text.ts";
 import { openStore } from "../assets/stream-host.ts";
 import { BackupError } from "../backup/backup-error.ts";
 import type { BlockRecord } from "../backup/message-block.ts";
@@ -79,7 +79,8 @@ export class StreamWriter {
   }
 
   add(record: BlockRecord): void {
-    const subject = textAt(record.bytes, record.subjectStart, record.subjectLength);
+    const { bytes, subjectStart, subjectLength } = record;
+    const subject = bytes.subarray(subjectStart, subjectStart + subjectLength);
     try {
       this.#messages.add(subject, record);
     } catch (failure) {
@@ -120,7 +121,7 @@ export class StreamWriter {
       // A store keeps the time of its last message when that message is removed.
       const empty = { headerStart: 0, headerLength: 0, bodyStart: 0, bodyLength: 0 };
       const bytes = new Uint8Array(0);
-      this.#messages.add("_", {
+      this.#messages.add(utf8Bytes("_"), {
         ...empty,
         bytes,
         sequence: lastSequence,

@@ -20,6 +20,20 @@ function scenario(name: string, story: (world: BackupWorld) => Promise<void>, re
   test(name, () => BackupWorld.play(replicas, 1, story), limitMillis);
 }
 
+/** With the usual window, a bucket would have to be a hundred times as large. */
+function smallWindow(): Disposable {
+  const { request } = BackupApi.prototype;
+  return spyOn(BackupApi.prototype, "request").mockImplementation(function (
+    this: BackupApi,
+    name,
+    body,
+    headers,
+  ) {
+    const window = name.includes("SNAPSHOT") && { window_size: 65_536, chunk_size: 65_536 };
+    return request.call(this, name, { ...body, ...window }, headers);
+  });
+}
+
 async function valuesOf(world: BackupWorld, stream: string, at = 0): Promise<readonly string[]> {
   const messages = await world.messages(stream, at);
   return messages.map(({ subject, data }) => `${subject}=${atob(data ?? "")}`).sort();
@@ -40,6 +54,28 @@ scenario("an increment stores only the new messages, and an idle one is silent",
   expect(events.filter((event) => /snapshot/i.test(event))).toEqual([]);
 });
 
+scenario("a point of a busy bucket has every key, each with one value", async (world) => {
+  const { cluster, machine } = world;
+  await world.addStream("KV_b", keyValueConfig("b"));
+  for (let key = 0; key < 40; key++) {
+    await world.put(`$KV.b.${key}`, world.noise(10_000));
+  }
+  cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
+  using _window = smallWindow();
+  let isRunning = true;
+  const writer = (async (): Promise<void> => {
+    for (let count = 0; isRunning; count++) {
+      await Promise.all([world.put(`$KV.b.${(count * 7) % 40}`, "new"), cluster.pause(100)]);
+    }
+  })();
+  const point = await world.create();
+  isRunning = false;
+  await writer;
+  expect(point).toMatchObject({ warnings: [], streams: [{ exact: true, messages: 40 }] });
+  await world.restore(point.time);
+  expect((await world.api("STREAM.INFO.KV_b", "", spare)).state.num_subjects).toBe(40);
+});
+
 scenario(
   "a point of a bucket that changes too fast is inexact, and not the only one kept",
   async (world) => {
@@ -53,17 +89,7 @@ scenario(
     const exact = await world.create();
     await replaceAll();
     cluster.simulation.network.link(machine.address, cluster.machine(0).address).delayMillis = 200;
-    // With the usual window, the bucket would have to be a hundred times as large.
-    const { request } = BackupApi.prototype;
-    using _window = spyOn(BackupApi.prototype, "request").mockImplementation(function (
-      this: BackupApi,
-      name,
-      body,
-      headers,
-    ) {
-      const window = name.includes("SNAPSHOT") && { window_size: 65_536, chunk_size: 65_536 };
-      return request.call(this, name, { ...body, ...window }, headers);
-    });
+    using _window = smallWindow();
     let isRunning = true;
     const writer = (async (): Promise<void> => {
       while (isRunning) {

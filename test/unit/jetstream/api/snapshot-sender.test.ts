@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { SnapshotSender } from "../../../../src/jetstream/api/snapshot-sender.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { StageAccountClient } from "./stage-account-client.ts";
+import { passing, StageAccountClient } from "./stage-account-client.ts";
 
 const deliverSubject = "_INBOX.backup";
 
@@ -49,4 +49,29 @@ describe("a backup waits for the requester to subscribe", () => {
     expect(ends).toEqual(["no interest"]);
     expect(accountClient.published.map(({ subject }) => subject)).toEqual([deliverSubject]);
   });
+});
+
+test("acknowledgements that arrive together release no more than one turn's chunks at a time", () => {
+  const accountClient = new StageAccountClient();
+  const time = new SimulatedTime();
+  const chunk = new Uint8Array(512 << 10);
+  accountClient.interest.add(deliverSubject);
+  new SnapshotSender({
+    accountClient,
+    timers: time,
+    writer: { prepare: () => true, take: () => chunk, whenReadable: () => null },
+    deliverSubject,
+    ackSubject: "ack",
+    chunkBytes: chunk.length,
+    windowBytes: 8 * chunk.length,
+    onEnd: () => undefined,
+  }).start();
+  time.advance(10);
+  for (let count = 0; count < 8; count++) {
+    accountClient.arrive(passing("ack.1", new Uint8Array(0)));
+  }
+  time.singleTurn();
+  expect(accountClient.published.length).toBeLessThanOrEqual(10);
+  time.advance(10);
+  expect(accountClient.published).toHaveLength(16);
 });
