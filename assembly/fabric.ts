@@ -8,6 +8,7 @@ import {
   moveOutbox,
   takeOverflowed as nextOverflowed,
   takeTouched as nextTouched,
+  touchedCount,
   noteAppended,
   outboxBytes as outboxBytesOf,
   outboxLength as outboxLengthOf,
@@ -494,6 +495,10 @@ export function write(index: u32, start: usize, length: u32): bool {
 
 export function takeTouched(): u32 {
   return nextTouched();
+}
+
+export function countTouched(): u32 {
+  return touchedCount;
 }
 
 export function outboxOffset(index: u32): usize {

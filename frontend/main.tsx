@@ -11,6 +11,7 @@ import { Buckets } from "./pages/buckets.tsx";
 import { Connections } from "./pages/connections.tsx";
 import { Consumer } from "./pages/consumer.tsx";
 import { Live } from "./pages/live.tsx";
+import { Load } from "./pages/load.tsx";
 import { Mqtt } from "./pages/mqtt.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Services } from "./pages/services.tsx";
@@ -23,6 +24,7 @@ import { linkTo, type Route, useRoute } from "./ui/route.ts";
 
 const pages: readonly (readonly [string, string])[] = [
   ["", "Overview"],
+  ["load", "Load"],
   ["connections", "Connections"],
   ["accounts", "Accounts"],
   ["streams", "Streams"],
@@ -49,6 +51,8 @@ function Content({
   switch (route.page) {
     case "connections":
       return <Connections route={route} servers={status.value?.servers ?? []} />;
+    case "load":
+      return <Load route={route} />;
     case "accounts":
       return <Accounts route={route} />;
     case "streams":

@@ -37,7 +37,7 @@ const SMALL_BLOCK: usize = 2048;
 
 let firstTouched: u32 = 0;
 let lastTouched: u32 = 0;
-let touchedCount: u32 = 0;
+export let touchedCount: u32 = 0;
 let firstOverflowed: u32 = 0;
 let unflushed: usize = 0;
 let blockBytes: usize = 0;

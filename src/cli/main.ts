@@ -1,4 +1,5 @@
 #!/usr/bin/env bun
+
 // This is the program. It parses the command line, runs the server or a subcommand, and sets the
 // exit code.
 
@@ -30,7 +31,7 @@ import { buildVersion, serverVersion } from "../protocol/version.ts";
 import { loadDefinitionsReader, loadRequestCode } from "../server/on-demand.ts";
 import { Server } from "../server/server.ts";
 import { parseArguments, type Request } from "./arguments.ts";
-import type { Command } from "./command.ts";
+import type { Command, Terminal } from "./command.ts";
 import { ReloadReporter, watchReload } from "./reload-report.ts";
 import {
   handleConsoleEvents,
@@ -65,6 +66,12 @@ async function* inputLines(): AsyncIterable<string> {
   // A server reads no input, and does not load this module.
   const { createInterface } = await import("node:readline");
   yield* createInterface({ input: process.stdin });
+}
+
+/** A terminal that reports no size cannot be redrawn. */
+function terminalOf(): Terminal | undefined {
+  const { stdout, env } = process;
+  return stdout.isTTY && stdout.rows > 0 && env["TERM"] !== "dumb" ? stdout : undefined;
 }
 
 function interrupted(): Promise<void> {
@@ -278,7 +285,16 @@ async function main(): Promise<number> {
     const { commands, runCommand } = await import("./commands.ts");
     process.stdout.on("error", () => undefined);
     const names = commands.map(({ name }) => name);
-    const deps = { program, print, fail, host, ports, inputLines, interrupted };
+    const deps = {
+      program,
+      print,
+      fail,
+      host,
+      ports,
+      inputLines,
+      interrupted,
+      terminal: terminalOf(),
+    };
     return (
       (await runCommand(args, deps)) ?? (await runRequest(parseArguments(args, names), commands))
     );

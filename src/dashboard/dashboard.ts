@@ -88,6 +88,7 @@ export class Dashboard implements Disposable {
       ["connections", (query, user) => this.#connections(query, user)],
       ["streams", (query, user) => this.#streams(query, user)],
       ["accounts", (query, user) => this.#accounts(query, user)],
+      ["load", (query, user) => this.#load(query, user)],
       ["stream", (query, user) => this.#stream(query, user)],
     ]);
   }
@@ -140,6 +141,12 @@ export class Dashboard implements Disposable {
         ...windowOf(query),
       }),
     );
+  }
+
+  async #load(query: URLSearchParams, user: Joined | null): Promise<HttpResponse> {
+    const account = onlyAccountOf(user) || (query.get("account") ?? "");
+    const limit = numberOf(query, "limit", 0);
+    return jsonResponse(await this.#cluster.load(query.get("server") ?? "", { account, limit }));
   }
 
   #accounts(query: URLSearchParams, user: Joined | null): HttpResponse {

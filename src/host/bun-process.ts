@@ -111,6 +111,11 @@ export class BunProcess implements ProcessInfo {
     return this.#cpuPercent;
   }
 
+  async profileCpu(millis: number): Promise<Uint8Array> {
+    const { recordCpuProfile } = await import("./cpu-profile.ts");
+    return await recordCpuProfile(millis);
+  }
+
   cpuSeconds(): number {
     return usedMicros() / microsPerSecond;
   }

@@ -1,6 +1,8 @@
 // Serves the monitoring endpoints to the system account: parses the options of each request and
 // renders the same data as over HTTP.
 
+import { messageOf } from "../base/server-error.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import { goDuration } from "../formats/go-time.ts";
 import type { OptionReader } from "../system/option-reader.ts";
 import type { PageName, PageReply, PageSource } from "../system/page-source.ts";
@@ -28,12 +30,14 @@ import type { ServerView } from "./server-view.ts";
 const states: readonly ConnectionState[] = ["open", "closed", "any"];
 const longestProfileNanos = 15_000_000_000;
 
+type ProfileCpu = (millis: number) => Promise<Uint8Array>;
+
 type Render = (options: OptionReader, account: string | null) => PageReply;
 
 export class MonitorPages implements PageSource {
   readonly #renderers: Readonly<Record<PageName, Render>>;
 
-  constructor(view: ServerView, requests: () => RequestCounts) {
+  constructor(view: ServerView, requests: () => RequestCounts, profileCpu?: ProfileCpu) {
     this.#renderers = {
       VARZ: () => pageReply(varz(view, requests())),
       SUBSZ: (options, account) => of(renderSubsz(view, options, account)),
@@ -44,7 +48,7 @@ export class MonitorPages implements PageSource {
       ACCOUNTZ: (options) => of(accountz(view, options.text("account"))),
       JSZ: (options, account) => renderJsz(view, options, account),
       HEALTHZ: (options) => renderHealthz(view, options),
-      PROFILEZ: (options) => pageReply(profilez(options)),
+      PROFILEZ: (options) => profilez(options, profileCpu),
       EXPVARZ: () => pageReply(expvars(view)),
       IPQUEUESZ: () => pageReply(ipqueuesz()),
       RAFTZ: (options) =>
@@ -153,21 +157,26 @@ function renderHealthz(view: ServerView, options: OptionReader): PageReply {
   return pageReply({ status, status_code: code, ...rest });
 }
 
-/**
- * Go runtime profiles have no equivalent here, so this always returns one of nats-server's errors.
- */
-function profilez(options: OptionReader): object {
+/** Go's other profiles have no equivalent here. The errors are those of nats-server. */
+function profilez(options: OptionReader, profileCpu: ProfileCpu | undefined): PageReply {
   const name = options.text("name");
   options.integer("debug");
   const nanos = options.integer("duration", "time.Duration");
-  const none = { profile: null };
+  const failure = (error: string): object => ({ profile: null, error });
   if (name === "") {
-    return { ...none, error: "Profile name not specified" };
+    return pageReply(failure("Profile name not specified"));
   }
   if (name === "cpu" && (nanos <= 0 || nanos > longestProfileNanos)) {
-    return { ...none, error: `Duration ${goDuration(nanos)} should be between 0s and 15s` };
+    return pageReply(failure(`Duration ${goDuration(nanos)} should be between 0s and 15s`));
   }
-  return { ...none, error: `Profile ${JSON.stringify(name)} not found` };
+  if (name !== "cpu" || profileCpu === undefined || options.error !== null) {
+    return pageReply(failure(`Profile ${JSON.stringify(name)} not found`));
+  }
+  const data = profileCpu(nanos / nanosPerMilli).then(
+    (profile) => ({ profile: profile.toBase64(), error: "" }),
+    (error) => failure(`Failed to start CPU profile: ${messageOf(error)}`),
+  );
+  return { kind: "later", data };
 }
 
 /** Sends no reply if no selected account has connections, unless include_unused is set. */

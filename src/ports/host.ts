@@ -101,6 +101,11 @@ export interface ProcessInfo {
   cpuPercent(): number;
   /** CPU time used since the process started, summed over all cores. */
   cpuSeconds(): number;
+  /**
+   * Records a CPU profile in the pprof format, compressed with gzip. Rejects, for
+   * example while another is being recorded. Absent if the runtime has no profiler.
+   */
+  profileCpu?(millis: number): Promise<Uint8Array>;
   /** The limit on the address space in bytes (`ulimit -v`). Null or absent if there is none. */
   addressSpaceLimit?(): number | null;
   environment(name: string): string | undefined;

@@ -104,11 +104,15 @@ function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
 }
 
 /** The code of the monitoring endpoints is loaded for the first request. */
-function pagesOf({ view, requestCounts }: SystemServiceDeps): PageSource {
+function pagesOf({ view, requestCounts, host: { process } }: SystemServiceDeps): PageSource {
   let pages: PageSource | null = null;
   return {
     render: (page, options, account) => {
-      pages ??= new (loadMonitorPages().MonitorPages)(view, requestCounts);
+      pages ??= new (loadMonitorPages().MonitorPages)(
+        view,
+        requestCounts,
+        process.profileCpu?.bind(process),
+      );
       return pages.render(page, options, account);
     },
   };

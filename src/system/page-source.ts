@@ -27,6 +27,8 @@ export type PageName = (typeof serverPages)[number] | "INFO" | "STATZ";
 export type PageReply =
   | { readonly kind: "data"; readonly data: unknown }
   | { readonly kind: "refused"; readonly description: string }
+  /** The promise never rejects. */
+  | { readonly kind: "later"; readonly data: Promise<unknown> }
   /** This server sends no reply. */
   | { readonly kind: "silent" };
 

@@ -155,6 +155,13 @@ export class SystemRequests implements Disposable {
       replies.send(request, {});
     } else if (reply?.kind === "data") {
       replies.send(request, { data: reply.data });
+    } else if (reply?.kind === "later") {
+      const kept = { reply: request.reply, headers: request.headers.slice() };
+      void reply.data.then((data) => {
+        if (!this.#subscriptions.disposed) {
+          replies.send(kept, { data });
+        }
+      });
     } else if (reply?.kind === "refused") {
       const error = { code: failed, description: reply.description };
       replies.send(request, type === filterType ? { error } : { data: null, error });

@@ -575,6 +575,8 @@ export interface Fabric {
    * is empty.
    */
   takeTouched(): SlotIndex;
+  /** The length of that list. */
+  readonly touchedCount: number;
   /**
    * `outboxBytes`, `outboxOffset` and `outboxLength` give the buffer, offset and length of the
    * outbox's first block. The length is 0 if nothing is pending.

@@ -74,6 +74,7 @@ export interface FabricExports {
   takeFullLink(): number;
   write(slot: number, start: number, length: number): number;
   takeTouched(): number;
+  countTouched(): number;
   outboxOffset(slot: number): number;
   outboxLength(slot: number): number;
   took(slot: number, count: number): void;

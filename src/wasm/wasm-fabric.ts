@@ -592,6 +592,10 @@ export class WasmFabric implements Fabric {
     return isWritten;
   }
 
+  get touchedCount(): number {
+    return this.#exports.countTouched();
+  }
+
   takeTouched(): SlotIndex {
     return this.#exports.takeTouched() as SlotIndex;
   }

@@ -23,6 +23,7 @@ const outside: readonly string[] = [
   "jose/jwks/local",
   "jose/jws/compact/verify",
   "pkijs",
+  "pprof-format",
   "tweetnacl",
 ];
 

@@ -8,6 +8,7 @@ import { checkDevelopment } from "./development.ts";
 import { checkHttpGateway } from "./http-gateway.ts";
 import { checkIncident } from "./incident.ts";
 import { launchBrowser } from "./launch-browser.ts";
+import { checkLoad } from "./load.ts";
 import { checkLogins } from "./logins.ts";
 import { checkOidc } from "./oidc.ts";
 import { checkReading } from "./reading.ts";
@@ -26,6 +27,7 @@ async function countFailures(): Promise<number> {
   await checkLogins(checks);
   await checkOidc(checks);
   await checkTenants(checks);
+  await checkLoad(checks);
   await checkSearching(checks);
   await checkDevelopment(checks);
   await checkIncident(checks);

@@ -11,7 +11,7 @@ export function noteTurn(fabric: Fabric, transcript: Transcript): void {
       .map((slot) => transcript.slotName(slot))
       .sort()
       .join(" ");
-  transcript.note(`touched ${names(() => fabric.takeTouched())}`);
+  transcript.note(`touched ${fabric.touchedCount}: ${names(() => fabric.takeTouched())}`);
   transcript.note(`overflowed ${names(() => fabric.takeOverflowed())}`);
   transcript.note(`received ${names(() => fabric.takeReceiver())}`);
   noteInterestChanges(fabric, transcript);

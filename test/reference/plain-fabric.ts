@@ -628,6 +628,10 @@ export class PlainFabric implements Fabric {
     return true;
   }
 
+  get touchedCount(): number {
+    return this.#state.touched.size;
+  }
+
   takeTouched(): SlotIndex {
     return takeFirst(this.#state.touched);
   }

@@ -256,7 +256,7 @@ export class ConnectionInput {
       this.reviewPause();
     }
     connection.afterInput?.();
-    flushList.want();
+    flushList.wantForInput();
   }
 
   #decodeMore(): Outcome {

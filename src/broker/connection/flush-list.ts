@@ -6,6 +6,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { noSlot, type SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { Router } from "../router.ts";
+import { WriteCauses } from "./write-causes.ts";
 
 /** A connection with at most this much pending is flushed regardless of the budget. */
 const quickBytes: number = 64 * 1024;
@@ -48,6 +49,7 @@ export class FlushList implements WriteOrder {
   readonly #afterFlush: () => void;
   readonly #onFlushed: (() => void) | undefined;
   readonly #endOfTurn: () => void;
+  readonly #causes: WriteCauses;
   #hooks: readonly FlushHook[] = [];
   readonly #late: Set<FlushTarget> = new Set();
   readonly #last: Set<SlotIndex> = new Set();
@@ -71,6 +73,7 @@ export class FlushList implements WriteOrder {
     this.#fabric = options.fabric;
     this.#router = options.router;
     this.#timers = options.timers;
+    this.#causes = new WriteCauses(options.timers.scheduler.load);
     this.#targetOf = options.targetOf;
     this.#afterFlush = options.afterFlush;
     this.#onFlushed = options.onFlushed;
@@ -144,6 +147,12 @@ export class FlushList implements WriteOrder {
     }
   }
 
+  /** Like `want`, after a connection's input. The writes that it has caused are charged to it. */
+  wantForInput(): void {
+    this.#causes.note(this.#fabric.touchedCount);
+    this.want();
+  }
+
   /** Like `want`, for callers that only wrote to outboxes and need no other end-of-turn work. */
   wantFlush(): void {
     if (!this.#isEnding) {
@@ -213,10 +222,12 @@ export class FlushList implements WriteOrder {
   flushNow(): void {
     const fabric = this.#fabric;
     for (let slot = fabric.takeTouched(); slot !== noSlot; slot = fabric.takeTouched()) {
+      this.#causes.beforeWrite();
       if (this.#last.size === 0 || !this.#last.has(slot)) {
         this.#targetOf(slot)?.flushTouched();
       }
     }
+    this.#causes.afterFlush();
     for (let slot = fabric.takeOverflowed(); slot !== noSlot; slot = fabric.takeOverflowed()) {
       this.#targetOf(slot)?.overflowed();
     }

@@ -21,6 +21,7 @@ import { startHandshake } from "../connection/handshake.ts";
 import { openingSlotOptions } from "../connection/slot-options.ts";
 import type { TransportSecurity } from "../connection/transport-security.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
+import type { Requesters } from "../imports/request-info.ts";
 import { LogThrottle } from "../log-throttle.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
 import { ClientSession } from "./client-session.ts";
@@ -28,6 +29,7 @@ import { InfoLines } from "./info-lines.ts";
 import { MessageIdScopes } from "./message-id-scopes.ts";
 import { PermissionSets } from "./permission-sets.ts";
 import { inspectPublish, type PublishInspector } from "./publish-inspection.ts";
+import { withSender } from "./rollup-sender.ts";
 import type { SessionFactory } from "./session.ts";
 import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 
@@ -45,6 +47,7 @@ interface SessionBroker
   > {
   readonly connections: ConnectionRegistry;
   readonly authenticator: Authenticator;
+  readonly requesters: Requesters;
 }
 
 export interface ClientSessionsDeps extends Pick<Host, "clock" | "random" | "crypto"> {
@@ -186,6 +189,13 @@ export class ClientSessions {
       infoLines: ofWebsockets ? this.#websocketInfoLines : this.#infoLines,
       permissionSets: this.#permissionSets,
       messageIds: new MessageIdScopes(this.#deps.crypto),
+      nameSender: (slot, account, subject, headers) => {
+        const leaves = broker.fabric
+          .match(account.index, subject)
+          .some((receiver) => broker.connections.at(receiver.slot)?.connection.linkKind);
+        const sender = leaves ? broker.requesters.requesterOf(slot) : null;
+        return withSender(headers, sender, this.#deps.serverInfo.serverName);
+      },
       admissions: broker.admissions,
       get limits(): BrokerLimits {
         return broker.limits;

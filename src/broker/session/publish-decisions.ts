@@ -22,6 +22,7 @@ import {
   type Restriction,
   restrictionHeader,
 } from "./publish-inspection.ts";
+import { isFullRollup, withSender } from "./rollup-sender.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
 type Publisher = Client & { readonly connection: Connection; readonly admission: Admission };
@@ -153,7 +154,24 @@ function publishAllowed(
     );
     return null;
   }
-  return deps.traces.publish(session, op, { subject, headers }, refusalsOf(deps, session));
+  const named = namedRollup(deps, session, op, subject, headers) ?? headers;
+  return deps.traces.publish(session, op, { subject, headers: named }, refusalsOf(deps, session));
+}
+
+/** Returns null for any other message. One without space for the sender's name goes without it. */
+function namedRollup(
+  deps: SessionDeps,
+  session: Publisher,
+  op: PendingOp,
+  subject: string,
+  changed: Uint8Array | undefined,
+): Uint8Array | null {
+  const headers = changed ?? headersOf(op);
+  if (!isFullRollup(headers)) {
+    return null;
+  }
+  const named = deps.nameSender(session.connection.slot, session.account, subject, headers);
+  return isOversized(session, op, named) ? withSender(headers, null, "") : named;
 }
 
 /**

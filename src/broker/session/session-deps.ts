@@ -11,6 +11,7 @@ import { isPostQuantumNkey } from "../../formats/nkey.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
+import type { SlotIndex } from "../../wasm/fabric-handles.ts";
 import type { PendingOp } from "../../wasm/fabric-ops.ts";
 import type { Admissions } from "../admission/admissions.ts";
 import type { Keepalive } from "../connection/keepalive.ts";
@@ -106,6 +107,8 @@ export interface SessionDeps {
   isSystemAccount(account: Account): boolean;
   readonly crypto: Pick<Crypto, "sha256">;
   readonly messageIds: MessageIdScopes;
+  /** Returns the headers of a full rollup as `withSender` describes. */
+  nameSender(slot: SlotIndex, account: Account, subject: string, headers: Uint8Array): Uint8Array;
   inspect(account: Account, permissions: Permissions, publish: InspectedPublish): Inspection;
   /**
    * A NATS client's opKind.traced publish was delivered under this subject. It may have a header

@@ -2,6 +2,7 @@
 // the details of one stream.
 
 import { Fields, isJsonObject, type JsonObject } from "../../formats/json-fields.ts";
+import type { LoadzOptions } from "../../monitor/pages/loadz.ts";
 import type { ServerView } from "../../monitor/server-view.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { serverVersion } from "../../protocol/version.ts";
@@ -62,6 +63,25 @@ export class ClusterPages implements Disposable {
       servers,
       findings: findings.filter((finding) => account === "" || concerns(account, finding)),
     };
+  }
+
+  /** The /loadz response of one server, or of all for "", beginning with this one. */
+  async load(server: string, options: LoadzOptions): Promise<object> {
+    const replies =
+      server === ""
+        ? await this.#queries.queryAll("load", options)
+        : new Map([[server, await this.#queries.queryServer(server, "load", options)]]);
+    const servers: JsonObject[] = [];
+    const missing: object[] = [];
+    for (const [name, reply] of replies) {
+      // An earlier release without JetStream responds to an unknown query with an empty object.
+      if (reply.ok && typeof reply.value["busy"] === "number") {
+        servers.push(reply.value);
+      } else {
+        missing.push({ server: name, reason: reply.ok ? noReport.unsupported : reply.refusal });
+      }
+    }
+    return { servers, missing };
   }
 
   /** First selects the connections of the page, then requests their rows from their servers. */

@@ -219,8 +219,9 @@ function* mergedFindings(
  * Whether a user of the account is shown the finding: it is about that account, or about no account
  * in particular.
  */
-export function concerns(account: string, { asset, subject }: Finding): boolean {
-  const owner = asset?.[0] ?? accountInSubject.exec(subject)?.[1];
+export function concerns(account: string, finding: Finding): boolean {
+  const { asset, subject } = finding;
+  const owner = asset?.[0] ?? finding.account ?? accountInSubject.exec(subject)?.[1];
   return owner === undefined || owner === account;
 }
 

@@ -8,6 +8,7 @@ import type { LocalDiagnosis } from "../diagnosis/local-diagnosis.ts";
 import { connectionMetrics } from "../metrics/connection-metrics.ts";
 import { type Columns, Exposition, inSeconds, labelled } from "../metrics/exposition.ts";
 import { jetStreamMetrics } from "../metrics/jetstream-metrics.ts";
+import type { LoadTotals } from "../metrics/load-metrics.ts";
 import { type MetricsOptions, Scrape } from "../metrics/scrape.ts";
 import { diagnosisMetrics, serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
@@ -17,6 +18,7 @@ import type { RequestCounts } from "./varz.ts";
 export interface MetricsRequest {
   readonly requests: RequestCounts;
   readonly loopDelays: HistogramView | null;
+  readonly loadTotals: LoadTotals | null;
   readonly diagnosis: LocalDiagnosis | null;
   readonly accept: string;
 }
@@ -55,7 +57,7 @@ export function metricsPage(
 
 function* everything(
   scrape: Scrape,
-  { requests, loopDelays, diagnosis }: MetricsRequest,
+  { requests, loopDelays, loadTotals, diagnosis }: MetricsRequest,
 ): Generator<string> {
   const { exposition, leftOut, serverLabel } = scrape;
   yield* serverMetrics(scrape, requests);
@@ -64,6 +66,7 @@ function* everything(
     const help = "Event loop lag: how long a message could have waited to be processed";
     yield* exposition.histogram(name, help, [{ labels: serverLabel, view: inSeconds(loopDelays) }]);
   }
+  yield* loadTotals?.metrics(scrape) ?? [];
   yield* connectionMetrics(scrape);
   yield* jetStreamMetrics(scrape);
   yield* mqttMetrics(scrape);
